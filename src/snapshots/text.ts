@@ -9,7 +9,8 @@ import { lineOf, textOfLine } from '../journal/format.js';
  * The node file of a snapshot consists of checksummed lines like the journal's (spec.md, "Snapshots"):
  *
  *     <crc> paxosd-snapshot {"version":1,"entry":…,"cluster":…,"format":…,"no":…,"generation":…,"next":…,"members":[…],
- *                            "floor":…,"app_bytes":…,"app":{"version":…,"at":…,"from":…},"skips":[{"entry":…,"at":…}],"time_ms":…}
+ *                            "floor":…,"app_bytes":…,"app":{"version":…,"at":…,"from":…},"skips":[{"entry":…,"at":…}],"time_ms":…,
+ *                            "log_hashes":[{"first":…,"hashes":[…]}]}
  *     <crc> session {"id":…,"floor":…,"numbers":[…]}     one per session, least recently used first
  *     <crc> answer {"entry":…,"value":…}                 no `value` if too large to send; `wishes`: digest of its actions
  *     <crc> open {"key":…,"value":…,"at_ms":…}           a pending alarm, or a pending call with its `name`
@@ -69,6 +70,7 @@ export function* linesOf({ snapshot, app_bytes, parts, objects }: Contents): Gen
     floor,
     app_bytes,
     ...app,
+    log_hashes: snapshot.log_hashes,
   });
   for (const session of sessions) yield line('session', session);
   for (const [at, value, actions_digest] of answers)
@@ -91,6 +93,7 @@ interface Head {
   readonly app?: unknown;
   readonly skips?: unknown;
   readonly time_ms?: number;
+  readonly log_hashes?: Snapshot['log_hashes'];
 }
 
 /** Parses a node file line by line. `contents` is available once the last line has been read. */
@@ -169,7 +172,7 @@ export class SnapshotReader {
   /** Undefined until the `end` line has been read. */
   get contents(): Contents | undefined {
     if (this.#head === undefined || !this.#ended) return undefined;
-    const { entry, cluster, format, floor, app_bytes, app, skips, time_ms } = this.#head;
+    const { entry, cluster, format, floor, app_bytes, app, skips, time_ms, log_hashes } = this.#head;
     const configuration = { cluster, format };
     const membership = readMembership(this.#head);
     const active_version = readActiveVersion(app);
@@ -178,6 +181,7 @@ export class SnapshotReader {
       ...(membership && { membership }),
       ...(skips !== undefined && { skips: readSkips(skips) }),
       ...(time_ms !== undefined && { time_ms }),
+      ...(log_hashes && { log_hashes }),
     };
     const about = { entry, configuration, ...known, floor };
     const open = this.#open.length > 0 && { open: this.#open };

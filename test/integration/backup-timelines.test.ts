@@ -4,9 +4,10 @@ import { mkdir, rename, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 
 import { openStore } from '../../src/backup/store/open-store.js';
+import { WINDOW_ENTRIES } from '../../src/core/types/log-hashes.js';
 import { initialise } from '../../src/journal/identity.js';
 import { parseAddress } from '../../src/index.js';
-import { writeBackupNote } from '../../src/server/backup/note.js';
+import { readBackupNote, writeBackupNote } from '../../src/server/backup/note.js';
 import { backupOf, caughtUp, separator } from '../backup/continuous/support.js';
 import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
@@ -103,6 +104,53 @@ describe('continuous backup across restores and stops', function () {
   });
 });
 
+describe('continuous backup of a log that was compacted during an interruption', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const clusters = useClusters();
+
+  /** Compacts the log without the backup, and restarts with it. Returns the reported problems. */
+  async function resumeAfterCompaction(all: Cluster, node: TestNode): Promise<string> {
+    await node.start('--snapshot-log-bytes', '16384');
+    await eventually('a compaction', async () => {
+      await writeMany(all);
+      return ((await node.status())?.snapshots?.log_from ?? 0) > 2 * WINDOW_ENTRIES || undefined;
+    });
+    await stop(node);
+    await node.start(...flagsOf(all));
+    return (await caughtUp(node)).problems.map(({ text }) => text).join();
+  }
+
+  async function writeMany(all: Cluster): Promise<void> {
+    const client = all.client();
+    const request = JSON.stringify({ op: 'put', key: 'key', value: 'value' });
+    await Promise.all(Array.from({ length: WINDOW_ENTRIES }, () => client.request(request)));
+  }
+
+  for (const is_rolled_back of [false, true])
+    (is_rolled_back ? itSlow : it)(
+      `reports ${is_rolled_back ? 'a conflict after a rollback' : 'a gap'}`,
+      async () => {
+        const all = await clusters({ nodes: 1, app: 'kvapp', starting: [] });
+        const [node, image] = [all.nodes[0]!, join(all.directory, 'image')];
+        // With this interval, the writes are uploaded only when the node can no longer log a barrier.
+        await node.start('--backup-to', storeOf(all), '--backup-every', '1h');
+        await backupOf(node, 'a timeline', ({ timeline }) => timeline !== null);
+        await eventually('the note', async () => (await readBackupNote(node.directory)).timeline);
+        if (is_rolled_back) await runToEnd(['cp', '-a', node.directory, image]);
+        await writeMany(all);
+        expect(await stop(node)).to.equal(0);
+        if (is_rolled_back) {
+          await rm(node.directory, { recursive: true });
+          await rename(image, node.directory);
+        }
+        expect(await resumeAfterCompaction(all, node)).to.include(
+          is_rolled_back ? 'needs --timeline' : 'has a gap',
+        );
+        expect((await all.command('backup', '--check', storeOf(all))).code).to.equal(is_rolled_back ? 1 : 0);
+      },
+    );
+});
+
 describeWithMinio('continuous backup to a bucket that is emptied', function () {
   this.timeout(TEST_TIMEOUT_MS);
   let minio: Minio | undefined;
@@ -127,54 +175,59 @@ describeWithMinio('continuous backup to a bucket that is emptied', function () {
   });
 });
 
-describeWithReleases('continuous backup of release 0.4.0 (needs the Git history)', function () {
-  this.timeout(2 * TEST_TIMEOUT_MS);
-  const clusters = useClusters();
+for (const release of ['0.4.0', '0.5.0'] as const)
+  describeWithReleases(`continuous backup of release ${release} (needs the Git history)`, function () {
+    this.timeout(2 * TEST_TIMEOUT_MS);
+    const clusters = useClusters();
 
-  itSlow('continues during a rolling upgrade and after a restore, and keeps its earlier times', async () => {
-    const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
-    const old = await releasedScript('0.4.0');
-    const nodes = [await all.another(), await all.another(), await all.another()];
-    for (const node of nodes) node.script = old;
-    await initializeWithRelease(nodes, 128 * 1024);
-    await Promise.all(nodes.map((node) => node.start(...flagsOf(all))));
-    const keys = ['old'];
-    await put(all, nodes, 'old');
-    const { timeline } = await caughtUp(await all.leader(nodes));
-    const at = await separator();
-    const writeThrough = async (leader: TestNode): Promise<void> => {
-      await eventually('a leadership transfer', async () => {
-        if ((await all.leader(nodes)) === leader) return true;
-        await all.command('transfer-leader', leader.name, '--ask', leader.name);
-        return undefined;
-      });
-      keys.push(`key-${keys.length}`);
-      await put(all, nodes, keys.at(-1)!);
-      expect(await caughtUp(leader)).to.include({ timeline });
-    };
-    // Each release continues the segments of the other.
-    for (const node of nodes) {
-      await writeThrough(node);
-      await stop(node);
-      node.script = PAXOSD;
-      await node.start(...flagsOf(all));
-      await node.until('readiness', ({ ready }) => ready);
-      await writeThrough(node);
-    }
-    for (const node of nodes) await node.kill();
-    const check = [process.execPath, old, 'backup', '--check', storeOf(all)];
-    expect((await runToEnd(check)).code).to.equal(0);
+    itSlow(
+      'continues during a rolling upgrade and after a restore, and keeps its earlier times',
+      async () => {
+        const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
+        const old = await releasedScript(release);
+        const nodes = [await all.another(), await all.another(), await all.another()];
+        for (const node of nodes) node.script = old;
+        await initializeWithRelease(nodes, 128 * 1024);
+        await Promise.all(nodes.map((node) => node.start(...flagsOf(all))));
+        const keys = ['old'];
+        await put(all, nodes, 'old');
+        const { timeline } = await caughtUp(await all.leader(nodes));
+        const at = await separator();
+        const writeThrough = async (leader: TestNode): Promise<void> => {
+          await eventually('a leadership transfer', async () => {
+            if ((await all.leader(nodes)) === leader) return true;
+            await all.command('transfer-leader', leader.name, '--ask', leader.name);
+            return undefined;
+          });
+          keys.push(`key-${keys.length}`);
+          await put(all, nodes, keys.at(-1)!);
+          expect(await caughtUp(leader)).to.include({ timeline });
+        };
+        // Each release continues the segments of the other.
+        for (const node of nodes) {
+          await writeThrough(node);
+          await stop(node);
+          node.script = PAXOSD;
+          await node.start(...flagsOf(all));
+          await node.until('readiness', ({ ready }) => ready);
+          await writeThrough(node);
+        }
+        for (const node of nodes) await node.kill();
+        const check = [process.execPath, old, 'backup', '--check', storeOf(all)];
+        expect((await runToEnd(check)).code).to.equal(0);
 
-    const container = await startContainer(all);
-    await put(all, [container], 'restored');
-    expect(await caughtUp(container)).to.deep.include({ timeline, problems: [] });
-    await expectKeys(all, [container], ...keys);
-    expect((await runToEnd(check)).stderr).to.include('needs a newer release');
-    const past = await rebuildAt(await all.another(), 'restore', storeOf(all), '--at', at);
-    await expectKeys(all, [past], 'old');
-    const { value } = await all
-      .client({ servers: past.name })
-      .request(JSON.stringify({ op: 'get', key: 'key-1' }));
-    expect(value).to.not.include('key-1');
+        const container = await startContainer(all);
+        await put(all, [container], 'restored');
+        expect(await caughtUp(container)).to.deep.include({ timeline, problems: [] });
+        await expectKeys(all, [container], ...keys);
+        const { stdout, stderr } = await runToEnd(check);
+        expect(stdout + stderr).to.include(release === '0.4.0' ? 'needs a newer release' : 'is restorable');
+        const past = await rebuildAt(await all.another(), 'restore', storeOf(all), '--at', at);
+        await expectKeys(all, [past], 'old');
+        const { value } = await all
+          .client({ servers: past.name })
+          .request(JSON.stringify({ op: 'get', key: 'key-1' }));
+        expect(value).to.not.include('key-1');
+      },
+    );
   });
-});

@@ -56,6 +56,8 @@ export interface TimelineInfo extends ClusterDescription {
   readonly heads?: readonly string[];
   /** The timelines that it does not replace, because they had entries that its cluster lacked. */
   readonly rivals?: readonly string[];
+  /** From release 0.6.0 on: the log hashes at its barrier, which identify late uploads of the entries before it. */
+  readonly log_hashes?: readonly number[];
 }
 
 /** The objects of one unbroken run of a log. Each list is in log order. */

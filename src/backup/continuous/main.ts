@@ -39,6 +39,8 @@ const source: UploadSource = {
   cluster: remote('cluster'),
   read: remote('read'),
   barrier: remote('barrier'),
+  logHash: remote('logHash'),
+  logHashes: remote('logHashes'),
   snapshot: remote('snapshot'),
   hold: remote('hold'),
   release: remote('release'),

@@ -11,7 +11,14 @@ import { DamagedObject } from './envelope.js';
 import { isFork, type History } from './history.js';
 import { attachmentKey, type Timeline } from './layout.js';
 import { hasBackup, type Catalog } from './restore-point.js';
-import { getSegment, readLocal, timeOfLine, type Position } from './segment.js';
+import {
+  getSegment,
+  isCoveredBy,
+  readLocal,
+  timeOfLine,
+  type Position,
+  type SegmentContents,
+} from './segment.js';
 import { isComplete, replaces, writerOf } from './succession.js';
 
 export interface Resumption {
@@ -65,15 +72,19 @@ export async function planUpload(
   // The origin of a cluster that was not rebuilt is only its addresses, which a new cluster may reuse.
   if (parent === undefined || (noted === undefined && !is_rebuilt))
     return firstTimeline(archive, catalog, state);
-  // Members that have joined a restored cluster lack the note of its restore, but know where its log begins.
-  const is_restore_point =
-    history?.path.at(-1)?.after === state.head || history?.end === cluster.before.at(-1)?.entry;
   // The log may have been compacted since an earlier attempt found a difference.
   const has_diverged = attemptsAfter(catalog, parent, cluster).includes('diverged');
-  const is_own = !has_diverged && (history === undefined || is_writer || is_restore_point);
+  const is_own =
+    !has_diverged && (history === undefined || is_writer || isRestorePoint(history, cluster, state));
   return is_own && (found === 'gap' || found === 'damaged')
     ? { reason: found, parent, rivals: ids }
     : { reason: 'diverged', parent, rivals: [...ids, parent.id] };
+}
+
+/** Whether the cluster was restored from the end of `history`. */
+function isRestorePoint({ path, end }: History, { before }: ClusterDescription, { head }: LogState): boolean {
+  // Members that have joined a restored cluster lack the note of its restore, but know where its log begins.
+  return path.at(-1)?.after === head || end === before.at(-1)?.entry;
 }
 
 /** The timeline in the node's note, or a successor that another leader has completed but not announced. */
@@ -147,33 +158,50 @@ async function compare(
 ): Promise<Position | TimelineReason> {
   if (others.some((other) => isFork(history, other))) return 'diverged';
   // A new leader may not have applied all chosen entries yet, and a deposed one cannot pass the barrier.
-  if (history.end > (await source.state()).committed) await source.barrier();
-  const { first, committed, head } = await source.state();
+  if (history.end > (await source.state()).committed) await source.barrier(history.end);
+  const state = await source.state();
+  const { first, committed, head } = state;
   if (history.end > committed) return 'diverged';
-  const { id, attachments } = history.timeline;
-  const listed = new Set(attachments.map(({ key }) => key));
+  const is_restore_point = isRestorePoint(history, await source.cluster(), state);
+  let is_damaged = history.bases.length === 0;
   let next: Position | undefined;
-  try {
-    for (const segment of history.path.toReversed()) {
-      // A restore can start the log at the end of the backup, and leave no entry to compare.
-      const is_restored = next === undefined && segment.end === first && segment.after === head;
-      if (segment.end <= first && !is_restored) break;
-      const { lines, after, cluster } = await getSegment(archive, segment);
-      next ??= { entry: segment.end, hash: after, time_ms: segment.time_ms };
-      const from = Math.max(first, segment.first);
-      const own = await readLocal(source, from, segment.end);
-      if (own.some((line, i) => line !== lines[from - segment.first + i])) return 'diverged';
-      // A listing is not atomic, so only a download proves that an attachment is missing.
-      const unlisted = attachmentsIn({ first: segment.first, lines, cluster }).filter(
-        (one) => !listed.has(attachmentKey(id, one)),
-      );
-      await checkAttachments(archive, id, unlisted);
-      // Other entries can repeat after a rollback, but a timestamp cannot.
-      if (own.some((line) => timeOfLine(line) !== undefined)) break;
+  // A new timeline replaces the intact segments too, so the comparison continues past damaged and missing ones.
+  for (const segment of [history, ...others].flatMap(({ path }) => path.toReversed())) {
+    const contents = await getSegment(archive, segment).catch(ifDamaged);
+    if (contents === undefined) {
+      is_damaged = true;
+      continue;
     }
-  } catch (error) {
-    if (error instanceof DamagedObject) return 'damaged';
-    throw error;
+    const from = Math.max(first, segment.first);
+    const own = await readLocal(source, from, segment.end);
+    if (own.some((line, i) => line !== contents.lines[from - segment.first + i])) return 'diverged';
+    // A restore can start the log at the end of the backup, and leave no entry to compare.
+    if (segment.end > first || (segment.end === first && segment.after === head)) {
+      next ??= { entry: segment.end, hash: contents.after, time_ms: segment.time_ms };
+      is_damaged ||= !(await hasAttachments(archive, history.timeline, contents));
+    }
+    // Other entries can repeat after a rollback, but a timestamp cannot.
+    if (own.some((line) => timeOfLine(line) !== undefined)) break;
+    if (segment.first >= first) continue;
+    // The earlier entries are compacted, so only a log hash can distinguish a gap from a rollback.
+    if (is_restore_point || isCoveredBy(contents, await source.logHashes())) break;
+    return 'diverged';
   }
-  return history.bases.length === 0 ? 'damaged' : (next ?? 'gap');
+  return is_damaged ? 'damaged' : (next ?? 'gap');
+}
+
+/** A listing is not atomic, so only a download proves that an attachment is missing. */
+async function hasAttachments(
+  archive: Archive,
+  { id, attachments }: Timeline,
+  { segment, lines, cluster }: SegmentContents,
+): Promise<boolean> {
+  const listed = new Set(attachments.map(({ key }) => key));
+  const named = attachmentsIn({ first: segment.first, lines, cluster });
+  const unlisted = named.filter((one) => !listed.has(attachmentKey(id, one)));
+  return (await checkAttachments(archive, id, unlisted).then(() => true, ifDamaged)) ?? false;
+}
+
+function ifDamaged(error: unknown): undefined {
+  if (!(error instanceof DamagedObject)) throw error;
 }

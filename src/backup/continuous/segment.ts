@@ -55,6 +55,11 @@ export function hashAt({ segment, before, lines }: SegmentContents, entry: numbe
   return chain(before, lines.slice(0, entry - segment.first));
 }
 
+/** Whether a log with these log hashes is proven to contain the entries of a segment, and all before them. */
+export function isCoveredBy({ cluster }: SegmentContents, log_hashes: readonly number[]): boolean {
+  return cluster?.log_hash !== undefined && log_hashes.includes(cluster.log_hash);
+}
+
 /** See `Segment.time_ms`. */
 function timeOfSegment(previous_ms: number, lines: readonly string[]): number {
   let [last_ms, lowest_ms] = [previous_ms, Infinity];

@@ -7,7 +7,7 @@ import type { Archive } from './archive.js';
 import { DamagedObject } from './envelope.js';
 import { isFork, pathsOf, segmentAt, type History } from './history.js';
 import { infoKey, type Timeline, type TimelineInfo } from './layout.js';
-import { getSegment, timeOfLine, type SegmentContents } from './segment.js';
+import { getSegment, isCoveredBy, timeOfLine, type SegmentContents } from './segment.js';
 
 /** In format 1, a history that was written this shortly before the last write of a later timeline is its rival. */
 const RIVAL_MS = DAY_MS;
@@ -78,7 +78,11 @@ async function outruns(archive: Archive, later: History, old: History): Promise<
   if (tail !== 'hidden') return tail === 'equal';
   // A clone has the same origin and ancestors, but a deposed leader has no write from after the barrier.
   const is_earlier = old.end <= (info.barrier ?? 0) && old.last_ms <= later.timeline.started_ms;
-  return is_earlier && areRelated(later.timeline, other);
+  if (!is_earlier || !areRelated(later.timeline, other)) return false;
+  // Release 0.5.0 recorded no hashes, and its backups must remain restorable as they were.
+  if (info.log_hashes === undefined) return true;
+  const last = old.path.at(-1);
+  return last !== undefined && isCoveredBy(await getSegment(archive, last), info.log_hashes);
 }
 
 /** Like `outruns`, but accepts no hidden entries. */

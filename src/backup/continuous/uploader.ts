@@ -87,7 +87,7 @@ export class Uploader {
     if (rival === undefined) return '';
     const others = more.length > 0 ? `, like ${more.length} more,` : '';
     return (
-      `a restore needs --timeline: timeline ${rival}${others} has writes that this cluster lacks. Restore that ` +
+      `a restore needs --timeline: timeline ${rival}${others} may have writes that this cluster lacks. Compare the two, then restore that ` +
       'timeline, or stop its cluster and move its directory out of the store'
     );
   }
@@ -195,14 +195,14 @@ export class Uploader {
     return cursor;
   }
 
-  async #create({ reason, parent, rivals }: NewTimeline, { timelines }: Catalog): Promise<Cursor> {
+  async #create({ reason, parent, rivals }: NewTimeline, { timelines, latest }: Catalog): Promise<Cursor> {
     const { archive, source } = this;
     const { first } = await source.state();
     // The snapshot precedes the barrier, so the first segment is never empty.
     const initial = await source.snapshot(0, false);
     if (initial === undefined && first > 0)
       throw new Error('the log is compacted, but the node has no snapshot');
-    await source.barrier();
+    await source.barrier(latest.find((one) => one.timeline === parent)?.end ?? 0);
     const { committed: barrier, time_ms } = await source.state();
     const earlier = parent === undefined ? [] : [...(parent.info?.ancestors ?? []), parent.id];
     const ancestors = earlier.filter((id) => timelines.some((one) => one.id === id)).slice(-MAX_ANCESTORS);
@@ -214,6 +214,7 @@ export class Uploader {
       barrier,
       ...replacing(timelines.filter(({ id }) => !rivals.includes(id))),
       rivals,
+      log_hashes: await source.logHashes(),
     };
     const timeline = { ...emptyTimeline(newTimelineId(time_ms)), info };
     await archive.putJson(infoKey(timeline.id), info);
@@ -243,8 +244,10 @@ export class Uploader {
       const { lines, attachments } = limitAttachments({ first, lines: batch, cluster });
       // Release 0.4.0 would skip the chunks with deltas or attachments, and restore an older state.
       if ((cluster.log_format ?? 0) >= ATTACHMENTS_FORMAT) await this.#raiseFormat(cursor);
+      const log_hash = await this.source.logHash(first + lines.length, this.progress?.uploaded ?? 0);
+      const description = { ...cluster, log_hash };
       await this.#putAttachments(cursor, attachments);
-      const { segment, next } = await putSegment(this.archive, timeline.id, cursor.next, lines, cluster);
+      const { segment, next } = await putSegment(this.archive, timeline.id, cursor.next, lines, description);
       timeline.segments.push(segment);
       cursor.next = next;
       if (next.entry >= (timeline.info?.barrier ?? 0)) cursor.needed = segment.first;

@@ -4,6 +4,7 @@ import { assertInvariant } from '../state/invariants.js';
 import type { AgentState } from '../state/state.js';
 import { DIRECTORY_FORMAT, type Configuration } from '../types/configuration.js';
 import type { Entry } from '../types/ids.js';
+import { copyWindows } from '../types/log-hashes.js';
 import type { JournalSummary } from '../types/record.js';
 import { higher } from '../types/round.js';
 import type { Snapshot } from '../types/snapshot.js';
@@ -15,7 +16,7 @@ export function snapshotOf(
   configuration: Configuration,
   answers: Snapshot['answers'],
 ): Snapshot {
-  const { committed: entry, membership, active_version, skips, time } = learner;
+  const { committed: entry, membership, active_version, skips, time, log_hashes = [] } = learner;
   assertInvariant(!learner.is_membership_ahead, 'a snapshot contains the membership as of its entry', {
     entry,
   });
@@ -24,7 +25,16 @@ export function snapshotOf(
     ...(skips.length > 0 && { skips }),
     ...(time !== undefined && { time_ms: time.now_ms }),
   };
-  return { entry, configuration, ...application, membership, ...saveTable(learner.sessions), answers };
+  const backup = log_hashes.length > 0 && { log_hashes: copyWindows(log_hashes) };
+  return {
+    entry,
+    configuration,
+    ...application,
+    ...backup,
+    membership,
+    ...saveTable(learner.sessions),
+    answers,
+  };
 }
 
 /**
@@ -51,6 +61,7 @@ export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapsho
   // A member that runs an older release omits the version from its snapshots.
   learner.active_version = snapshot.active_version ?? learner.active_version;
   learner.skips = snapshot.skips ?? learner.skips;
+  learner.log_hashes = copyWindows(snapshot.log_hashes ?? []);
   const { time_ms } = snapshot;
   if (time_ms !== undefined) learner.time = { began_ms: time_ms, now_ms: time_ms };
   // A recently added agent may know a later membership than the snapshot contains.

@@ -1,5 +1,6 @@
 import { forget } from '../collections/acceptances.js';
 import { configurationOf, DIRECTORY_FORMAT } from '../types/configuration.js';
+import { applyToHashes } from '../types/log-hashes.js';
 import { changeMembers } from '../types/membership.js';
 import { isNoOp, sameDecree, type Decree } from '../types/decree.js';
 import { entry as entryOf, type Entry } from '../types/ids.js';
@@ -146,6 +147,7 @@ function applyEntry(learner: LearnerState, entry: Entry, decree: Decree): Applie
     applyConfiguration(learner, entry, decree);
     applyTime(learner, decree);
   }
+  if (learner.log_hashes !== undefined) applyToHashes(learner.log_hashes, entry, decree);
   return verdict;
 }
 

@@ -4,6 +4,7 @@ import type { Decree } from '../types/decree.js';
 import { EntryMap } from '../collections/entry-map.js';
 import { EntrySet } from '../collections/entry-set.js';
 import { entry as entryOf, type AgentIndex, type Entry, type Round } from '../types/ids.js';
+import type { HashWindow } from '../types/log-hashes.js';
 import type { Membership } from '../types/membership.js';
 import { newSessionTable, type SessionTable } from '../collections/sessions.js';
 
@@ -44,6 +45,8 @@ export interface LearnerState {
   skips: readonly Skip[];
   /** The logged time; undefined until the first time entry. */
   time: LoggedTime | undefined;
+  /** Identifies the log to the continuous backup. Absent in recordings of releases up to 0.5.0. */
+  log_hashes?: HashWindow[];
   /** The number of the last valid configuration entry that was applied. */
   configured: number;
   /** The current membership. */
@@ -99,6 +102,7 @@ export function newLearner(
     active_version: undefined,
     skips: [],
     time: undefined,
+    log_hashes: [],
     configured: 0,
     membership,
     is_membership_ahead,

@@ -1,6 +1,7 @@
 import type { ActiveVersion, Skip } from './app-version.js';
 import type { Configuration } from './configuration.js';
 import type { ClientId, Entry } from './ids.js';
+import type { HashWindow } from './log-hashes.js';
 import type { Membership } from './membership.js';
 import type { PendingAction } from './pending-action.js';
 
@@ -17,6 +18,8 @@ export interface Snapshot {
   readonly skips?: readonly Skip[];
   /** The highest time logged before `entry`, if any. */
   readonly time_ms?: number | undefined;
+  /** Absent without a continuous backup, and in snapshots of releases up to 0.5.0. */
+  readonly log_hashes?: readonly HashWindow[];
   /** The pending alarms and calls, if any. */
   readonly open?: Iterable<PendingAction> | undefined;
   /** Absent for the founding members. */

@@ -26,7 +26,7 @@ import { VERIFICATION_DIRECTORY, type BackupProgress, type UploaderReport } from
 import { DAY_MS, spanText, TIMELINE_PROBLEMS, type BackupProblem, type BackupStatus } from './status.js';
 import { StoreCheck } from './store-check.js';
 import { timestampEntry, withTimestamp } from './timestamp.js';
-import { uploadSource, type UploadSourceOptions } from './upload-source.js';
+import { reserveLogHashes, uploadSource, type UploadSourceOptions } from './upload-source.js';
 import { UploaderProcess } from './uploader-process.js';
 
 const TICK_MS = 100;
@@ -234,6 +234,7 @@ export class NodeBackup {
 
   /** Keeps the uploader running after a leadership transfer, because the successor may be stopping too. */
   beforeStop(): void {
+    if (!this.#is_stopping && this.#has_timeline) reserveLogHashes(this.#node, this.uploaded);
     this.#is_stopping = true;
   }
 

@@ -63,9 +63,9 @@ export function backupText(status: BackupStatus, now_ms: number): string {
 /** The problem to report during the first day of a timeline that was started for this reason. */
 export const TIMELINE_PROBLEMS: Readonly<Record<string, BackupProblem | undefined>> = {
   diverged: {
-    text: "The backup differed from this cluster's log, so a new timeline was started.",
+    text: "The backup differed from this cluster's log or could not be compared with it, so a new timeline was started.",
     advice:
-      'A disk was rolled back, or a copy of this cluster uses the same URL. See "paxosd backup --list".',
+      'A disk may have been rolled back, or a copy of this cluster may use the same URL. See "paxosd backup --list".',
   },
   gap: {
     text: 'The backup has a gap, because it was interrupted for too long or was switched off.',

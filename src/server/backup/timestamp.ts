@@ -8,8 +8,8 @@ import { textOf } from '../../core/types/value.js';
  * session, so every release skips it. A time entry is not used instead, because the first one also enables
  * alarms and calls for all later entries.
  */
-export function timestampEntry(time_ms: number, nonce?: string): Decree {
-  return { ...NO_REQUEST, value: JSON.stringify({ backup_ms: time_ms, nonce }) };
+export function timestampEntry(time_ms: number): Decree {
+  return { ...NO_REQUEST, value: JSON.stringify({ backup_ms: time_ms }) };
 }
 
 /**

@@ -4,6 +4,7 @@ import { formatAddress } from '../../core/types/address.js';
 import { sameDecree, type Decree } from '../../core/types/decree.js';
 import type { Event } from '../../core/types/event.js';
 import { entry as entryOf } from '../../core/types/ids.js';
+import { barrierEntry, hashCovering, hashOfBarrier, WINDOW_ENTRIES } from '../../core/types/log-hashes.js';
 import { writeMembership } from '../../core/types/membership.js';
 import type { Identity } from '../../journal/identity.js';
 import type { AppSource } from '../../net/log/app-stream.js';
@@ -14,7 +15,6 @@ import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
 import type { AttachmentStore } from '../../snapshots/attachment-store.js';
 import type { BackupNote } from './note.js';
 import type { UploadSource } from './protocol.js';
-import { timestampEntry } from './timestamp.js';
 
 /** Small enough that one read does not delay clients. */
 const READ_ENTRIES = 1024;
@@ -69,7 +69,13 @@ export function uploadSource(
       const limit = { entries: Math.min(end - first, READ_ENTRIES), bytes: READ_BYTES };
       return (await entries.readLines(entryOf(first), limit)).bytes;
     },
-    barrier: () => logAndAwait(node, timestampEntry(node.time_ms(), randomHex(8))),
+    barrier: (uploaded) => logAndAwait(node, uploaded),
+    // Responses may wait for the upload, so it does not wait for the barrier. One that is never chosen proves nothing.
+    logHash: (end, uploaded) =>
+      Promise.resolve(
+        hashCovering(learner.log_hashes ?? [], end) ?? hashOfBarrier(proposeBarrier(node, uploaded)),
+      ),
+    logHashes: () => Promise.resolve(learner.log_hashes?.flatMap(({ hashes }) => hashes) ?? []),
     snapshot: (after, may_save) => snapshots.forBackup(entryOf(after), may_save),
     repair: () => snapshots.attachments.verify(),
     hold: (entry) => {
@@ -83,11 +89,24 @@ export function uploadSource(
   };
 }
 
-async function logAndAwait({ state, dispatch }: UploadSourceOptions, decree: Decree): Promise<void> {
-  const { learner, proposer } = state;
+/** Call before a leader stops. Its last upload comes too late for a barrier, and needs room in the window of an earlier one. */
+export function reserveLogHashes(node: UploadSourceOptions, uploaded: number): void {
+  const used = node.state.learner.log_hashes?.at(-1)?.hashes.length ?? WINDOW_ENTRIES;
+  if (used > WINDOW_ENTRIES / 2) proposeBarrier(node, uploaded);
+}
+
+/** Returns a new barrier, which only a leader proposes. */
+function proposeBarrier({ state, dispatch, time_ms }: UploadSourceOptions, uploaded: number): Decree {
+  const decree = barrierEntry(time_ms(), randomHex(8), uploaded);
+  if (state.proposer.term !== undefined) dispatch({ type: 'system-entry', decree });
+  return decree;
+}
+
+async function logAndAwait(node: UploadSourceOptions, uploaded: number): Promise<void> {
+  const { learner, proposer } = node.state;
   let next: number = learner.committed;
   if (proposer.term === undefined) throw new Error('cannot log a timestamp: this node is not the leader');
-  dispatch({ type: 'system-entry', decree });
+  const decree = proposeBarrier(node, uploaded);
   for (let waited_ms = 0; waited_ms < BARRIER_TIMEOUT_MS; waited_ms += BARRIER_POLL_MS) {
     await setTimeout(BARRIER_POLL_MS, undefined, { ref: false });
     for (; next < learner.committed; next++) {

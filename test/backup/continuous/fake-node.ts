@@ -25,6 +25,12 @@ import { checksumOfBlocks } from '../../../src/common/block-checksum.js';
 import { ATTACHMENTS_FORMAT, decreeOfConfiguration } from '../../../src/core/types/configuration.js';
 import { decreeOf, type Decree } from '../../../src/core/types/decree.js';
 import { clientId, entry as entryOf, requestNumber } from '../../../src/core/types/ids.js';
+import {
+  applyToHashes,
+  barrierEntry,
+  hashCovering,
+  type HashWindow,
+} from '../../../src/core/types/log-hashes.js';
 import { firstMembers, writeMembership } from '../../../src/core/types/membership.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import { textOf } from '../../../src/core/types/value.js';
@@ -296,11 +302,26 @@ export class FakeNode implements UploadSource {
     return Promise.resolve(Buffer.from(lines.join('')));
   };
 
-  readonly barrier: UploadSource['barrier'] = () => {
+  readonly barrier: UploadSource['barrier'] = (uploaded) => {
     if (this.is_deposed) return Promise.reject(new Error('not the leader'));
-    this.log.push(timestampEntry(++this.store.time_ms + this.skew_ms, randomBytes(8).toString('hex')));
+    this.log.push(
+      barrierEntry(++this.store.time_ms + this.skew_ms, randomBytes(8).toString('hex'), uploaded),
+    );
     return Promise.resolve();
   };
+
+  logHash: UploadSource['logHash'] = async (end, uploaded) => {
+    if (hashCovering(this.#windows, end) === undefined && !this.is_deposed) await this.barrier(uploaded);
+    return hashCovering(this.#windows, end) ?? 0;
+  };
+
+  logHashes: UploadSource['logHashes'] = () => Promise.resolve(this.#windows.flatMap(({ hashes }) => hashes));
+
+  get #windows(): HashWindow[] {
+    const windows: HashWindow[] = [];
+    for (const [entry, decree] of this.log.entries()) applyToHashes(windows, entry, decree);
+    return windows;
+  }
 
   readonly snapshot: UploadSource['snapshot'] = async (after, may_save) => {
     if ((this.#newest?.entry ?? 0) > after) return this.#newest;

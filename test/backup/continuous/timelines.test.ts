@@ -9,6 +9,8 @@ import { infoKey } from '../../../src/backup/continuous/layout.js';
 import { chooseRestorePoint, readCatalog } from '../../../src/backup/continuous/restore-point.js';
 import { needsKey } from '../../../src/cluster/common/security.js';
 import { describeError } from '../../../src/common/errors.js';
+import { NO_OP } from '../../../src/core/types/decree.js';
+import { MAX_WINDOWS, WINDOW_ENTRIES } from '../../../src/core/types/log-hashes.js';
 import { decreeOfSystemEntry, systemEntryOf } from '../../../src/core/types/system-entry.js';
 import { readIdentity } from '../../../src/journal/identity.js';
 import { noteAtStart } from '../../../src/server/backup/note.js';
@@ -378,6 +380,80 @@ describe('continuous backup: timelines', () => {
     });
   });
 
+  describe('a log that is compacted beyond the end of the backup', () => {
+    /** More entries than follow a barrier with hashes. */
+    const MANY = Array.from({ length: WINDOW_ENTRIES }, () => '');
+
+    async function compactAndUpload(...values: readonly string[]): Promise<void> {
+      node.write(...values);
+      node.first = (await node.save()).entry;
+      node.restartUploader();
+      await node.upload();
+    }
+
+    for (const filler of [[], MANY]) {
+      it(`is a conflict after a rollback of ${filler.length + 1} writes`, async () => {
+        await node.upload('a');
+        const [rolled_back, name] = [node.clone(), node.timeline!];
+        await node.upload(...filler, 'b');
+        node = rolled_back;
+        await compactAndUpload(...filler, 'x', 'y');
+        expect([reason(), await restored({ name })]).to.deep.equal(['diverged', 'ab']);
+        expect(await failure(restored())).to.include(CONFLICT);
+      });
+
+      it(`is a gap after an unacknowledged upload of ${filler.length + 1} writes`, async () => {
+        const deliver = await delaySegment(() => node.upload(...filler, 'a'));
+        deliver();
+        await compactAndUpload(...filler, 'b');
+        expect([reason(), await restored()]).to.deep.equal(['gap', 'ab']);
+      });
+    }
+
+    it('is a gap after any number of successful and failed uploads', async () => {
+      for (let i = 0; i < 2 * MAX_WINDOWS; i++) await node.upload(...MANY);
+      for (let i = 0; i < 2 * MAX_WINDOWS; i++) await delaySegment(() => node.upload(...MANY));
+      await compactAndUpload('a');
+      expect([reason(), await restored()]).to.deep.equal(['gap', 'a']);
+    });
+
+    it('is a gap each time, although the first attempt at each timeline fails', async () => {
+      for (let i = 0; i < 2 * MAX_WINDOWS; i++) {
+        await delaySegment(() => compactAndUpload('a'));
+        await compactAndUpload('b');
+        expect(reason()).to.equal('gap');
+      }
+    });
+
+    it('is a conflict if the snapshot has no log hashes', async () => {
+      node.logHashes = () => Promise.resolve([]);
+      await compactAndUpload('a');
+      expect(await failure(restored())).to.include(CONFLICT);
+    });
+
+    it('is a conflict if the remaining entries match, but include no timestamp', async () => {
+      const rolled_back = node.clone();
+      node.write('a');
+      node.log.push(NO_OP);
+      await node.upload();
+      node = rolled_back;
+      node.write('x');
+      node.first = (await node.save()).entry;
+      node.log.push(NO_OP);
+      await node.upload('y');
+      expect(await failure(restored())).to.include(CONFLICT);
+    });
+
+    it("is a conflict if the original's last upload arrives after the clone's gap", async () => {
+      const clone = node.clone();
+      const deliver = await delaySegment(() => node.upload('a'));
+      node = clone;
+      await compactAndUpload('x', 'y');
+      deliver();
+      expect(await failure(restored())).to.include(CONFLICT);
+    });
+  });
+
   describe('a cluster that lacks uploaded writes', () => {
     for (const rewritten of [[], ['x'], ['x', 'y', 'z']])
       it(`does not replace them after a disk rollback and ${rewritten.length} other writes`, async () => {
@@ -412,6 +488,15 @@ describe('continuous backup: timelines', () => {
         await node.upload('c');
         expect([node.uploader.conflict, await restored()]).to.deep.equal(['', 'abc']);
       });
+
+    it('does not replace them because a later segment is damaged', async () => {
+      const rolled_back = node.clone();
+      await node.upload('a');
+      store.objects.set(await addedSegment(() => node.upload('b')), Buffer.from('damaged'));
+      node = rolled_back;
+      await node.upload('x', 'y', 'z');
+      expect(await failure(restored())).to.include(CONFLICT);
+    });
 
     it('does not replace them if its log is compacted before its new timeline is complete', async () => {
       const rolled_back = node.clone();

@@ -1,6 +1,7 @@
 import type { Address } from '../../../src/core/types/address.js';
 import { decreeOfConfiguration, FORMAT, type Configuration } from '../../../src/core/types/configuration.js';
 import type { Decree } from '../../../src/core/types/decree.js';
+import { applyToHashes, copyWindows, type HashWindow } from '../../../src/core/types/log-hashes.js';
 import { changeMembers, type Member, type Membership } from '../../../src/core/types/membership.js';
 import type { LocalSnapshot } from '../../../src/server/backup/protocol.js';
 import type { Contents, Write } from './data-directory.js';
@@ -43,13 +44,21 @@ export class Cluster {
   leader: Node | undefined;
   /** The highest entry that any node has reported as uploaded. */
   uploaded = 0;
+  readonly #log_hashes: HashWindow[];
+  /** The first entry that `#log_hashes` does not reflect. */
+  #hashed: number;
 
   constructor(
     readonly name: string,
     readonly origin: Origin,
-    contents: Pick<Contents, 'log' | 'attachments' | 'writes' | 'membership' | 'configuration' | 'has_key'>,
+    contents: Pick<
+      Contents,
+      'log' | 'log_hashes' | 'attachments' | 'writes' | 'membership' | 'configuration' | 'has_key'
+    >,
   ) {
     this.log = contents.log.slice();
+    this.#log_hashes = copyWindows(contents.log_hashes);
+    this.#hashed = this.log.length;
     this.writes = [...contents.writes];
     this.attachments = new Map(contents.attachments);
     this.inherited = this.writes.length;
@@ -58,6 +67,13 @@ export class Cluster {
 
   get nodes(): Node[] {
     return this.replicas.flatMap(({ node }) => (node?.is_running ? [node] : []));
+  }
+
+  /** Those at the end of the log. */
+  get log_hashes(): HashWindow[] {
+    for (; this.#hashed < this.log.length; this.#hashed++)
+      applyToHashes(this.#log_hashes, this.#hashed, this.log[this.#hashed]!);
+    return copyWindows(this.#log_hashes);
   }
 
   get format(): number {

@@ -5,6 +5,7 @@ import { checksumOfBlocks } from '../../../src/common/block-checksum.js';
 import { FIRST_FORMAT, type Configuration } from '../../../src/core/types/configuration.js';
 import type { Decree } from '../../../src/core/types/decree.js';
 import type { Entry } from '../../../src/core/types/ids.js';
+import type { HashWindow } from '../../../src/core/types/log-hashes.js';
 import type { Membership } from '../../../src/core/types/membership.js';
 import { textOf } from '../../../src/core/types/value.js';
 import type { Identity } from '../../../src/journal/identity.js';
@@ -35,6 +36,8 @@ export interface Contents {
   readonly first: Entry;
   /** Indexed by entry, and empty below `first`. */
   readonly log: readonly Decree[];
+  /** Those at the end of `log`. */
+  readonly log_hashes: readonly HashWindow[];
   /** The contents of the attachments that `log` names. */
   readonly attachments: ReadonlyMap<string, Buffer>;
   readonly snapshots: readonly LocalSnapshot[];
@@ -43,7 +46,7 @@ export interface Contents {
 
 export async function readContents(subject: Subject, directory: string): Promise<Contents> {
   const source = await subject.readRecoverySource(directory);
-  const { first, membership, configuration } = source.state.learner;
+  const { first, membership, configuration, log_hashes = [] } = source.state.learner;
   const snapshots = source.snapshots.map((name) => ({ name, entry: entryOfName(name) }));
   const saved = first === 0 ? '[]' : readFileSync(appPath(directory, snapshots[0]!.name), 'utf8');
   const writes = JSON.parse(saved.split('\n').at(-1)!) as Write[];
@@ -65,6 +68,7 @@ export async function readContents(subject: Subject, directory: string): Promise
     has_key,
     first,
     log,
+    log_hashes,
     attachments,
     snapshots,
     writes,
@@ -74,7 +78,12 @@ export async function readContents(subject: Subject, directory: string): Promise
 export async function saveSnapshot(
   subject: Subject,
   directory: string,
-  state: { entry: Entry; configuration: Configuration; membership: Membership },
+  state: {
+    entry: Entry;
+    configuration: Configuration;
+    membership: Membership;
+    log_hashes: readonly HashWindow[];
+  },
   writes: readonly Write[],
 ): Promise<LocalSnapshot> {
   const { entry } = state;

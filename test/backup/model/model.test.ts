@@ -43,6 +43,8 @@ const DETECTED_MUTANTS = [
     property: 'attachments',
   },
   { mutant: 'attachment_never_expires', steps: ['raise-format', 'outlive-retention'], property: 'retention' },
+  { mutant: 'gap_without_proof', steps: ['roll-back-disk'], property: 'no-replacement' },
+  { mutant: 'segment_without_log_hash', steps: ['outage'], property: 'restorable' },
 ] as const;
 
 /** Empties the bucket of a running node between two hourly listings. Returns the restored writes, or the error. */

@@ -133,10 +133,10 @@ export class Node {
   }
 
   async saveSnapshot(): Promise<void> {
-    const { committed: entry, membership, configuration } = this.#state.learner;
+    const { committed: entry, membership, configuration, log_hashes = [] } = this.#state.learner;
     const { machine, snapshots } = this.replica;
     if (configuration === undefined || entry <= (snapshots.at(-1)?.entry ?? 0)) return;
-    const state = { entry, membership, configuration };
+    const state = { entry, membership, configuration, log_hashes };
     snapshots.push(
       await saveSnapshot(this.environment.subject, machine.data_dir, state, this.cluster.writes),
     );
@@ -174,14 +174,14 @@ export class Node {
   }
 
   #copyLog(): void {
-    const { log, membership, configuration } = this.cluster;
+    const { log, membership, configuration, log_hashes } = this.cluster;
     for (const [path, bytes] of this.#attachments(
       Math.max(this.#state.learner.committed, this.replica.first),
     )) {
       mkdirSync(dirname(path), { recursive: true });
       writeFileSync(path, bytes);
     }
-    Object.assign(this.#state.learner, { committed: log.length, membership, configuration });
+    Object.assign(this.#state.learner, { committed: log.length, membership, configuration, log_hashes });
   }
 
   /** Elects a leader, copies the log and receives the greetings of the other nodes. */

@@ -125,6 +125,13 @@ const idle: Step = {
   },
 };
 
+async function compactAll(world: World, is_disk_full: boolean): Promise<void> {
+  for (const node of world.nodes) {
+    await world.must(node.process, () => node.saveSnapshot());
+    node.compact(is_disk_full);
+  }
+}
+
 const compact: Step = {
   name: 'compact',
   weight: 2,
@@ -134,10 +141,7 @@ const compact: Step = {
     if (is_disk_full) world.trace('the disks are full, so the log is not retained for the backup');
     await world.write();
     await world.write();
-    for (const node of world.nodes) {
-      await world.must(node.process, () => node.saveSnapshot());
-      node.compact(is_disk_full);
-    }
+    await compactAll(world, is_disk_full);
     await writeSome(world);
   },
 };
@@ -201,6 +205,7 @@ const addMember: Step = {
         entry: replica.first,
         membership: cluster.membership,
         configuration: cluster.configuration!,
+        log_hashes: cluster.log_hashes,
       };
       if (replica.first > 0)
         replica.snapshots.push(await saveSnapshot(world.subject, machine.data_dir, state, cluster.writes));
@@ -327,11 +332,37 @@ const rollBackDisk: Step = {
     );
     checker.clusters.push((world.cluster = copy));
     checker.recordRival();
+    const is_hidden = world.random.chance(0.5);
+    if (is_hidden) world.bucket.fault_rate = 1;
     await world.start();
-    // A rollback that is compacted away before the uploader has seen it is indistinguishable from a gap.
-    const start = world.stored.length;
-    for (let count = world.random.below(4); count > 0; count--) await world.write();
-    await world.run(UPLOAD_LIMIT_MS, () => world.stored.length > start);
+    if (is_hidden) await compactDuringOutage(world);
+    await writeSome(world);
+  },
+};
+
+/** Compacts the log beyond the end of the backup, before an uploader can compare the two. */
+async function compactDuringOutage(world: World): Promise<void> {
+  world.trace('the store is down and the disks are full');
+  for (let count = 2 + world.random.below(3); count > 0; count--) await world.write();
+  await world.run(HEARTBEAT_MS);
+  await compactAll(world, true);
+  world.bucket.fault_rate = 0;
+}
+
+/** A gap must not become a conflict, although no process that knew the end of the backup is left. */
+const outage: Step = {
+  name: 'outage',
+  weight: 1,
+  needs_calm: true,
+  precondition: isBackedUp,
+  async run(world) {
+    await writeAndUpload(world);
+    world.bucket.fault_rate = 1;
+    await writeSome(world);
+    await world.stop(world.nodes, pickSignal(world));
+    await world.start();
+    await compactDuringOutage(world);
+    await writeAndUpload(world);
   },
 };
 
@@ -435,6 +466,8 @@ export function upgradeFrom(release: Subject): Step {
         await world.start();
         await writeSome(world);
       }
+      // The segments of an earlier release have no log hash, so a gap directly after them is a conflict.
+      if (isRunning(world)) await writeAndUpload(world);
     },
   };
 }
@@ -454,6 +487,7 @@ export const STEPS: readonly Step[] = [
   restoreToTime,
   newCluster,
   rollBackDisk,
+  outage,
   loseOneDisk,
   measureRestore,
   outliveRetention,
