@@ -121,6 +121,14 @@ describeWithReleases('faults: clusters restored by earlier releases (needs the G
     },
   );
 
+  for (const release of ['0.2.0', '0.3.0', '0.4.0', '0.5.0'] as const) {
+    itSlow(`take a one-off backup with ${release} that this release restores`, async () => {
+      const all = await cluster({ nodes: 0, app: 'kvapp' });
+      const backup = await backUp(all, await restoredBy(all, release));
+      await expectKeys(all, [await rebuildAt(await all.another(), 'restore', backup)], 'original');
+    });
+  }
+
   for (const release of ['0.2.0', '0.3.0'] as const) {
     itSlow(`grow after an upgrade from ${release} with a voter that could not vote`, async () => {
       const all = await cluster({ nodes: 0, app: 'kvapp' });

@@ -1,5 +1,6 @@
 /**
  * Adds a backup made by this build to test/backup/fixtures. The argument is `database` or `directory`.
+ * A second argument, such as `0.5.0`, selects an earlier release instead.
  * Run it for each release that changes a stored format. Existing fixtures are never replaced.
  */
 import { existsSync } from 'node:fs';
@@ -9,14 +10,18 @@ import { join } from 'node:path';
 import { VERSION } from '../../../src/cluster/common/version.js';
 import { Cluster } from '../../support/cluster.js';
 import { eventually, PROJECT, runToEnd } from '../../support/process.js';
+import { releasedScript, RELEASES, type Release } from '../../support/releases.js';
 import { caughtUp, installNotes, post, separator } from './support.js';
 
 const kind = process.argv[2] === 'directory' ? 'directory' : 'database';
-const archive = `${PROJECT}test/backup/fixtures/${VERSION}-${kind}.tar.gz`;
+const release = process.argv[3] as Release | undefined;
+const version = release === undefined ? VERSION : `${release}-${RELEASES[release]}`;
+const archive = `${PROJECT}test/backup/fixtures/${version}-${kind}.tar.gz`;
 if (existsSync(archive)) throw new Error(`${archive} exists`);
 const cluster = await Cluster.create({ nodes: 1 });
 try {
   const node = cluster.nodes[0]!;
+  if (release !== undefined) node.script = await releasedScript(release);
   const { flags, url } = await installNotes(cluster, 'notes', kind);
   const earlier = Array.from({ length: 10 }, (_, i) => `n${i}`);
   await node.start(...flags, '--snapshot-log-bytes', '2048');
