@@ -1,5 +1,7 @@
 import { execFile } from 'node:child_process';
 import { open } from 'node:fs/promises';
+import { hasCode } from '../common/errors.js';
+import { readFully } from '../common/file-io.js';
 
 const HEADER = 'SQLite format 3\0';
 const PRAGMA = 'PRAGMA integrity_check(1)';
@@ -9,10 +11,9 @@ except sqlite3.DatabaseError as error: print(error)`;
 
 export async function isSqliteFile(path: string): Promise<boolean> {
   const file = await open(path);
-  const { buffer } = await file
-    .read(Buffer.alloc(HEADER.length), 0, HEADER.length, 0)
-    .finally(() => file.close());
-  return buffer.toString('latin1') === HEADER;
+  const buffer = Buffer.alloc(HEADER.length);
+  const length = await readFully(file.fd, buffer, 0).finally(() => file.close());
+  return buffer.toString('latin1', 0, length) === HEADER;
 }
 
 /**
@@ -25,10 +26,14 @@ export async function integrityCheck(path: string): Promise<string | undefined> 
     ['python3', '-I', '-c', PYTHON, path],
     ['sqlite3', '-batch', '-init', '/dev/null', path, PRAGMA],
   ] as const) {
-    const result = await new Promise<string>((resolve) => {
-      execFile(program, words, (_error, stdout, stderr) =>
-        resolve(stdout || (/malformed/.test(stderr) ? stderr : '')),
-      );
+    const result = await new Promise<string>((resolve, reject) => {
+      execFile(program, words, (error, stdout, stderr) => {
+        // A program that was killed, or could not start for lack of resources, is not a missing one.
+        const has_exited = error === null || typeof error.code === 'number';
+        if (has_exited || hasCode(error, 'ENOENT') || hasCode(error, 'EACCES'))
+          resolve(stdout || (/malformed/.test(stderr) ? stderr : ''));
+        else reject(new Error(`cannot check ${path}: ${program} failed with ${error.signal ?? error.code}`));
+      });
     });
     if (/^(no such|unknown function)/.test(result)) return undefined;
     if (result !== '') return result.trim();

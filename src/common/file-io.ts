@@ -1,4 +1,4 @@
-import { read, readSync, statSync, write, writeSync, type PathLike } from 'node:fs';
+import { read, readFile, readSync, statSync, write, writeSync, type PathLike } from 'node:fs';
 import { promisify } from 'node:util';
 import { hasCode } from './errors.js';
 
@@ -38,6 +38,9 @@ export async function readFully(fd: number, buffer: Uint8Array, offset: number |
   }
   return done;
 }
+
+/** Reads a whole file. Unlike this callback version, `readFile` of `node:fs/promises` stops at a short count. */
+export const readWholeFile: (path: PathLike) => Promise<Buffer> = promisify(readFile);
 
 /** Writes all of `bytes`. After an error, any prefix of them may be in the file. */
 export function writeFullySync(fd: number, bytes: Uint8Array, offset: number | null): void {

@@ -1,10 +1,10 @@
 /** Compression and encryption of objects. Without a key, an object is an ordinary gzip file. */
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync, randomBytes } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { constants, gunzip, gzip } from 'node:zlib';
 import { isCompressible } from '../../common/compressible.js';
-import { describeError } from '../../common/errors.js';
+import { describeError, hasCode } from '../../common/errors.js';
+import { readWholeFile } from '../../common/file-io.js';
 import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
 
 /** An encrypted object consists of MAGIC, the key's id, a salt, the ciphertext and the tag. */
@@ -42,7 +42,7 @@ export class WrongKey extends DamagedObject {}
 
 export async function readBackupKey(path: string | undefined): Promise<BackupKey | undefined> {
   if (path === undefined) return undefined;
-  const bytes = await readFile(path).catch((error: unknown) => {
+  const bytes = await readWholeFile(path).catch((error: unknown) => {
     throw new Error(`cannot read the backup key: ${describeError(error)}`);
   });
   if (isUtf16(bytes)) throw new Error(`the backup key ${path} ${UTF16_ERROR}`);
@@ -86,8 +86,15 @@ export async function unseal(name: string, stored: Buffer, key: BackupKey | unde
     const compressed = key === undefined ? stored : decrypt(name, stored, key);
     return await promisify(gunzip)(compressed, { chunkSize: outputBytes(compressed) });
   } catch (error) {
+    if (isOutOfMemory(error)) throw error;
     throw new DamagedObject(name, `is damaged (${describeError(error)})`);
   }
+}
+
+/** The RangeError of a failed allocation has no code, unlike that of an invalid argument. */
+function isOutOfMemory(error: unknown): boolean {
+  if (error instanceof RangeError && !('code' in error)) return true;
+  return hasCode(error, 'Z_MEM_ERROR') || hasCode(error, 'ERR_MEMORY_ALLOCATION_FAILED');
 }
 
 /** One output buffer saves a copy. The size in the gzip trailer is unverified, so it is bounded. */

@@ -4,6 +4,7 @@ import { constants } from 'node:fs';
 import { mkdir, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { checksumOfBlocks } from '../../common/block-checksum.js';
+import { readFully, writeFully } from '../../common/file-io.js';
 import { changedRuns, nextData, nextRead } from '../../common/holes.js';
 import { disk } from '../../journal/storage.js';
 import type { LocalSnapshot } from '../../server/backup/protocol.js';
@@ -132,7 +133,7 @@ class ManifestWriter {
       let checksum = 0n;
       for (let at = 0; at < size;) {
         const bytes = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, size - at));
-        if ((await file.read(bytes, 0, bytes.length, at)).bytesRead < bytes.length)
+        if ((await readFully(file.fd, bytes, at)) < bytes.length)
           throw new Error(`the local snapshot file ${path} changed during its upload`);
         if (object !== undefined) checksum ^= checksumOfBlocks(bytes, at);
         // The other files change with every snapshot, and would waste space in a shared chunk.
@@ -243,9 +244,10 @@ export async function downloadSnapshot(
     const file = await open(join(snapshots_dir, path), constants.O_WRONLY | constants.O_CREAT, 0o640);
     try {
       let end = 0;
-      for (const [start, run] of changedRuns(bytes, at))
-        for (end = start; end < start + run.length;)
-          end += (await file.write(run, end - start, start + run.length - end, end)).bytesWritten;
+      for (const [start, run] of changedRuns(bytes, at)) {
+        await writeFully(file.fd, run, start);
+        end = start + run.length;
+      }
       if (is_last && end < at + bytes.length) await file.truncate(at + bytes.length);
     } finally {
       await file.close();

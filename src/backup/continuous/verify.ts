@@ -1,10 +1,10 @@
 import { fork } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { once } from 'node:events';
-import { createReadStream } from 'node:fs';
-import { mkdir, rm } from 'node:fs/promises';
+import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { packageDirectory } from '../../cluster/common/version.js';
+import { readFully } from '../../common/file-io.js';
 import { spareBytes } from '../../server/backup/disk-space.js';
 import { readRecoverySource } from '../recovery-source.js';
 import type { Archive } from './archive.js';
@@ -89,7 +89,16 @@ async function replay(backup: string, directory: string): Promise<string> {
 async function isSameState(path: string, { name, files, chunks }: Manifest): Promise<boolean> {
   const parts = files.find((file) => file.path === `${name}.app`)?.parts ?? [];
   const hashes: string[] = [];
-  for await (const bytes of createReadStream(path, { highWaterMark: CHUNK_BYTES }))
-    hashes.push(hash('sha256', bytes as Buffer));
+  const chunk = Buffer.allocUnsafe(CHUNK_BYTES);
+  const file = await open(path);
+  try {
+    for (;;) {
+      const length = await readFully(file.fd, chunk, null);
+      if (length === 0) break;
+      hashes.push(hash('sha256', chunk.subarray(0, length)));
+    }
+  } finally {
+    await file.close();
+  }
   return hashes.join() === parts.map(([index]) => chunks[index]?.sha256).join();
 }

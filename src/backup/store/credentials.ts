@@ -1,10 +1,9 @@
 /** S3 credentials. No source uses the network; for an instance role, configure a command. */
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-import { describeError } from '../../common/errors.js';
+import { describeError, hasCode } from '../../common/errors.js';
+import { pathExists, readWholeFile } from '../../common/file-io.js';
 import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
 import { splitWords } from '../../process/shell-words.js';
 import { StoreError } from './object-store.js';
@@ -105,7 +104,7 @@ async function load(env: Environment): Promise<S3Credentials> {
   const aws = fromVariables(env, 'AWS_');
   if (aws !== undefined) return aws;
   const shared = env['AWS_SHARED_CREDENTIALS_FILE'] || (home && join(home, '.aws', 'credentials'));
-  if (shared && existsSync(shared)) return fromFile(shared, profile);
+  if (shared && mayExist(shared)) return fromFile(shared, profile);
   throw unavailable(
     'none are configured. Set PAXOSD_S3_ACCESS_KEY_ID and PAXOSD_S3_SECRET_ACCESS_KEY, ' +
       'PAXOSD_S3_CREDENTIALS_FILE or PAXOSD_S3_CREDENTIALS_COMMAND',
@@ -129,9 +128,18 @@ function fromVariables(env: Environment, prefix: string): S3Credentials | undefi
   return checked(`${prefix}ACCESS_KEY_ID and ${prefix}SECRET_ACCESS_KEY`, id, secret, token);
 }
 
+/** If that is unknown, reading the file reports the cause. A service may have no access to its home directory at all. */
+function mayExist(path: string): boolean {
+  try {
+    return pathExists(path);
+  } catch (error) {
+    return !hasCode(error, 'EACCES');
+  }
+}
+
 /** Reads the format of `~/.aws/credentials`, also with the syntax of shell variables, or the JSON of `credential_process`. */
 async function fromFile(path: string, profile: string): Promise<S3Credentials> {
-  const bytes = await readFile(path).catch((error: unknown) => {
+  const bytes = await readWholeFile(path).catch((error: unknown) => {
     throw unavailable(describeError(error));
   });
   if (isUtf16(bytes)) throw unavailable(`${path} ${UTF16_ERROR}`);

@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { link, mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { link, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
 import { describeError, errorCode, hasCode } from '../../common/errors.js';
+import { readWholeFile } from '../../common/file-io.js';
 import {
   checkKey,
   noRequests,
@@ -39,6 +40,8 @@ export async function createStoreDirectory(path: string): Promise<boolean> {
 export class DirectoryStore implements ObjectStore {
   readonly is_directory = true;
   readonly requests = noRequests();
+  /** The directories whose flush has failed. Their new names are visible, but may not be durable. */
+  readonly #unflushed = new Set<string>();
 
   constructor(readonly url: string) {}
 
@@ -46,7 +49,8 @@ export class DirectoryStore implements ObjectStore {
     return this.#run('put', key, options, async () => {
       const path = join(this.url, checkKey(key));
       const directory = dirname(path);
-      if (key.includes('/')) await createSubdirectory(directory);
+      if (key.includes('/') && (await createSubdirectory(directory))) await this.#flush(dirname(directory));
+      await this.#repeatFlushes();
       const temporary = join(directory, TEMPORARY + randomBytes(8).toString('hex'));
       try {
         const file = await open(temporary, 'wx', 0o640);
@@ -55,20 +59,20 @@ export class DirectoryStore implements ObjectStore {
           .then(() => file.sync())
           .finally(() => file.close());
         await (options.if_absent ? link : rename)(temporary, path);
+        await this.#flush(directory);
       } catch (error) {
         if (options.if_absent && hasCode(error, 'EEXIST')) return 'exists';
         throw error;
       } finally {
         await rm(temporary, { force: true });
       }
-      await syncDirectory(directory);
       return 'stored';
     });
   }
 
   get(key: string, options: RequestOptions = {}): Promise<Buffer | undefined> {
     return this.#run('get', key, options, async () => {
-      const body = await readFile(join(this.url, checkKey(key))).catch(ifMissing);
+      const body = await readWholeFile(join(this.url, checkKey(key))).catch(ifMissing);
       if (body === undefined) await stat(this.url);
       return body;
     });
@@ -79,12 +83,29 @@ export class DirectoryStore implements ObjectStore {
       const objects: StoredObject[] = [];
       await stat(this.url);
       await this.#walk('', prefix, objects);
+      await this.#repeatFlushes();
       return { objects: objects.sort((a, b) => (a.key < b.key ? -1 : 1)), date_ms: Date.now() };
     });
   }
 
   delete(key: string, options: RequestOptions = {}): Promise<void> {
     return this.#run('delete', key, options, () => rm(join(this.url, checkKey(key)), { force: true }));
+  }
+
+  async #flush(directory: string): Promise<void> {
+    try {
+      await syncDirectory(directory);
+    } catch (error) {
+      this.#unflushed.add(directory);
+      throw error;
+    }
+  }
+
+  async #repeatFlushes(): Promise<void> {
+    for (const directory of this.#unflushed) {
+      await syncDirectory(directory).catch(ifMissing);
+      this.#unflushed.delete(directory);
+    }
   }
 
   async #walk(directory: string, prefix: string, objects: StoredObject[]): Promise<void> {
@@ -139,14 +160,15 @@ function ifMissing(error: unknown): undefined {
   if (!hasCode(error, 'ENOENT')) throw error;
 }
 
-async function createSubdirectory(path: string): Promise<void> {
+/** Returns whether it was missing. */
+async function createSubdirectory(path: string): Promise<boolean> {
   try {
     await mkdir(path, { mode: 0o750 });
   } catch (error) {
-    if (hasCode(error, 'EEXIST')) return;
+    if (hasCode(error, 'EEXIST')) return false;
     throw error;
   }
-  await syncDirectory(dirname(path));
+  return true;
 }
 
 async function syncDirectory(path: string): Promise<void> {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
+import { readWholeFile } from '../../common/file-io.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { memberAt } from '../../core/types/membership.js';
@@ -37,7 +37,10 @@ export class MemberSettings {
   async open(): Promise<void> {
     const { key_file } = this.options.backup ?? {};
     if (key_file === undefined) return;
-    const secret = await readFile(key_file, 'latin1').catch(() => '');
+    const secret = await readWholeFile(key_file).then(
+      (bytes) => bytes.toString('latin1'),
+      () => '',
+    );
     this.#own = { ...this.#own, key: digest(`paxosd-backup-key ${secret.trim()}`) };
   }
 

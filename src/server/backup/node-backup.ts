@@ -80,6 +80,8 @@ export class NodeBackup {
   readonly #listeners = new Set<(uploaded: Entry) => void>();
   #note: BackupNote = {};
   #noting: Promise<void> = Promise.resolve();
+  /** The time at which a failed write of the note is repeated. */
+  #note_retry_ms = Infinity;
   #progress = NO_PROGRESS;
   #error = '';
   #logged: readonly string[] = [];
@@ -288,6 +290,7 @@ export class NodeBackup {
     this.#timer = undefined;
     this.#check?.stop();
     await this.#endUploader();
+    if (this.#note_retry_ms < Infinity) this.#writeNote();
     await this.#noting;
   }
 
@@ -318,6 +321,7 @@ export class NodeBackup {
     else this.#check?.reset();
     if (now_ms - this.#confirmed.at_ms >= CONFIRM_MS && this.uploaded !== this.#confirmed.uploaded)
       void this.#confirmTimeline();
+    if (now_ms >= this.#note_retry_ms) this.#writeNote();
     this.#logProblems();
     this.#ping(now_ms);
     this.#warnAboutRestore();
@@ -429,12 +433,21 @@ export class NodeBackup {
   }
 
   #setNote(note: BackupNote): void {
-    const { options, log } = this.#node;
     if (JSON.stringify(note) === JSON.stringify(this.#note)) return;
     this.#note = note;
+    this.#writeNote();
+  }
+
+  /** The file is replaced whole, so a failed write can be repeated. */
+  #writeNote(): void {
+    const { options, log, now_ms } = this.#node;
+    this.#note_retry_ms = Infinity;
     this.#noting = this.#noting
-      .then(() => writeBackupNote(options.data_dir, note))
-      .catch((error: unknown) => log('warn', 'backup-problem', describeError(error)));
+      .then(() => writeBackupNote(options.data_dir, this.#note))
+      .catch((error: unknown) => {
+        this.#note_retry_ms = now_ms() + RETRY_MAX_MS;
+        log('warn', 'backup-problem', describeError(error));
+      });
   }
 
   /** The current problems, by a key that stays the same while a problem lasts. */

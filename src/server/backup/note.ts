@@ -1,6 +1,7 @@
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { disk } from '../../journal/storage.js';
+import { hasCode } from '../../common/errors.js';
+import { readWholeFile } from '../../common/file-io.js';
+import { disk, unreadable } from '../../journal/storage.js';
 
 /** A node's record of its backup. Whether it may continue a timeline also depends on a comparison with its log. */
 export interface BackupNote {
@@ -18,7 +19,7 @@ export interface BackupNote {
   readonly was_interrupted?: boolean;
   /**
    * The first timeline of a cluster that an operator has restored or recovered replaces the backup in the store. This
-   * is false if the cluster has had its first timeline in another store.
+   * is false if the cluster has had its first timeline in another store, or if its note was damaged.
    */
   readonly may_replace?: boolean;
 }
@@ -33,12 +34,16 @@ export function noteAtStart(note: BackupNote, url: string | undefined): BackupNo
 
 export const NOTE_FILE = 'backup.json';
 
-/** Returns an empty note if the file is missing or damaged. */
+/** Returns an empty note if the file is missing, and rejects if it is unreadable. */
 export async function readBackupNote(data_dir: string): Promise<BackupNote> {
+  const path = join(data_dir, NOTE_FILE);
   try {
-    return { ...(JSON.parse(await readFile(join(data_dir, NOTE_FILE), 'utf8')) as BackupNote) };
-  } catch {
-    return {};
+    return { ...(JSON.parse((await readWholeFile(path)).toString()) as BackupNote) };
+  } catch (error) {
+    if (hasCode(error, 'ENOENT')) return {};
+    // An empty note would entitle a cluster that was once restored to replace every timeline.
+    if (error instanceof SyntaxError) return { may_replace: false };
+    throw unreadable(path, error);
   }
 }
 

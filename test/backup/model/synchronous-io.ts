@@ -73,7 +73,11 @@ const PATH_CALLS = Object.fromEntries(
 );
 
 export const SYNCHRONOUS_MODULES: Readonly<Record<string, object>> = {
-  'node:fs': { ...fs, statfsSync: statfs, ...mapCalls({ ...DESCRIPTOR_CALLS, open }, forPromisify) },
+  'node:fs': {
+    ...fs,
+    statfsSync: statfs,
+    ...mapCalls({ ...DESCRIPTOR_CALLS, open, readFile: fs.readFileSync }, forPromisify),
+  },
   'node:fs/promises': mapCalls({ ...PATH_CALLS, statfs, open: openHandle }, asPromise),
   'node:zlib': {
     ...zlib,
