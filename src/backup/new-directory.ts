@@ -1,15 +1,17 @@
 import { randomBytes } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { readdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import { pathExists } from '../common/file-io.js';
+import { removePartialOutput } from '../common/partial-output.js';
 import { configurationOf, FIRST_FORMAT, formatFor } from '../core/types/configuration.js';
 import type { Decree } from '../core/types/decree.js';
 import { entry as entryOf, type AgentIndex, type Entry, type Round } from '../core/types/ids.js';
 import {
   HARMLESS_NAMES,
-  membersOf,
   initialise,
+  membersOf,
   readIdentity,
+  type Identity,
   type InitialiseOptions,
 } from '../journal/identity.js';
 import { JournalError } from '../journal/journal-error.js';
@@ -54,6 +56,8 @@ export class NewDirectory {
   readonly #attachments = new Set<string>();
   #onDrain: (() => void)[] = [];
   readonly #cancelCleanup: () => void;
+  /** The paths to which `publish` has moved files. */
+  readonly #published: string[] = [];
 
   private constructor(
     readonly directory: string,
@@ -77,27 +81,38 @@ export class NewDirectory {
     const is_present = await requireEmptyTarget(path);
     const part = join(is_present ? path : dirname(path), stagingName(path));
     await requireEmpty(part, 'It belongs to an earlier or running attempt. Remove it if none is running.');
-    await initialise(part, options);
-    const identity = await readIdentity(part);
-    const snapshots = await Snapshots.open({
-      storage: disk,
-      directory: part,
-      randomSuffix: () => randomBytes(4).toString('hex'),
-      log: ignore,
-    });
-    const made = new NewDirectory(path, part, source ?? membersOf(identity).self, snapshots);
-    made.#journal = await openJournal({
-      directory: part,
-      agents: identity.agents,
+    let made: NewDirectory | undefined;
+    try {
+      await initialise(part, options);
+      const identity = await readIdentity(part);
+      const snapshots = await Snapshots.open({
+        storage: disk,
+        directory: part,
+        randomSuffix: () => randomBytes(4).toString('hex'),
+        log: ignore,
+      });
+      made = new NewDirectory(path, part, source ?? membersOf(identity).self, snapshots);
+      await made.#open(identity);
+      return made;
+    } catch (error) {
+      // A concurrent attempt has created the staging directory since the check.
+      if (hasCode(error, 'not-empty') || hasCode(error, 'in-use')) throw error;
+      throw made === undefined ? removePartialOutput([part], error) : await made.discard(error);
+    }
+  }
+
+  async #open({ agents }: Identity): Promise<void> {
+    this.#journal = await openJournal({
+      directory: this.part,
+      agents,
       onRecord: ignore,
-      onDurable: () => made.#wakeWaiters(),
+      onDurable: () => this.#wakeWaiters(),
       onFailure: (error) => {
-        made.#failure = error;
-        made.#wakeWaiters();
+        this.#failure = error;
+        this.#wakeWaiters();
       },
       log: ignore,
     });
-    return made;
   }
 
   get next(): Entry {
@@ -121,7 +136,9 @@ export class NewDirectory {
   }
 
   async drained(): Promise<void> {
-    if (this.isFull) await new Promise<void>((resolve) => this.#onDrain.push(resolve));
+    // A journal that has failed never drains. The next `append` or `finish` reports the failure.
+    if (this.isFull && this.#failure === undefined)
+      await new Promise<void>((resolve) => this.#onDrain.push(resolve));
   }
 
   /**
@@ -165,10 +182,10 @@ export class NewDirectory {
   }
 
   /** Commits all entries and closes the journal. `used` is the round that the new member treats as spent. */
-  async finish(used?: Round): Promise<void> {
+  async finish(used: Round): Promise<void> {
     const log = this.#log;
     log.append({ verdict: 'committed', committed: this.#next });
-    if (used !== undefined) log.append({ verdict: 'used', round: used, entry: this.#next });
+    log.append({ verdict: 'used', round: used, entry: this.#next });
     await log.close();
     if (this.#failure !== undefined) throw this.#failure;
   }
@@ -180,22 +197,29 @@ export class NewDirectory {
     if (dirname(part) === directory) {
       const [identity, temporary] = [identityPath(directory), identityPath(part)];
       for (const name of await readdir(part))
-        if (name !== basename(identity)) await rename(join(part, name), join(directory, name));
+        if (name !== basename(identity)) await this.#move(join(part, name), join(directory, name));
       await disk.syncDirectory(directory);
       // The identity file comes last, because it makes the directory valid.
-      await rename(temporary, identity);
+      await this.#move(temporary, identity);
       await rmdir(part);
       await disk.syncDirectory(directory);
     } else {
-      await rename(part, directory);
+      await this.#move(part, directory);
       await disk.syncDirectory(dirname(directory));
     }
   }
 
-  async discard(): Promise<void> {
+  async #move(from: string, to: string): Promise<void> {
+    await rename(from, to);
+    this.#published.push(to);
+  }
+
+  /** Removes all files, including those of a failed `publish`. Returns the error to report for `cause`. */
+  async discard(cause: unknown): Promise<unknown> {
     await this.#journal?.close().catch(ignore);
-    await rm(this.part, { recursive: true, force: true });
+    const error = removePartialOutput([this.part, ...this.#published], cause);
     this.#cancelCleanup();
+    return error;
   }
 }
 
@@ -207,7 +231,7 @@ export async function removeInterruptedRestore(directory: string): Promise<void>
   const part = join(directory, stagingName(directory));
   const scratch = (await readdir(directory)).filter((name) => name.startsWith(SCRATCH_PREFIX));
   // The directory was empty when the staging began, and `publish` moves the identity file last.
-  const is_unpublished = existsSync(identityPath(part)) && !existsSync(identityPath(directory));
+  const is_unpublished = pathExists(identityPath(part)) && !pathExists(identityPath(directory));
   const moved = [
     journalPath(directory),
     snapshotsPath(directory),

@@ -1,8 +1,8 @@
 import { randomBytes, randomInt } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeError } from '../common/errors.js';
+import { pathExists } from '../common/file-io.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { mayBegin } from '../core/types/app-version.js';
 import { CLUSTER_NAME_BYTES, configurationOf, formatAfterSnapshot } from '../core/types/configuration.js';
@@ -178,15 +178,14 @@ export async function rebuild(
     const warning = startWarning({ ...best, snapshots: snapshots.map(([, name]) => name) });
     return { member, entries: made.next, warning };
   } catch (error) {
-    await made.discard();
-    throw error;
+    throw await made.discard(error);
   }
 }
 
 /** Takes over the verified objects of a download, so that `copySnapshotFiles` finds none missing. */
 async function moveObjects(directory: string, made: NewDirectory): Promise<void> {
   const [from, to] = [objectsPath(directory), objectsPath(made.part)];
-  if (!existsSync(from)) return;
+  if (!pathExists(from)) return;
   await made.snapshots.makeDirectory();
   await rename(from, to);
   await flushFiles(to, await readdir(to), (name) => join(to, name));

@@ -49,13 +49,15 @@ export interface RecoverySource {
 export interface SourceOptions extends Pick<RecoverySource, 'is_temporary'> {
   /** Set if the caller verifies the contents of snapshot objects when it uses them. */
   readonly skips_objects?: boolean;
+  /** Set if the caller reports that a backup may lack entries, so that its intact part can be used. */
+  readonly accepts_incomplete?: boolean;
 }
 
 /** Reads and verifies a directory's snapshots and journal. Rejects if its node is running. */
 export async function readRecoverySource(
   directory: string,
   progress = NO_PROGRESS,
-  { is_temporary = false, skips_objects = false }: SourceOptions = {},
+  { is_temporary = false, skips_objects = false, accepts_incomplete = false }: SourceOptions = {},
 ): Promise<RecoverySource> {
   const identity = await readIdentity(directory);
   // No node uses a backup, and it may be on a read-only file system.
@@ -82,12 +84,8 @@ export async function readRecoverySource(
     }
     if (base.first > 0 && snapshots.length === 0) throw withoutSnapshot(directory, base.first, faults);
     const index = new EntryIndex();
-    const contents = {
-      index,
-      base,
-      segments: new SegmentIndex(),
-      summary: new JournalSummaryBuilder(base.before),
-    };
+    const summary = new JournalSummaryBuilder(base.before);
+    const contents = { index, base, segments: new SegmentIndex(), summary };
     const attachments = new AttachmentCheck(directory, identity);
     const onRecord = (record: JournalRecord): void => {
       recover(state, record);
@@ -95,6 +93,7 @@ export async function readRecoverySource(
     };
     const onProgress = progress.of('checking the log');
     await readRecords({ storage: disk, directory, identity, ...contents, onRecord, onProgress });
+    if (identity.is_backup && !accepts_incomplete) requireEnd(directory, state);
     // A node also installs a snapshot that it received just before a crash.
     if (newest !== undefined && newest.snapshot.entry > state.learner.committed) {
       install(state, newest.snapshot);
@@ -186,6 +185,13 @@ async function verifySnapshot(
     return fault.message + (more.length > 0 ? `, and ${more.length} more are unusable` : '');
   for (const object of unread) verified.add(objectName(object));
   return contents;
+}
+
+/** The journal's reader takes a damaged end for a torn write. Only the last record of a backup has a used round. */
+function requireEnd(directory: string, { proposer, learner }: AgentState): void {
+  if (proposer.used >= 0) return;
+  const text = `The backup ${directory} is incomplete: its log is missing or damaged from entry ${learner.committed} on. Use another backup, or "paxosd recover" for the earlier entries.`;
+  throw new JournalError('missing', text, directory);
 }
 
 function withoutSnapshot(directory: string, first: Entry, faults: readonly string[]): JournalError {

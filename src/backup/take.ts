@@ -1,4 +1,4 @@
-import { describeError } from '../common/errors.js';
+import { describeError, hasCode } from '../common/errors.js';
 import { formatAddress, nameOf, type Address } from '../core/types/address.js';
 import { formatAfterSnapshot } from '../core/types/configuration.js';
 import type { Decree } from '../core/types/decree.js';
@@ -82,8 +82,7 @@ export async function takeBackup(
     await made.publish();
     return found;
   } catch (error) {
-    await made.discard();
-    throw error;
+    throw await made.discard(error);
   }
 }
 
@@ -126,11 +125,18 @@ async function addVersionSnapshot(made: NewDirectory, source: Source): Promise<E
     try {
       await copySnapshot({ ...peer, credentials, least, transfer, signal });
       return entryOf(Math.max(...(await entriesOfSnapshots(disk, made.part))));
-    } catch {
+    } catch (error) {
       await transfer.abort();
+      if (isLocalFailure(error)) throw error;
     }
   }
   return entryOf(0);
+}
+
+/** A failure of this machine's disk does not show that the member lacks a snapshot. Network errors arrive as plain text. */
+function isLocalFailure(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  return hasCode(error, 'unreadable') || 'syscall' in error || isLocalFailure(error.cause);
 }
 
 function newTransfer(made: NewDirectory, source: Source): SnapshotTransfer {

@@ -117,7 +117,7 @@ describe('attachments in copies of a data directory', () => {
       made.append(RAISE);
       expect(() => made.append(DECREES[0]!)).to.throw('cannot copy entry 1 without its attachment');
     } finally {
-      await made.discard();
+      await made.discard(undefined);
     }
   });
 

@@ -189,7 +189,7 @@ describe('a rebuilt cluster', () => {
         const about = { entry: entry(5), configuration, floor: 0, sessions: [], answers: [] };
         await snapshots.finish(draft, { ...about, time_ms: 1_000 });
         await made.startAfterSnapshot(entry(5), format);
-        await made.finish();
+        await made.finish(round(0));
         const one = await readRecoverySource(part);
         await rebuild([one], self, join(directory, 'new'));
         await one.close();

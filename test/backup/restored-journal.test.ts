@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import { NewDirectory } from '../../src/backup/new-directory.js';
 import { decreeOfConfiguration, DIRECTORY_FORMAT } from '../../src/core/types/configuration.js';
+import { round } from '../../src/core/types/ids.js';
 import { firstMembers } from '../../src/core/types/membership.js';
 import { decree } from '../journal/support.js';
 import { usePair } from '../keep/directory/support.js';
@@ -18,7 +19,7 @@ async function writeBackup(directory: string, log: readonly string[]): Promise<v
   const app = { version: 'kept-1' };
   made.append(decreeOfConfiguration({ no: 1, cluster: 'c'.repeat(32), format: DIRECTORY_FORMAT, app }));
   for (const [i, value] of log.entries()) made.append(decree(value, 1, i + 1));
-  await made.finish();
+  await made.finish(round(0));
   await made.publish();
 }
 

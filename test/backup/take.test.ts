@@ -17,6 +17,7 @@ import { attachmentsPath, newAttachmentName } from '../../src/snapshots/attachme
 import { Snapshots } from '../../src/snapshots/snapshots.js';
 import { encodeMessage } from '../../src/wire/codec/codec.js';
 import { decree } from '../journal/support.js';
+import { useSystemFaults } from '../support/system-faults.js';
 
 const AT = entry(5);
 
@@ -54,6 +55,55 @@ async function snapshotIn(directory: string, format = 2): Promise<LogResponse[]>
 }
 
 describe('taking a backup', () => {
+  const faults = useSystemFaults();
+
+  it("fails if it cannot store the snapshot of the application's version", async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'paxosd-take-'));
+    const upgrade = decreeOfConfiguration({
+      no: 1,
+      cluster: 'c'.repeat(32),
+      format: 3,
+      app: { version: 'v2', from: AT },
+    });
+    const last: LogResponse = {
+      type: MessageType.LogResponse,
+      request: upgrade,
+      entry: AT,
+      value: upgrade.value,
+    };
+    const streams = [[...entries(0, AT), last], await snapshotIn(join(directory, 'member'))];
+    const agents = [{ address: '127.0.0.1', port: '7001' }];
+    const server = createServer((socket: Socket) => {
+      const lines = streams.shift()!.map((message) => `${encodeMessage(message, agents[0])}\n`);
+      socket.on('error', () => undefined);
+      socket.once('data', () => socket.end(lines.join('')));
+    });
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    try {
+      const node = { address: '127.0.0.1', port: String((server.address() as AddressInfo).port) };
+      const about = { agents, membership: firstMembers(agents), cluster: undefined, round: round(1) };
+      const source = {
+        ...about,
+        node,
+        address: agents[0]!,
+        member: 1,
+        committed: entry(AT + 1),
+        is_all: true,
+      };
+      faults().arm({
+        kind: 'ENOSPC',
+        is_lasting: true,
+        skipped: 0,
+        only: (_call, path) => path.endsWith('.app'),
+      });
+      expect(await takeBackup(source, join(directory, 'copy')).then(String, String)).to.include('ENOSPC');
+      expect(await readdir(directory)).to.deep.equal(['member']);
+    } finally {
+      server.close();
+      await rm(directory, { recursive: true });
+    }
+  });
+
   it('fetches each attachment, and continues from a snapshot if one is gone', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'paxosd-take-'));
     const parts = await snapshotIn(join(directory, 'member'), ATTACHMENTS_FORMAT);

@@ -85,8 +85,7 @@ export async function download(archive: Archive, directory: string, options: Dow
     if (info.has_key) await writeKeyMarker(made.part);
     await made.publish();
   } catch (error) {
-    await made.discard();
-    throw explainDamage(error, history);
+    throw await made.discard(explainDamage(error, history));
   }
 }
 

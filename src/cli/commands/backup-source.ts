@@ -1,6 +1,5 @@
 /** Opens a one-off or continuous backup for `restore`, `backup --check` and `start --restore-if-empty`. */
-import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { removeOnSignal } from '../../backup/cleanup-on-signal.js';
 import { Archive } from '../../backup/continuous/archive.js';
@@ -9,6 +8,8 @@ import { chooseRestorePoint, readCatalog, type RestorePoint } from '../../backup
 import { isComplete } from '../../backup/continuous/succession.js';
 import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
 import type { RetryPolicy } from '../../backup/store/s3-store.js';
+import { pathExists } from '../../common/file-io.js';
+import { tryRemove } from '../../common/partial-output.js';
 import { OptionError } from '../../index.js';
 import { SCRATCH_PREFIX } from '../../backup/new-directory.js';
 import { identityPath } from '../../journal/segment.js';
@@ -42,12 +43,12 @@ const RETRIES: RetryPolicy = {
 };
 
 export function isOneOffBackup(text: string): boolean {
-  return existsSync(identityPath(text));
+  return !text.startsWith('s3://') && pathExists(identityPath(text));
 }
 
 export function openArchive(text: string, { backupKey }: SourceFlags): Promise<Archive> {
   const url = storeUrl(text, 'the backup');
-  if (!url.startsWith('s3:') && !existsSync(url))
+  if (!url.startsWith('s3:') && !pathExists(url))
     throw new CommandFailure(`${text} does not exist; create one with "paxosd backup" or --backup-to`);
   return Archive.open(url, backupKey, RETRIES);
 }
@@ -78,10 +79,10 @@ export async function withBackup<T>(
       `--at, --timeline and --backup-key need a continuous backup, but ${text} is a single copy`,
     );
   const archive = is_one_off ? undefined : await openArchive(text, flags);
-  const progress = commandProgress();
   await mkdir(parent, { recursive: true });
   const scratch = await mkdtemp(join(resolve(parent), SCRATCH_PREFIX));
   const cancelCleanup = removeOnSignal(scratch);
+  const progress = commandProgress();
   try {
     const directory = archive === undefined ? text : join(scratch, 'backup');
     const point =
@@ -95,18 +96,26 @@ export async function withBackup<T>(
         throw new CommandFailure(`${text} is a data directory, not a backup; see "paxosd recover --help"`);
       return await use({ source, point, scratch, progress });
     } finally {
-      await source.close();
+      await closeSource(source);
     }
   } finally {
     progress.stop();
-    await rm(scratch, { recursive: true, force: true, maxRetries: 3 });
+    if (!tryRemove(scratch))
+      standardError.write(
+        `paxosd: cannot remove the temporary directory ${scratch}. Check the disk, and delete it\n`,
+      );
     cancelCleanup();
   }
 }
 
+/** A source is only read, so a failed close must not turn a complete result into a failure. */
+export function closeSource(source: RecoverySource): Promise<void> {
+  return source.close().catch(() => undefined);
+}
+
 /** The location of temporary files for a restore into a directory, which may be a mount point. */
 export function scratchParent(data_dir: string): string {
-  return existsSync(data_dir) ? data_dir : dirname(resolve(data_dir));
+  return pathExists(data_dir) ? data_dir : dirname(resolve(data_dir));
 }
 
 async function fetchInto(

@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
-import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { noteOfRestore } from '../../backup/continuous/restore-point.js';
 import { requireEmptyTarget } from '../../backup/new-directory.js';
 import type { ProgressSink } from '../../backup/progress.js';
 import { recoverLog, type RecoveredLog } from '../../backup/rebuild.js';
 import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
+import { pathExists } from '../../common/file-io.js';
 import { OptionError, type Address } from '../../index.js';
 import { identityPath } from '../../journal/segment.js';
 import { isLoopback } from '../../net/common/hosts.js';
@@ -20,6 +20,7 @@ import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
 import {
+  closeSource,
   isOneOffBackup,
   scratchParent,
   withBackup,
@@ -169,14 +170,20 @@ async function restoreFiles(backup: string, flags: RestoreFlags): Promise<void> 
   if (directory === undefined) requireAbsent(database);
   else await requireEmptyTarget(directory);
   const parent = directory === undefined ? dirname(database[0] ?? '') : scratchParent(directory);
-  await withBackup(backup, { ...flags, is_extraction: true }, parent, report, async (opened) => {
-    const replayed = await replayProgram(opened);
-    await (directory === undefined
-      ? extractDatabases(replayed, database)
-      : extractDirectory(replayed, directory));
-  });
-  for (const path of database.filter((one) => existsSync(`${one}-journal`)))
-    report(`Keep ${path}-journal with its database. SQLite needs it to undo an interrupted transaction.`);
+  const journals = await withBackup(
+    backup,
+    { ...flags, is_extraction: true },
+    parent,
+    report,
+    async (opened) => {
+      const replayed = await replayProgram(opened);
+      if (directory === undefined) return extractDatabases(replayed, database);
+      await extractDirectory(replayed, directory);
+      return [];
+    },
+  );
+  for (const path of journals)
+    report(`Keep ${path} with its database. SQLite needs it to undo an interrupted transaction.`);
   report(`Restored ${targets.join(', ')}.`);
 }
 
@@ -190,8 +197,8 @@ function withFlags(command: Command, examples: string): Command {
 
 /** Reports a mistyped path plainly, where `readIdentity` would warn about lost votes. */
 export function requireDirectory(path: string, what: string, advice: string): void {
-  if (existsSync(identityPath(path))) return;
-  const why = existsSync(path) ? `${path} is ${what}` : `${path} does not exist`;
+  if (pathExists(identityPath(path))) return;
+  const why = pathExists(path) ? `${path} is ${what}` : `${path} does not exist`;
   throw new CommandFailure(`${why}; ${advice}`);
 }
 
@@ -202,10 +209,11 @@ function withSources<T>(
   return withProgress(async (progress) => {
     const sources: RecoverySource[] = [];
     try {
-      for (const directory of directories) sources.push(await readRecoverySource(directory, progress));
+      for (const directory of directories)
+        sources.push(await readRecoverySource(directory, progress, { accepts_incomplete: true }));
       return await use(sources, progress);
     } finally {
-      for (const source of sources) await source.close();
+      for (const source of sources) await closeSource(source);
     }
   });
 }

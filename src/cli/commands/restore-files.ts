@@ -1,9 +1,10 @@
 /** Extracts a managed program's files from a backup, without a cluster. */
-import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { integrityCheck, isSqliteFile } from '../../backup/integrity-check.js';
 import { replayReplica } from '../../backup/replay-replica.js';
+import { pathExists } from '../../common/file-io.js';
+import { removePartialOutput } from '../../common/partial-output.js';
 import { hasDirectory } from '../../keep/common/log-entries.js';
 import { runSliced } from '../../keep/common/work.js';
 import { extractDatabase } from '../../keep/files/extract-database.js';
@@ -44,16 +45,16 @@ export async function replayProgram(backup: OpenBackup): Promise<Replayed> {
 export function requireAbsent(targets: readonly string[]): void {
   const taken = targets
     .flatMap((path) => [path, `${path}-wal`, `${path}-journal`])
-    .find((path) => existsSync(path));
+    .find((path) => pathExists(path));
   if (taken !== undefined)
     throw new CommandFailure(`cannot restore: ${taken} exists. Choose another name, or move it away`);
 }
 
-/** Writes the databases of a replica, in the order of `--keep`. */
+/** Writes the databases of a replica, in the order of `--keep`: all or none. Returns the rollback journals among the files. */
 export async function extractDatabases(
   { replica, scratch, options }: Replayed,
   targets: readonly string[],
-): Promise<void> {
+): Promise<string[]> {
   const { has_files, databases, files: count } = replica.state;
   const files = databases ?? count;
   if (hasDirectory(replica.state))
@@ -64,8 +65,14 @@ export async function extractDatabases(
     throw new CommandFailure(
       `the backup has ${files} databases. Pass --database once for each, in the order of --keep`,
     );
-  for (const [number, target] of targets.entries())
-    await runSliced(extractDatabase(replica.store, number, target, scratch, options));
+  const published: string[] = [];
+  try {
+    for (const [number, target] of targets.entries())
+      await runSliced(extractDatabase(replica.store, number, target, scratch, options, published));
+  } catch (error) {
+    throw removePartialOutput(published, error);
+  }
+  return published.filter((path) => !targets.includes(path));
 }
 
 /** Writes the directory of `--keep DIR`. The scratch directory must be on the file system of `target`. */

@@ -1,5 +1,4 @@
 /** The steps of `paxosd start` that precede a node with `--backup-to`. */
-import { existsSync } from 'node:fs';
 import { Archive } from '../../backup/continuous/archive.js';
 import { readBackupKey } from '../../backup/continuous/envelope.js';
 import {
@@ -13,6 +12,7 @@ import { hideCredentials } from '../../backup/store/credentials.js';
 import { openStore } from '../../backup/store/open-store.js';
 import { createStoreDirectory } from '../../backup/store/directory-store.js';
 import { describeError, hasCode } from '../../common/errors.js';
+import { pathExists } from '../../common/file-io.js';
 import { OptionError, type Address, type Log } from '../../index.js';
 import { initialise, requireInitialisable } from '../../journal/identity.js';
 import { lockDirectory } from '../../journal/lock.js';
@@ -53,7 +53,7 @@ export async function prepareBackup(
   const key = await readBackupKey(key_file).catch(async (error: unknown) => {
     throw new OptionError(`--backup-key: ${describeError(error)}${await keyAdvice(url)}`);
   });
-  const is_empty = !existsSync(identityPath(data_dir));
+  const is_empty = !pathExists(identityPath(data_dir));
   if (!is_empty && (await readBackupNote(data_dir)).url === url) return;
   const archive = await Archive.open(url, key_file);
   const restores = is_empty && restoreIfEmpty === true;
@@ -111,7 +111,7 @@ async function restore(
   const { url } = archive.store;
   const { self } = addressesOf(flags);
   const report = (line: string): void => log('info', 'backup-restore', line);
-  if (!existsSync(data_dir)) await requireInitialisable(data_dir);
+  if (!pathExists(data_dir)) await requireInitialisable(data_dir);
   const lock = await lockDirectory(data_dir);
   try {
     await removeInterruptedRestore(data_dir);

@@ -2,10 +2,10 @@ import { randomUUID } from 'node:crypto';
 import { closeSync, fsyncSync, lstatSync, openSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { hasCode } from '../../common/errors.js';
+import { writeFullySync } from '../../common/file-io.js';
 import { KeepError } from '../common/errors.js';
 import type { Work } from '../common/work.js';
 import { committedBlocks } from '../sqlite/committed-state.js';
-import { writeAt } from '../sqlite/pages.js';
 import { tryLink } from '../store/copy.js';
 import { inodeOfDatabase, SUFFIXES } from '../store/database-layout.js';
 import { databaseInode } from '../store/inode-table.js';
@@ -17,7 +17,7 @@ import { dropSuperJournal } from './super-journals.js';
 /**
  * Writes a database of `--keep FILE` to the new file `target`, with its WAL checkpointed. A rollback journal is
  * written next to it, for SQLite to apply. `scratch` is a directory for temporary files. `target` appears
- * only when it and its journal are durable.
+ * only when it and its journal are durable. Both names are added to `published`, for the caller to remove after a failure.
  */
 export function* extractDatabase(
   store: Store,
@@ -25,6 +25,7 @@ export function* extractDatabase(
   target: string,
   scratch: string,
   options: ExtractOptions,
+  published: string[] = [],
 ): Work {
   const [main, wal, journal] = SUFFIXES.map((suffix) => inodeOfDatabase(store, number, suffix));
   const files = { main: join(scratch, `database-${number}`), wal: join(scratch, `database-${number}-wal`) };
@@ -40,7 +41,7 @@ export function* extractDatabase(
     for (const block of committedBlocks(
       is_changeset ? { main: store.contents.path(databaseInode(number)) } : files,
     )) {
-      writeAt(fd, offset, block);
+      writeFullySync(fd, block, offset);
       offset += block.length;
       yield;
     }
@@ -51,9 +52,9 @@ export function* extractDatabase(
       flushAndClose(copy);
       // SQLite would apply the journal to another database of this name.
       requireAbsent(target);
-      publish(`${draft}-journal`, `${target}-journal`);
+      publish(`${draft}-journal`, `${target}-journal`, published);
     }
-    publish(draft, target);
+    publish(draft, target, published);
   } finally {
     closeSync(fd);
     for (const path of [files.main, files.wal, draft, `${draft}-journal`]) rmSync(path, { force: true });
@@ -61,11 +62,12 @@ export function* extractDatabase(
 }
 
 /** A link never replaces a file, but some file systems have none. */
-function publish(draft: string, target: string): void {
+function publish(draft: string, target: string, published: string[]): void {
   if (!tryLink(draft, target)) {
     requireAbsent(target);
     renameSync(draft, target);
   }
+  published.push(target);
   try {
     flushAndClose(openSync(dirname(target), 'r'));
   } catch (error) {

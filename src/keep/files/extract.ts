@@ -1,4 +1,5 @@
-import { closeSync, existsSync, linkSync, mkdirSync, openSync, statSync, symlinkSync } from 'node:fs';
+import { closeSync, linkSync, mkdirSync, openSync, statSync, symlinkSync } from 'node:fs';
+import { pathExists } from '../../common/file-io.js';
 import type { Work } from '../common/work.js';
 import { tryLink } from '../store/copy.js';
 import { ROOT } from '../store/inode-table.js';
@@ -84,7 +85,7 @@ export function* writeFlat(
       if (interrupted.has(id)) dropSuperJournal(toBytePath(path));
       // A database with several names may have a journal under each.
       const journal = `${top}/${owner}${suffix}`;
-      if (owner !== undefined && !existsSync(journal)) linkSync(path, journal);
+      if (owner !== undefined && !pathExists(journal)) linkSync(path, journal);
       yield;
     }
   }

@@ -1,6 +1,8 @@
-import { chmodSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
+import { chmodSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { hasCode } from '../../common/errors.js';
+import { pathExists } from '../../common/file-io.js';
+import { removePartialOutput } from '../../common/partial-output.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced } from '../common/work.js';
 import { writeTree, type ExtractOptions } from '../files/extract.js';
@@ -23,30 +25,38 @@ export async function exportReplica(
   if (!replica.epochs.has_tree) throw new KeepError('missing', 'the cluster has not replicated a directory');
   const [from, to] = [toBytePath(staging), toBytePath(target)];
   mkdirSync(staging, { recursive: true, mode: 0o700 });
+  const published: string[] = [];
   try {
     const modes = await runSliced(writeTree(replica.store, from, options));
     const is_written = await flushFileSystem(staging);
     // A file whose mode denies reading can be flushed only with its file system.
     await flushEach([...flushablePaths(from)], raw, is_written ? 'EACCES' : undefined);
-    const is_new = !existsSync(target);
-    if (is_new) renameSync(staging, target);
-    else moveEntries(from, to);
+    const is_new = !pathExists(target);
+    if (is_new) {
+      renameSync(staging, target);
+      published.push(to);
+    } else moveEntries(from, to, published);
     for (const [path, mode] of modes)
       if (is_new || path !== '') chmodSync(raw(to + path), mode);
       else setTopMode(target, mode);
     if (!(await flushFileSystem(target))) await flushFile(target);
     if (is_new) await flushFile(dirname(target));
-  } finally {
     rmSync(staging, { recursive: true, force: true });
+  } catch (error) {
+    throw removePartialOutput([staging, ...published.map(raw)], error);
   }
 }
 
-function moveEntries(from: string, to: string): void {
+/** Adds each new byte path to `published`. */
+function moveEntries(from: string, to: string, published: string[]): void {
   const names = list(from);
   const taken = names.find((name) => lstat(`${to}/${name}`) !== undefined);
   if (taken !== undefined)
     throw new KeepError('exists', `cannot restore: ${shown(`${to}/${taken}`)} exists. Move it away`);
-  for (const name of names) renameSync(raw(`${from}/${name}`), raw(`${to}/${name}`));
+  for (const name of names) {
+    renameSync(raw(`${from}/${name}`), raw(`${to}/${name}`));
+    published.push(`${to}/${name}`);
+  }
 }
 
 /** The caller may still have to delete its temporary files there, and the top of a volume often belongs to root. */

@@ -9,8 +9,9 @@ import { describeError } from '../../../src/common/errors.js';
 import { libc } from '../../../src/common/linux.js';
 import { NOTE_FILE, readBackupNote, writeBackupNote } from '../../../src/server/backup/note.js';
 import { DAY_MS } from '../../../src/server/backup/status.js';
-import { EVERY } from '../../faults/support/mode.js';
-import { useSystemFaults, type Fault } from '../../support/system-faults.js';
+import { itSlow } from '../../faults/support/mode.js';
+import { useSystemFaults } from '../../support/system-faults.js';
+import { SWEEP_TIMEOUT_MS, sweepFaults } from '../fault-sweep.js';
 import { FakeNode, MemoryStore } from './fake-node.js';
 
 /** Uploads to a directory. Its `MemoryStore` is only the clock. */
@@ -21,7 +22,7 @@ class DirectoryNode extends FakeNode {
 }
 
 describe('continuous backup when the nth system call fails', function () {
-  this.timeout(EVERY ? 3_600_000 : 240_000);
+  this.timeout(SWEEP_TIMEOUT_MS);
   const faults = useSystemFaults(libc);
   let root: string;
   beforeEach(async () => (root = await mkdtemp(join(tmpdir(), 'paxosd-upload-faults-'))));
@@ -45,13 +46,8 @@ describe('continuous backup when the nth system call fails', function () {
     expect([node.uploader.progress?.reason, node.uploader.conflict]).to.deep.equal(['first', '']);
   }
 
-  async function sweep(trial: (fault: Fault) => Promise<void>): Promise<void> {
-    const trials = await faults().sweep(trial, { stride: EVERY ? 1 : 97 });
-    if (EVERY) console.log(`      ${trials} faults`);
-  }
-
   it('reports only restorable uploads, and completes them when the fault ends', () =>
-    sweep(async (fault) => {
+    sweepFaults(faults(), async (fault) => {
       const node = await newNode();
       faults().arm(fault);
       const failure = await node.upload().then(() => undefined, describeError);
@@ -66,8 +62,8 @@ describe('continuous backup when the nth system call fails', function () {
       await expectBackedUp(node);
     }));
 
-  it('does not take a fault for damage while it resumes, merges and verifies', () =>
-    sweep(async (fault) => {
+  itSlow('does not take a fault for damage while it resumes, merges and verifies', () =>
+    sweepFaults(faults(), async (fault) => {
       const node = await newNode();
       await node.upload();
       node.restartUploader();
@@ -79,7 +75,8 @@ describe('continuous backup when the nth system call fails', function () {
       node.timeline = timeline;
       await node.upload('c');
       await expectBackedUp(node);
-    }));
+    }),
+  );
 
   for (const name of ['', 'log'])
     it(`repeats the failed flush of ${name === '' ? 'a new directory' : "an object's name"} before it relies on it`, async () => {
