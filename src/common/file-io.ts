@@ -42,6 +42,11 @@ export async function readFully(fd: number, buffer: Uint8Array, offset: number |
 /** Reads a whole file. Unlike this callback version, `readFile` of `node:fs/promises` stops at a short count. */
 export const readWholeFile: (path: PathLike) => Promise<Buffer> = promisify(readFile);
 
+/** Like `readWholeFile`, for text. */
+export async function readWholeText(path: PathLike, encoding: BufferEncoding = 'utf8'): Promise<string> {
+  return (await readWholeFile(path)).toString(encoding);
+}
+
 /** Writes all of `bytes`. After an error, any prefix of them may be in the file. */
 export function writeFullySync(fd: number, bytes: Uint8Array, offset: number | null): void {
   let done = 0;

@@ -1,8 +1,8 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { errorCode } from '../common/errors.js';
+import { readWholeText } from '../common/file-io.js';
 import { watchFiles, type FileWatchOptions } from './file-watch.js';
 import { readKeyText } from './key-file.js';
 import { CERTIFICATES } from './credentials-file.js';
@@ -152,7 +152,7 @@ export async function readCertificates(path: string): Promise<string> {
 }
 
 async function readPublic(path: string): Promise<string> {
-  return readFile(path, 'utf8').catch((error: unknown) => {
+  return readWholeText(path).catch((error: unknown) => {
     throw new KeyFileError(`cannot read ${path} (${String(error)})`);
   });
 }

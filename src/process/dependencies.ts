@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { dirname, extname, join, relative } from 'node:path';
+import { readWholeFile, readWholeText } from '../common/file-io.js';
 import { isAccessible } from '../common/path-errors.js';
 
 /** How the programs of one language declare and install their dependencies. */
@@ -61,7 +62,7 @@ export async function dependencyDigest({
     const names = await namesIn(directory);
     for (const { lock_files, installed } of used) {
       for (const name of names.filter((one) => lock_files.test(one)))
-        found.add(`${name} ${digestOf(await readFile(join(directory, name)).catch(() => ''))}`);
+        found.add(`${name} ${digestOf(await readWholeFile(join(directory, name)).catch(() => ''))}`);
       for (const name of (await installed?.(directory, names)) ?? []) found.add(name);
     }
   }
@@ -89,7 +90,7 @@ async function pythonPackages(directory: string): Promise<string[]> {
 async function npmPackages(directory: string): Promise<string[]> {
   type Package = Partial<Record<'dev' | 'optional' | 'devOptional', boolean>> & { version?: string };
   try {
-    const text = await readFile(join(directory, 'node_modules', '.package-lock.json'), 'utf8');
+    const text = await readWholeText(join(directory, 'node_modules', '.package-lock.json'));
     const { packages } = JSON.parse(text) as { packages: Record<string, Package> };
     return Object.entries(packages).flatMap(([path, { version = '', dev, optional, devOptional }]) =>
       [dev, optional, devOptional].includes(true) ? [] : `${path}@${version}`,

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
+import { readWholeText } from '../common/file-io.js';
 
 /** The kernel's tables of TCP connections. A client that uses an IPv6 socket appears in the second. */
 const TABLE = '/proc/net/tcp';
@@ -15,8 +15,8 @@ const LOOPBACKS = ['0100007F', '0000000000000000FFFF00000100007F'];
  */
 export async function ownerOf(theirs: number, ours: number): Promise<number | undefined> {
   const [all, others] = await Promise.all([
-    readFile(TABLE, 'latin1'),
-    readFile(IPV6_TABLE, 'latin1').catch(() => ''),
+    readWholeText(TABLE, 'latin1'),
+    readWholeText(IPV6_TABLE, 'latin1').catch(() => ''),
   ]);
   return ownerIn(`${all}\n${others}`, theirs, ours);
 }

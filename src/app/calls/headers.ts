@@ -1,5 +1,5 @@
-import { readFile } from 'node:fs/promises';
 import { validateHeaderName, validateHeaderValue } from 'node:http';
+import { readWholeFile } from '../../common/file-io.js';
 import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
 
 /** Headers that paxosd derives from the URL, the value and the call. They cannot be overridden. */
@@ -22,7 +22,7 @@ export type Headers = Readonly<Record<string, readonly string[]>>;
  * A file without headers only causes a warning: it is read again for each call, so it may be filled later.
  */
 export async function readHeaders(file: string, warn?: (text: string) => void): Promise<Headers> {
-  const bytes = await readFile(file).catch((error: unknown) => {
+  const bytes = await readWholeFile(file).catch((error: unknown) => {
     throw new Error(
       `--headers: cannot read the file: ${error instanceof Error ? error.message : String(error)}`,
     );

@@ -1,4 +1,4 @@
-import { readFile } from 'node:fs/promises';
+import { readWholeText } from '../../common/file-io.js';
 import type { Recording } from '../../recording/recording.js';
 import { readRecording } from '../../recording/text.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -6,7 +6,7 @@ import { CommandFailure } from '../terminal/failure.js';
 /** Reads and parses a recording. Throws a CommandFailure that names the file. */
 export async function openRecording(path: string): Promise<{ recording: Recording; text: string }> {
   try {
-    const text = await readFile(path, 'utf8');
+    const text = await readWholeText(path);
     return { recording: readRecording(text), text };
   } catch (error) {
     throw new CommandFailure(`${path}: ${(error as Error).message}`);

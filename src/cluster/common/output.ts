@@ -1,3 +1,4 @@
+// oxlint-disable-next-line no-restricted-imports -- standard output may be a pipe that accepts only a part
 import { constants, fstatSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { describeError, hasCode } from '../../common/errors.js';

@@ -1,3 +1,4 @@
+// oxlint-disable-next-line no-restricted-imports -- an inotify queue returns whole events
 import { closeSync, constants, readSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import { libc, onReadable, type Poll } from '../../common/linux.js';

@@ -1,3 +1,4 @@
+// oxlint-disable-next-line no-restricted-imports -- it probes a socket
 import { readSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { errorCode } from '../../common/errors.js';

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { readWholeText } from '../../common/file-io.js';
 import type { Address } from '../../core/types/address.js';
 import { packageDirectory } from '../../cluster/common/version.js';
 import { json, type Routes } from './routes.js';
@@ -37,7 +37,7 @@ export async function serveLaboratory(
       answer: async () => ({
         code: 200,
         type: 'text/html; charset=utf-8',
-        body: await readFile(laboratoryFile(), 'utf8'),
+        body: await readWholeText(laboratoryFile()),
       }),
     },
     '/opened': {

@@ -1,6 +1,6 @@
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { packageDirectory } from '../../cluster/common/version.js';
+import { readWholeText } from '../../common/file-io.js';
 import type { AgentStatus } from '../monitoring/status.js';
 import { json, type Answer, type Route, type Routes } from './routes.js';
 import { publicText } from '../monitoring/conditions.js';
@@ -19,7 +19,7 @@ export const PAGE_ROUTES: Routes = {
 function file(path: string, type: string): Route {
   let text: Promise<string> | undefined;
   const read = (): Promise<string> =>
-    readFile(join(packageDirectory(), path), 'utf8').catch((error: unknown) => {
+    readWholeText(join(packageDirectory(), path)).catch((error: unknown) => {
       text = undefined;
       throw error;
     });

@@ -1,6 +1,5 @@
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pathExists } from '../../../common/file-io.js';
+import { pathExists, readWholeText } from '../../../common/file-io.js';
 import { replaceFile } from '../../../journal/storage.js';
 import { credentialsFile } from '../../../keys/credentials-file.js';
 import type { Keyring } from '../../../keys/keyring.js';
@@ -47,7 +46,7 @@ export class NodeCredentials {
     const text = credentialsFile(keyring, { name: this.#nameIn(keyring), role: this.#role, ends_s: 0 });
     // A file that is already right is left alone, so that a restart works on a full disk.
     const write = async (): Promise<void> => {
-      if ((await readFile(this.#path, 'utf8').catch(() => undefined)) !== text)
+      if ((await readWholeText(this.#path).catch(() => undefined)) !== text)
         await replaceFile(this.#path, text, 0o600);
     };
     this.#writing = write().finally(() => (this.#writing = undefined));
