@@ -1,3 +1,4 @@
+import { basename } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { hasCode, isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
@@ -26,6 +27,7 @@ import { DirectoryAccess } from './directory-access.js';
 import { FileReader } from './file-reader.js';
 import type { Abilities } from './file-system.js';
 import { MIXED } from './file-writer.js';
+import { mayBecomeSharedMemory } from './ignore.js';
 import { Location } from './location.js';
 import { OpenFiles, PauseNeeded } from './open-files.js';
 import { Patches } from './patches.js';
@@ -483,7 +485,7 @@ export class Capture {
       this.#recompared.set(node, bytes);
       this.#had_writer.add(node);
     } else if (is_full) this.#had_writer.delete(node);
-    if (is_full) this.costs.note(path, bytes, silent);
+    if (is_full && !mayBecomeSharedMemory(basename(path))) this.costs.note(path, bytes, silent);
     else this.costs.clear(path);
   }
 

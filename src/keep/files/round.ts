@@ -71,8 +71,12 @@ export class Round {
     const checked = yield* open.check();
     if (this.is_stopped) open.closeUnmapped(checked, (node) => this.#mayBeMapped(node));
     else if (open.has_many_leased) throw new PauseNeeded();
-    const is_due =
-      had_changes || (has_output && silent.size > 0) || findMarked(tree, undefined) !== undefined;
+    // The scan has consumed its marks, including those that were added after `had_changes`.
+    const has_changes =
+      had_changes ||
+      scanner.names.size + scanner.attributes.size > 0 ||
+      findMarked(tree, undefined) !== undefined;
+    const is_due = has_changes || (has_output && silent.size > 0);
     if (!is_due) return false;
     if (silent.size > 0 && !this.is_stopped) throw new PauseNeeded();
     for (const node of silent.keys()) tree.dirty_files.add(node);

@@ -1,10 +1,21 @@
 import { expect } from 'chai';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { needsPython } from '../../support/python.js';
 import { query } from '../filter/support.js';
 import { useSqlite } from '../support.js';
 import { describeTree, usePair } from './support.js';
+
+const SLOW_RECOVERY = `
+import mmap, struct
+file = open('app.db-shm', 'w+b')
+file.truncate(32768)
+index = mmap.mmap(file.fileno(), 0)
+input('mapped')
+index[:4] = struct.pack('I', 3007000)
+input('recovered')`;
 
 describe('keep, directory: the wal-index', () => {
   needsPython();
@@ -81,5 +92,21 @@ describe('keep, directory: the wal-index', () => {
     writeFileSync(pair.replica.at('note-shm'), 'yes');
     await pair.replicated();
     expect(pair.replica.displaced('before-1')).to.deep.equal({ 'note-shm': 'yes' });
+  });
+
+  it('is dropped by a cut without output, when a recovery writes its header through a mapping', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    await pair.promote();
+    for (const name of ['app.db', 'app.db-wal']) writeFileSync(primary.at(name), '');
+    const child = spawn('python3', ['-uc', SLOW_RECOVERY], { cwd: primary.path });
+    pair.pids = [child.pid!];
+    await once(child.stdout, 'data');
+    expect(await pair.replicated()).to.have.property('/app.db-shm');
+    child.stdin.write('\n');
+    await once(child.stdout, 'data');
+    pair.request = { has_output: false };
+    expect(await pair.replicated()).to.not.have.property('/app.db-shm');
+    expect(primary.logged.join()).to.not.include('app.db-shm');
   });
 });
