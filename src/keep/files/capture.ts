@@ -41,7 +41,7 @@ import {
   stampOf,
   unreadableFile,
 } from './paths.js';
-import { readMappings, stopStamp } from './program-files.js';
+import { hasBlockedThread, readMappings, stopStamp } from './program-files.js';
 import { findChanged, Round, type Reading, type RoundContext } from './round.js';
 import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
 import { TICK_MS } from './state-directory.js';
@@ -403,7 +403,9 @@ export class Capture {
         this.#open.drain();
         const round = new Round(
           this.#context,
-          stop === undefined ? undefined : () => stop === this.#stampStop(),
+          stop === undefined
+            ? undefined
+            : { has_blocked_thread: hasBlockedThread(stop), isUnbroken: () => stop === this.#stampStop() },
         );
         this.#running = { round, work: round.run(has_output || this.#cut !== undefined) };
       }

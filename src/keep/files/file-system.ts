@@ -140,7 +140,7 @@ export function hasNoWriter(fd: number): boolean {
 }
 
 /** `failed` shows neither that the file has a writer, nor that leases can detect one. */
-function tryLease(fd: number): 'granted' | 'writer' | 'failed' {
+export function tryLease(fd: number): 'granted' | 'writer' | 'failed' {
   const probe = (): void => {
     libc.fcntl(fd, F_SETLEASE, F_RDLCK);
     libc.fcntl(fd, F_SETLEASE, F_UNLCK);

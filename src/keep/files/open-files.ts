@@ -118,19 +118,6 @@ export class OpenFiles {
     return (this.#files.get(node)?.state ?? 'closed') !== 'closed';
   }
 
-  /**
-   * Call before a file is compared. A write with `O_DIRECT` sets ctime before its data arrives, and holds no lock
-   * for which the comparison would wait, so only its event shows that it has ended. Returns false if such a write
-   * may be in progress, and the file cannot get a watch.
-   */
-  watchDirectWrites(node: Node, fd: number): boolean {
-    if (node.watch === 0) {
-      if (this.#abilities.leases !== 'none' && hasNoWriter(fd)) return true;
-      this.#tree.watches.addInsteadOfIdle(node, fd);
-    }
-    return node.watch !== 0;
-  }
-
   /** Marks the files that have changed without an event. Returns all files whose stamp it has taken. */
   *check(): Work<Node[]> {
     const tree = this.#tree;

@@ -103,9 +103,15 @@ export function stopStamp(pids: readonly number[]): string | undefined {
       const status = read(`/proc/${pid}/task/${task}/status`);
       const state = /^State:\s*(\S)/m.exec(status)?.[1] ?? 'X';
       states += state;
+      if (state === 'D') stamp += `${task}:D `;
       if (/[Tt]/.test(state)) stamp += `${task}:${/^voluntary_ctxt_switches:\s*(\d+)/m.exec(status)?.[1]} `;
     }
     if (!/^(D|[ZX]*|[DZX]*[Tt][TtDZX]*)$/.test(states)) return undefined;
   }
   return stamp;
+}
+
+/** Whether a result of `stopStamp` includes a thread in an uninterruptible system call. */
+export function hasBlockedThread(stamp: string): boolean {
+  return stamp.includes(':D');
 }

@@ -2,7 +2,7 @@ import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import type { Work } from '../common/work.js';
 import type { Database, Databases } from './databases.js';
 import type { FileReader, Source } from './file-reader.js';
-import { writeProtect, type Abilities } from './file-system.js';
+import { tryLease, writeProtect, type Abilities } from './file-system.js';
 import { mayBecomeSharedMemory } from './ignore.js';
 import { PauseNeeded, type OpenFiles } from './open-files.js';
 import type { Patches } from './patches.js';
@@ -18,6 +18,14 @@ export interface Reading {
   /** Whether it covered the whole file. */
   readonly is_full: boolean;
   readonly bytes: number;
+}
+
+/** The state of a program that was stopped before a round. */
+export interface Stop {
+  /** Whether a thread is still in an uninterruptible system call. */
+  readonly has_blocked_thread: boolean;
+  /** Whether the program has not run since. */
+  readonly isUnbroken: () => boolean;
 }
 
 /** The state that the rounds of an epoch share. */
@@ -44,7 +52,7 @@ export class Round {
   readonly #context: RoundContext;
   /** Whether the program was stopped before the round began. */
   readonly is_stopped: boolean;
-  readonly #isStillStopped: (() => boolean) | undefined;
+  readonly #stop: Stop | undefined;
   #mappings: Mappings | undefined;
   /** The files that were compared in full, and those with a racy stamp that were equal a second time. */
   readonly #compared = new Set<Node>();
@@ -54,11 +62,11 @@ export class Round {
   /** The file that is being compared. */
   current: Node | undefined;
 
-  /** `isStillStopped` is defined if the program is stopped, and returns whether it has not run since. */
-  constructor(context: RoundContext, isStillStopped: (() => boolean) | undefined) {
+  /** `stop` is defined if the program is stopped. */
+  constructor(context: RoundContext, stop: Stop | undefined) {
     this.#context = context;
-    this.#isStillStopped = isStillStopped;
-    this.is_stopped = isStillStopped !== undefined;
+    this.#stop = stop;
+    this.is_stopped = stop !== undefined;
   }
 
   /** Returns false if nothing had changed. With `has_output`, the files of silent writers count as changed. */
@@ -116,7 +124,7 @@ export class Round {
   #readMappings(): Mappings {
     if (this.#mappings === undefined) {
       this.#mappings = this.#context.readMappings();
-      if (this.#isStillStopped?.() === false) this.#mappings.is_incomplete = true;
+      if (this.#stop?.isUnbroken() === false) this.#mappings.is_incomplete = true;
     }
     return this.#mappings;
   }
@@ -155,15 +163,29 @@ export class Round {
 
   *#compareAll(node: Node, source: Source): Work<BigIntStats> {
     const { abilities, open, reader, silent } = this.#context;
-    if (!silent.has(node) && !accessing(source.path, () => open.watchDirectWrites(node, source.fd))) {
-      silent.set(node, 'it is open for writing, and fs.inotify.max_user_watches is too low to watch it');
-      if (!this.is_stopped) throw new PauseNeeded();
-    }
+    if (node.watch === 0 && !silent.has(node)) this.#coverDirectWrites(node, source);
     // A dirty page can be written without a fault: after `mprotect`, or through a mapping that the list lacks.
     if (this.#mappings !== undefined && open.mayHaveWriter(node) && !silent.has(node))
       accessing(source.path, () => writeProtect(abilities, source.fd));
     this.#compared.add(node);
     return yield* reader.compareFile(source);
+  }
+
+  /**
+   * A write with `O_DIRECT` sets ctime before its data arrives, and holds no lock for which the comparison would wait,
+   * so only its event shows that it has ended. Before a file without a watch is compared, this rules out such a write,
+   * or gets a watch, or makes the file silent.
+   */
+  #coverDirectWrites(node: Node, { fd, path }: Source): void {
+    const { abilities, tree, silent } = this.#context;
+    const lease = abilities.leases === 'none' ? 'failed' : tryLease(fd);
+    if (lease === 'granted') return;
+    accessing(path, () => tree.watches.addInsteadOfIdle(node, fd));
+    if (node.watch !== 0) return;
+    if (!this.is_stopped) throw new PauseNeeded();
+    // No later lease would end the silence of such a file, but a thread that has stopped is in no system call.
+    if (lease === 'failed' && this.#stop?.has_blocked_thread === false) return;
+    silent.set(node, 'it may be open for writing, and fs.inotify.max_user_watches is too low to watch it');
   }
 
   /**
@@ -236,7 +258,7 @@ export class Round {
    * directory as it was when its last WAL was read.
    */
   validate(is_fresh: boolean): Node | undefined {
-    const is_still_stopped = this.#isStillStopped?.() === true;
+    const is_still_stopped = this.#stop?.isUnbroken() === true;
     const isProven = (node: Node): boolean =>
       (is_still_stopped && this.#compared.has(node)) || (is_fresh && this.#confirmed.has(node));
     return findChanged(this.#context, is_fresh ? this.#last_wal : undefined, isProven);

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { execFileSync, spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { libc } from '../../../src/common/linux.js';
 import { MAX_SET_ASIDE_DIRECTORIES } from '../../../src/keep/files/displaced.js';
 import { MAX_FILE_BYTES } from '../../../src/keep/store/records.js';
 import { isTrusted, testFileSystem } from '../../../src/keep/files/file-system.js';
@@ -117,6 +118,29 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     await pair.promote(replica);
     expect(describeTree(replica.path)).to.deep.equal(expected);
     expect(replica.displaced('before-10/before-1')).to.deep.equal({ file: 'last' });
+  });
+
+  it('does not keep pausing the program for a file that gets neither a watch nor a lease', async () => {
+    const pair = newPair();
+    const path = pair.primary.at('file');
+    await pair.promote();
+    await pair.cut();
+    const originals = { ...libc };
+    const failWith = (code: string) => (): never => {
+      throw Object.assign(new Error(code), { code });
+    };
+    Object.assign(libc, { inotifyAddWatch: failWith('ENOSPC'), fcntl: failWith('EACCES') });
+    try {
+      fs.writeFileSync(path, 'contents');
+      expect(await pair.step()).to.include({ needs_pause: true });
+      do await pair.cut();
+      while (Date.now() < fs.statSync(path).ctimeMs + 50);
+      await pair.cut();
+      expect(await pair.step()).to.include({ outcome: 'complete' });
+    } finally {
+      Object.assign(libc, originals);
+    }
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
   });
 
   it('replicates ordinary files that are named like those of a SQLite database', async () => {
