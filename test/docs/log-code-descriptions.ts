@@ -105,7 +105,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'journal-segment': 'A journal segment was started.',
   'journal-torn': 'A torn, unacknowledged write was discarded during recovery.',
   'keep-aside':
-    'Files that may have unreplicated writes were moved to `before-N` or `discarded`, or `discarded` was deleted for lack of space.',
+    'Files that may have unreplicated writes were moved to `before-N` or `discarded`, or discarded files were deleted for lack of space.',
   'keep-costly':
     'Responses are delayed, because a large file is compared or many files are checked before each.',
   'keep-damaged':

@@ -1,3 +1,4 @@
+import { fstatSync } from 'node:fs';
 import { basename } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { hasCode, isDiskError } from '../../common/errors.js';
@@ -300,7 +301,9 @@ export class Capture {
       this.#options.filter?.beginCut();
     }
     const cut = await this.#attempt(request).catch((error: unknown) => {
-      this.has_only_copies ||= this.#has_imports;
+      // A name that the cut has not examined may be an import too.
+      const { dirty_names, unlisted } = this.#tree;
+      this.has_only_copies ||= this.#has_imports || dirty_names.size + unlisted.size > 0;
       throw error;
     });
     if (cut.outcome === 'complete') this.#complete_ms = requested_ms;
@@ -683,15 +686,22 @@ export class Capture {
     const node = tree.byId(id);
     const path = node && tree.pathOf(node);
     if (node === undefined || path === undefined) return;
+    // The program may have renamed a directory, so that the path leads to another file or to none.
+    const opened = { is_node: false };
+    const isComparable = (fd: number): boolean => {
+      opened.is_node ||= node.is(fstatSync(fd, { bigint: true }));
+      return opened.is_node && this.#isQuiet(node);
+    };
     try {
-      if (!(yield* differs(path, this.#options.store, id, () => this.#isQuiet(node)))) return;
+      if (!(yield* differs(path, this.#options.store, id, isComparable))) return;
     } catch (error) {
       if (!isDiskError(error)) throw error;
       throw unreadableFile(path, error);
     }
     // Only the frames of a WAL are replicated, not the leftovers behind them.
     if (this.#context.databases.of(node)?.wal === node) return;
-    const found = this.#isQuiet(node) && this.#open.isSettled(node) ? tree.locate(node) : undefined;
+    const found =
+      opened.is_node && this.#isQuiet(node) && this.#open.isSettled(node) ? tree.locate(node) : undefined;
     if (found !== undefined && stampOf(found.stats) === node.stamp) {
       // Only a writer that was already there at the last comparison can write without changing the stamp (D11).
       if (!this.#had_writer.has(node)) {

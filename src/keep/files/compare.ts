@@ -41,7 +41,7 @@ export function* differs(
   path: string,
   store: Store,
   id: number,
-  isComparable = (): boolean => true,
+  isComparable: (fd: number) => boolean = () => true,
 ): Work<boolean> {
   const fd = openFile(path);
   if (fd === undefined) return true;
@@ -52,8 +52,8 @@ export function* differs(
       const length = Math.min(PIECE_BYTES, size - offset);
       if (length <= 0) return false;
       const bytes = store.contents.read(id, stored.subarray(0, length), offset);
-      const is_different = isComparable() && !readAt(fd, local.subarray(0, length), offset).equals(bytes);
-      if (is_different && isComparable()) return true;
+      const is_different = isComparable(fd) && !readAt(fd, local.subarray(0, length), offset).equals(bytes);
+      if (is_different && isComparable(fd)) return true;
       offset = nextRead(bytes, offset, size, seek);
       yield;
     }

@@ -105,7 +105,11 @@ export class Displaced {
 
   #newDiscarded(): string {
     const path = join(this.#state_path, 'discarded');
-    removeDiscardedFiles(this.#state_path);
+    const previous = lstat(toBytePath(path));
+    if (previous !== undefined) renameSync(path, `${path}.${previous.ino}`);
+    // A removal that fails is repeated by the next call.
+    for (const name of readdirSync(this.#state_path).filter((one) => /^discarded\.\d+$/.test(one)))
+      void rm(join(this.#state_path, name), { recursive: true, force: true }).catch(() => undefined);
     const text = `moving outdated files, which may have unacknowledged writes, to ${path}. The next such files replace them`;
     this.#log('info', 'keep-aside', text);
     return path;
@@ -121,17 +125,6 @@ export class Displaced {
       if (!pathExists(path)) return path;
     }
   }
-}
-
-/** Deletes `discarded` in the background. Returns whether it existed. */
-export function removeDiscardedFiles(state_path: string): boolean {
-  const path = join(state_path, 'discarded');
-  const previous = lstat(toBytePath(path));
-  if (previous !== undefined) renameSync(path, `${path}.${previous.ino}`);
-  // A removal that fails is repeated by the next call.
-  for (const name of readdirSync(state_path).filter((one) => /^discarded\.\d+$/.test(one)))
-    void rm(join(state_path, name), { recursive: true, force: true }).catch(() => undefined);
-  return previous !== undefined;
 }
 
 /** Returns false if the name is taken. No parent may be a link, which could lead anywhere. */

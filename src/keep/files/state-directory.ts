@@ -15,7 +15,7 @@ import { pathExists } from '../../common/file-io.js';
 import { linesOf, piecesOf } from '../common/lines.js';
 import { isMountPoint } from '../sqlite/paths.js';
 import { flushFile, flushFiles, flushFileSync } from '../store/flush.js';
-import { isGone, raw } from './paths.js';
+import { isGone, raw, unlessGone } from './paths.js';
 import type { Node, Tree } from './tree.js';
 
 /** The name of the state directory if it is inside the replicated directory. */
@@ -106,6 +106,7 @@ function writeDirectoryMarker(state_path: string, marker: DirectoryMarker, draft
 /** Deletes a marker that covers too much and cannot be replaced. This needs no free space. */
 function removeDirectoryMarker(state_path: string): void {
   rmSync(join(state_path, 'marker'), { force: true });
+  unlessGone(() => flushFileSync(state_path));
 }
 
 /** Extends the last period to the present. */
@@ -170,7 +171,11 @@ export class MarkerWriter {
   suspend(is_suspended: boolean): void {
     if (is_suspended === this.#is_suspended) return;
     [this.#is_suspended, this.#until_ms] = [is_suspended, Date.now() + LEASE_MS];
-    if (!this.#write() && is_suspended) removeDirectoryMarker(this.#state_path);
+    const is_written = this.#write();
+    if (!is_suspended) return;
+    // The previous marker must not remain, or return after a power failure.
+    if (is_written) flushFileSync(this.#state_path);
+    else removeDirectoryMarker(this.#state_path);
   }
 
   /** The directory is changing now. */

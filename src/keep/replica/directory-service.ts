@@ -2,7 +2,7 @@ import { mkdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { CopyProgress } from '../../cluster/members/program-status.js';
-import { describeError, hasCode } from '../../common/errors.js';
+import { describeError, hasCode, isDiskError } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
 import { assertInvariant } from '../../core/state/invariants.js';
@@ -265,7 +265,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       ...parts,
       checkout,
       onDamaged,
-      onFull: () => reclaimSpace(settings, true, this.#log),
+      onFull: () => reclaimSpace(settings, replica.store.table, true, this.#log),
     });
   }
 
@@ -485,7 +485,8 @@ export class DirectoryService implements Methods, ReplicaListener {
     const text = `cannot replicate ${session.settings.configured_path}: ${describeError(error)}`;
     primary.failure ??= error instanceof KeepError ? error : new Error(text, { cause: error });
     // A file that has taken the place of a database, or was moved in, is the user's. The rollback must retain it.
-    const is_replaced = primary.filter !== undefined && error instanceof KeepError;
+    const is_replaced =
+      primary.filter !== undefined && error instanceof KeepError && !isDiskError(error.cause);
     if (is_replaced || (primary.capture.has_only_copies && this.#holds(session.settings)))
       session.marker.suspend(true);
     return primary.failure;
@@ -525,7 +526,7 @@ export class DirectoryService implements Methods, ReplicaListener {
         entry: Math.max(entry, store.contents.entry),
       };
       if (primary !== undefined && has_tree && pids.length > 0) session.marker.touch(PROGRAM_LEASE_MS);
-      reclaimSpace(session.settings, false, this.#log);
+      reclaimSpace(session.settings, store.table, false, this.#log);
       const interval_ms = Math.max(SAVE_MS, session.tree.size * SAVE_MS_PER_FILE);
       if (primary === undefined && Date.now() - session.saved_ms > interval_ms) void this.#save(session);
     }

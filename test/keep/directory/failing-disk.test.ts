@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { encodeRecords } from '../../../src/keep/store/records.js';
+import { linkTarget } from '../../../src/process/processes.js';
 import { needsPython } from '../../support/python.js';
 import { useSystemFaults } from '../../support/system-faults.js';
 import { databaseOf, promote, query, withDatabases } from '../filter/support.js';
@@ -119,12 +120,13 @@ describe('keep, directory: a failing disk', () => {
     expect(primary.displaced('before-1')).to.deep.equal({ file: 'damaged' });
   });
 
-  it('deletes discarded files that leave no space for the rollback', async () => {
+  it('deletes the discarded version of a replicated file if space is short, but no other file', async () => {
     const pair = await withFile(Buffer.from('acknowledged'));
     const { primary } = pair;
     fs.writeFileSync(primary.at('file'), 'not acknowledged');
+    fs.writeFileSync(primary.at('new'), 'moved in from another volume');
     await pair.promote(pair.replica);
-    const isFull = (): boolean => faults().exempt(() => fs.existsSync(join(primary.state, 'discarded')));
+    const isFull = (): boolean => faults().exempt(() => fs.existsSync(join(primary.state, 'discarded/file')));
     faults().arm({
       kind: 'ENOSPC',
       is_lasting: true,
@@ -133,6 +135,7 @@ describe('keep, directory: a failing disk', () => {
     });
     expect(await primary.follow().catch(String)).to.include('ENOSPC');
     await primary.follow();
+    expect(primary.displaced('discarded')).to.deep.equal({ new: 'moved in from another volume' });
     expect(describeTree(primary.path)).to.deep.equal(describeTree(pair.primary.path));
   });
 
@@ -192,5 +195,43 @@ describe('keep, directory: a failing disk', () => {
     await pair.promote(pair.replica);
     await primary.follow();
     expect(describeTree(primary.path)).to.deep.equal(expected);
+  });
+
+  it('sets a new file aside if the cut fails before it has examined the name', async () => {
+    const pair = await withFile(Buffer.from('data'));
+    const { primary } = pair;
+    fs.writeFileSync(primary.at('import'), 'only copy');
+    faults().arm({ kind: 'EIO', is_lasting: false, skipped: 0, only: (call) => call === 'open' });
+    expect(await pair.step().catch(String)).to.include('EIO');
+    await pair.promote(pair.replica);
+    await primary.follow();
+    expect(primary.displaced('before-1')).to.deep.equal({ import: 'only copy' });
+  });
+
+  it('does not take another file at the same path for damage', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    const bytes = randomBytes(600_000);
+    const create = (): void => {
+      fs.mkdirSync(primary.at('current'));
+      fs.writeFileSync(primary.at('current/file'), bytes);
+    };
+    create();
+    await pair.promote();
+    await pair.cut();
+    await pair.cut();
+    fs.renameSync(primary.at('current'), primary.at('old'));
+    bytes.fill(0, 590_000);
+    create();
+    const isOpen = (): boolean =>
+      fs
+        .readdirSync('/proc/self/fd')
+        .some((fd) => linkTarget(`/proc/self/fd/${fd}`) === primary.at('current/file'));
+    const scrub = primary.service.scrubAll();
+    while (!isOpen()) expect(scrub.next().done).to.equal(false);
+    await pair.cut();
+    await pair.cut();
+    Array.from(scrub);
+    expect(await pair.replicated()).to.deep.equal(describeTree(primary.path));
   });
 });
