@@ -274,8 +274,7 @@ export class Node implements StatusSource {
     const { journal, snapshots } = this.#recovered;
     void journal.checkPath();
     void snapshots.maintain();
-    // The backup's interval may be an hour, and every member retains the log until it is uploaded.
-    if ((this.#backup.needed ?? Infinity) < snapshots.newest) this.#backup.flush();
+    this.#backup.flushBefore(snapshots.newest);
   }
 
   /**

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { existsSync } from 'node:fs';
-import { mkdir, rename, rm } from 'node:fs/promises';
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 
 import { openStore } from '../../src/backup/store/open-store.js';
@@ -149,6 +149,29 @@ describe('continuous backup of a log that was compacted during an interruption',
         expect((await all.command('backup', '--check', storeOf(all))).code).to.equal(is_rolled_back ? 1 : 0);
       },
     );
+});
+
+describe('continuous backup of a node whose disk is nearly full', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const clusters = useClusters();
+
+  /** Makes the free space a twentieth of the disk. */
+  const PRELOAD = `const fs = require('node:fs');
+const { statfsSync } = fs;
+fs.statfsSync = (path) => ({ ...statfsSync(path), blocks: 20 * statfsSync(path).bavail });
+require('node:module').syncBuiltinESMExports();`;
+
+  itSlow('uploads after a snapshot, although it retains no log for the backup', async () => {
+    const all = await clusters({ nodes: 1, app: 'kvapp', starting: [] });
+    const [node, preload] = [all.nodes[0]!, join(all.directory, 'preload.cjs')];
+    await writeFile(preload, PRELOAD);
+    const flags = ['--backup-to', storeOf(all), '--backup-every', '1h', '--snapshot-log-bytes', '16384'];
+    node.launchUnder(['env', `NODE_OPTIONS=--require ${preload}`], ...flags);
+    // The first maintenance run also uploads, and lacks the space to verify. The next one follows a minute later.
+    const first = await backupOf(node, 'a failed verification', ({ problems }) => problems.length > 0);
+    await put(all, [node], 'x'.repeat(20_000));
+    await node.until('an upload', ({ backup }) => backup!.uploaded > first.uploaded, 30_000);
+  });
 });
 
 describeWithMinio('continuous backup to a bucket that is emptied', function () {

@@ -126,6 +126,14 @@ export class NodeBackup {
     this.#upload();
   }
 
+  /**
+   * Uploads now if the backup needs entries before a snapshot. The interval may be an hour, during which every member
+   * retains those entries or, if space is short, compacts them and causes a gap.
+   */
+  flushBefore(snapshot: Entry): void {
+    if (this.#progress.needed < snapshot) this.flush();
+  }
+
   /** Calls `listener` whenever `uploaded` changes. Returns a function that removes it. */
   onUploaded(listener: (uploaded: Entry) => void): () => void {
     this.#listeners.add(listener);
