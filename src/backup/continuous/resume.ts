@@ -12,6 +12,7 @@ import { isFork, type History } from './history.js';
 import { attachmentKey, type Timeline } from './layout.js';
 import { hasBackup, type Catalog } from './restore-point.js';
 import {
+  chain,
   getSegment,
   isCoveredBy,
   readLocal,
@@ -172,6 +173,8 @@ async function compare(
       is_damaged = true;
       continue;
     }
+    if (is_damaged && segment.end >= first && (await differsAfter(source, history, contents)))
+      return 'diverged';
     const from = Math.max(first, segment.first);
     const own = await readLocal(source, from, segment.end);
     if (own.some((line, i) => line !== contents.lines[from - segment.first + i])) return 'diverged';
@@ -188,6 +191,22 @@ async function compare(
     return 'diverged';
   }
   return is_damaged ? 'damaged' : (next ?? 'gap');
+}
+
+/** Compares the log with the segments after an intact one. Their names have the chain hash even if they are damaged. */
+async function differsAfter(
+  source: UploadSource,
+  { path }: History,
+  intact: SegmentContents,
+): Promise<boolean> {
+  const index = path.indexOf(intact.segment);
+  if (index < 0) return false;
+  let hash = intact.after;
+  for (const { first, end, after } of path.slice(index + 1)) {
+    hash = chain(hash, await readLocal(source, first, end));
+    if (!hash.startsWith(after)) return true;
+  }
+  return false;
 }
 
 /** A listing is not atomic, so only a download proves that an attachment is missing. */

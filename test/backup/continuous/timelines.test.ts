@@ -498,6 +498,18 @@ describe('continuous backup: timelines', () => {
       expect(await failure(restored())).to.include(CONFLICT);
     });
 
+    it('does not replace them while their own segment is damaged', async () => {
+      const [rolled_back, name] = [node.clone(), node.timeline!];
+      const key = await addedSegment(() => node.upload('a'));
+      const intact = store.objects.get(key)!;
+      store.objects.set(key, Buffer.from('damaged'));
+      node = rolled_back;
+      await node.upload('x', 'y');
+      store.objects.set(key, intact);
+      expect(await failure(restored())).to.include(CONFLICT);
+      expect(await restored({ name })).to.equal('a');
+    });
+
     it('does not replace them if its log is compacted before its new timeline is complete', async () => {
       const rolled_back = node.clone();
       await node.upload('a');
