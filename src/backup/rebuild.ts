@@ -16,6 +16,7 @@ import {
 } from '../core/types/ids.js';
 import { MAX_ROUND_JUMP, RECOVERED_ROUND_JUMP, RECOVERED_ROUND_SHARE } from '../core/types/limits.js';
 import { changeMembers, indexOf, type Membership } from '../core/types/membership.js';
+import { CLIENT_IDS_PER_ROUND } from '../core/types/message.js';
 import { quorumSize } from '../core/types/quorum.js';
 import type { Predecessor } from '../journal/identity.js';
 import { JournalError } from '../journal/journal-error.js';
@@ -171,7 +172,7 @@ export async function rebuild(
     await copyLog(made, [best, ...sources], format, progress.of('copying the log', 'entries'));
     if (made.next < known) throw new Error(`entry ${made.next} is missing in ${best.directory}`);
     for (const decree of accepted) await copyEntry(made, decree, sources);
-    await made.finish(freshRound(sources));
+    await made.finish(freshRound(sources, accepted));
     if (has_key) await writeKeyMarker(made.part);
     if (note !== undefined) await writeBackupNote(made.part, note);
     await made.publish();
@@ -278,10 +279,19 @@ export function predecessorsOf(
  * Returns a round above all spent rounds. It is random because session ids derive from rounds, and must
  * differ between rebuilds.
  */
-function freshRound(sources: readonly RecoverySource[]): Round {
-  const spent = Math.max(...sources.map(({ state }) => Math.max(state.seen, state.proposer.used)), 0);
+function freshRound(sources: readonly RecoverySource[], accepted: readonly Decree[]): Round {
+  const spent = Math.max(...sources.map((source) => spentRound(source, accepted)), 0);
   const capacity = Math.max(MAX_ROUND_JUMP - spent, RECOVERED_ROUND_JUMP);
   return roundOf(spent + RECOVERED_ROUND_JUMP + randomInt(Math.ceil(capacity * RECOVERED_ROUND_SHARE)));
+}
+
+/** A backup records its round last. If that record is lost, the session ids show which rounds have issued them. */
+function spentRound({ identity, state }: RecoverySource, accepted: readonly Decree[]): number {
+  const { seen, proposer, learner } = state;
+  if (identity.is_backup !== true || proposer.used >= 0) return Math.max(seen, proposer.used);
+  const ids = [...learner.sessions.sessions.keys(), ...accepted.map(({ id }) => id)];
+  const highest = ids.reduce((most: number, id) => Math.max(most, id), learner.sessions.floor);
+  return Math.max(seen, Math.floor(highest / CLIENT_IDS_PER_ROUND));
 }
 
 /**
