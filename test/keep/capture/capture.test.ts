@@ -6,6 +6,7 @@ import { runToEnd } from '../../support/process.js';
 import { PROJECT } from '../../support/project.js';
 import { needsPython } from '../../support/python.js';
 import { describeWithReleases, releaseDirectory } from '../../support/releases.js';
+import { FAULT_SCENARIOS } from './fault-scenarios.js';
 import { FILE_SYSTEMS, fileSystemForMutants, whyUnavailable, type FileSystem } from './file-systems.js';
 import { CAPTURE_MUTANTS } from './mutants.js';
 import type { ScenarioName } from './scenarios.js';
@@ -83,12 +84,12 @@ describe('the capture of a directory, checked at every response', function () {
   }
 
   it('releases only correct responses while system calls fail', () =>
-    expectExit(0, [
-      '--scenarios',
-      EVERY ? 'faults' : 'commit+ENOMEM,contents+short,names+EIO',
-      '--stride',
-      EVERY ? '1' : '3',
-    ]));
+    expectExit(0, ['--scenarios', 'commit+ENOMEM,contents+short,names+EIO', '--stride', '5']));
+
+  for (const scenario of Object.keys(FAULT_SCENARIOS))
+    itSlow(`survives the failure of each system call in ${scenario}`, () =>
+      expectExit(0, ['--scenarios', scenario]),
+    );
 
   itSlow('passes every pair of a state and a step', () => expectExit(0, ['--scenarios', 'pairs']));
   itSlow('passes seeds 101-200', () => expectExit(0, ['--seeds', '101-200']));
