@@ -188,9 +188,9 @@ async function verifySnapshot(
 }
 
 /** The journal's reader takes a damaged end for a torn write. Only the last record of a backup has a used round. */
-function requireEnd(directory: string, { proposer, learner }: AgentState): void {
+function requireEnd(directory: string, { proposer }: AgentState): void {
   if (proposer.used >= 0) return;
-  const text = `The backup ${directory} is incomplete: its log is missing or damaged from entry ${learner.committed} on. Use another backup, or "paxosd recover" for the earlier entries.`;
+  const text = `The backup ${directory} is incomplete: the end of its log is missing or damaged. Use another backup, or "paxosd recover" for the earlier entries.`;
   throw new JournalError('missing', text, directory);
 }
 
