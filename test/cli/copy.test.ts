@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { closeSync, existsSync, mkdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { closeSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { copyDatabase } from '../../src/cli/commands/copy.js';
 import { NODE_LOCK } from '../../src/keep/files/state-directory.js';
 import { markerPath, openLocked, rolePath, writeMarker, type Marker } from '../../src/keep/program/marker.js';
@@ -84,6 +84,76 @@ describe('paxosd copy of a replicated database', function () {
     writeMarker(role, { ...RUNNING, epoch: 2 });
     expect(await copying.catch(String)).to.include('changed during the copy');
     expect([target, `${target}.part`].filter(existsSync)).to.deep.equal([]);
+  });
+
+  describe('as the last connection', () => {
+    /** Leaves the files as if the program had run `sql` and closed the database during a copy. */
+    async function withWal(
+      condition: 'running' | 'crashed',
+      sql = 'insert into t values (2)',
+    ): ReturnType<typeof onPrimary> {
+      const database = await onPrimary(condition);
+      await sqlite.program.close(database.path);
+      const program = sqlite.another();
+      await program.run(database.path, sql);
+      await program.kill();
+      return database;
+    }
+
+    async function expectUnchanged(path: string, act: () => Promise<unknown>): Promise<void> {
+      const read = (): Buffer[] => [readFileSync(path), readFileSync(`${path}-wal`)];
+      const before = read();
+      await act();
+      expect(read()).to.deep.equal(before);
+    }
+
+    it('checkpoints and deletes the WAL, even if the copy fails', async () => {
+      for (const target of [sqlite.path(), join(sqlite.path(), 'missing', 'copy.db')]) {
+        const { path } = await withWal('running');
+        await Promise.allSettled([copyDatabase(path, target, false)]);
+        expect(readdirSync(dirname(path))).to.deep.equal(['data.db']);
+        expect(await sqlite.program.run(path, 'select * from t')).to.deep.equal([[1], [2]]);
+      }
+    });
+
+    it('deletes the empty WAL of a reader', async () => {
+      const { path } = await withWal('running', 'select * from t');
+      await copyDatabase(path, sqlite.path(), false);
+      expect(readdirSync(dirname(path))).to.deep.equal(['data.db']);
+    });
+
+    it('does not write a stale database', async () => {
+      const { path } = await withWal('crashed');
+      await expectUnchanged(path, () => copyDatabase(path, sqlite.path(), true));
+    });
+
+    it('does not write after its epoch', async () => {
+      const { path, role } = await withWal('running');
+      await expectUnchanged(path, () => {
+        const copying = copyDatabase(path, sqlite.path(), false);
+        writeMarker(role, { ...RUNNING, epoch: 2 });
+        return copying.catch(String);
+      });
+    });
+
+    it('does not write the database of --keep FILE', async () => {
+      const { path } = await withWal('running');
+      writeMarker(path, { ...RUNNING, state: 'stopped', is_only_copy: true });
+      await expectUnchanged(path, () => copyDatabase(path, sqlite.path(), false));
+    });
+
+    it('does not apply the WAL to a file that has replaced the database', async () => {
+      const [{ path }, imported, target] = [await withWal('running'), sqlite.path(), sqlite.path()];
+      await sqlite.program.run(imported, 'create table other (v)');
+      const contents = readFileSync(imported);
+      const copying = copyDatabase(path, target, false);
+      // The copy runs in microtasks, and awaits its last check while the temporary file exists.
+      for (let turn = 0; turn < 100 && !existsSync(`${target}.part`); turn++) await Promise.resolve();
+      expect(existsSync(`${target}.part`)).to.equal(true);
+      renameSync(imported, path);
+      await copying;
+      expect(readFileSync(path)).to.deep.equal(contents);
+    });
   });
 
   it('is refused on a replica and on a crashed primary, whichever system call fails', async () => {

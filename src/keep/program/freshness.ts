@@ -37,6 +37,16 @@ export async function freshnessOf(path: string, settle_ms = SETTLE_MS): Promise<
   }
 }
 
+/**
+ * Whether an export that began with `before` may write `database`, whose links are resolved. The node checkpoints
+ * the database of `--keep FILE` itself, and takes a write by another process for an overwrite.
+ */
+export function mayCheckpoint(database: string, before: Freshness): boolean {
+  if (before.type !== 'current' || pathExists(markerPath(database))) return false;
+  const now = freshnessNow(database);
+  return now.type === 'current' && now.epoch === before.epoch;
+}
+
 function stale(reason: string): Freshness {
   return { type: 'stale', reason };
 }

@@ -1,10 +1,12 @@
-import { constants, fdatasyncSync, ftruncateSync, rmSync } from 'node:fs';
+import { closeSync, constants, fdatasyncSync, fstatSync, ftruncateSync, rmSync } from 'node:fs';
+import { setImmediate as turn } from 'node:timers/promises';
 import { writeFullySync } from '../../common/file-io.js';
 import { tryLockRange } from '../../journal/native-lock.js';
-import { runSliced, type Work } from '../common/work.js';
+import { runSlice, type Work } from '../common/work.js';
 import { readFramePage } from './committed-state.js';
-import { closeBoth, openToUse } from './database-file.js';
+import { openToUse } from './database-file.js';
 import { ALL_OF_DATABASE } from './locks.js';
+import { isAt } from './paths.js';
 import { scanWal } from './wal-index-recovery.js';
 
 /**
@@ -13,15 +15,36 @@ import { scanWal } from './wal-index-recovery.js';
  */
 export async function checkpointIfClosed(path: string): Promise<void> {
   const db = openToUse(path, constants.O_RDWR);
-  let wal: number | undefined;
+  if (db === undefined) return;
   try {
-    if (db === undefined || !tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) return;
-    wal = openToUse(`${path}-wal`, constants.O_RDONLY);
-    if (wal !== undefined && (await runSliced(copyFrames(wal, db))))
-      for (const suffix of ['-wal', '-shm']) rmSync(path + suffix, { force: true });
+    await checkpointIfLast(path, db, () => true);
   } finally {
-    closeBoth(db, wal);
+    closeSync(db);
   }
+}
+
+/**
+ * As `checkpointIfClosed`, for the open database `db`, which the caller must close next. It stops when `mayWrite`
+ * returns false or another file has replaced the database, and checks both before each slice of work.
+ */
+export async function checkpointIfLast(path: string, db: number, mayWrite: () => boolean): Promise<void> {
+  const mayContinue = (): boolean => mayWrite() && isAt(path, db);
+  if (!mayContinue() || !tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) return;
+  const wal = openToUse(`${path}-wal`, constants.O_RDONLY);
+  if (wal === undefined) return;
+  try {
+    const work = checkpoint(path, wal, db);
+    while (mayContinue() && runSlice(work).done !== true) await turn();
+  } finally {
+    closeSync(wal);
+  }
+}
+
+function* checkpoint(path: string, wal: number, db: number): Work {
+  const is_copied = fstatSync(wal).size === 0 || (yield* copyFrames(wal, db));
+  if (!is_copied) return;
+  yield;
+  for (const suffix of ['-wal', '-shm']) rmSync(path + suffix, { force: true });
 }
 
 /** Returns false if the WAL has no commit. */
@@ -30,6 +53,7 @@ function* copyFrames(wal: number, db: number): Work<boolean> {
   if (pages.length === 0) return false;
   const page = Buffer.alloc(page_size);
   fdatasyncSync(wal);
+  yield;
   for (const [number, frame] of new Map(pages.map((one, i) => [one, i + 1]))) {
     readFramePage(wal, frame, page);
     if (number <= size) writeFullySync(db, page, (number - 1) * page_size);

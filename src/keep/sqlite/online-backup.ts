@@ -27,22 +27,33 @@ import {
   requireNoHotJournal,
 } from './database-file.js';
 import { KeepError } from '../common/errors.js';
-import { BEFORE_SHARED, READ_FILE } from './locks.js';
+import { BEFORE_SHARED, READ_FILE, SHARED } from './locks.js';
 import { FRAME, FRAME_HEADER_BYTES, frameOffset } from './wal-frames.js';
 import { isAt, resolveLinks } from './paths.js';
 
+export interface BackupHooks {
+  /** Runs after the last read. If it rejects, the copy is discarded. */
+  readonly confirm?: () => Promise<void>;
+  /**
+   * Runs when a copy that may have kept a WAL in place has released its locks, even after a failure. A connection
+   * that closed meanwhile was not the last one, and has left its checkpoint to the copy.
+   */
+  readonly beforeClose?: (path: string, db: number) => Promise<void>;
+}
+
 /**
  * Copies a live database to a new file, with exactly the commits that preceded the start of the copy.
- * Resolves to the size in bytes. `confirm` runs after the last read; if it rejects, the copy is discarded.
+ * Resolves to the size in bytes.
  */
 export async function backUpDatabase(
   named: string,
   target: string,
-  confirm?: () => Promise<void>,
+  { confirm, beforeClose }: BackupHooks = {},
 ): Promise<number> {
   const path = resolveLinks(named);
   const db = openDatabase(path);
   let attached: Attached | undefined;
+  let may_have_wal = false;
   try {
     const rights = fstatSync(db).mode & 0o777;
     if (isAccessible(target)) throw exists(target);
@@ -52,16 +63,19 @@ export async function backUpDatabase(
       requireNoCrash(path, db);
       return await writeNew(target, rights, committedBlocks({ main: path }), confirm);
     }
+    may_have_wal = true;
     const connection = await withRetry(() => attach(path));
     attached = connection;
     const overlay = await withRetry(() => holdCommits(path, connection));
     return await writeNew(target, rights, committedBlocks(filesAt(path), overlay), confirm);
   } finally {
-    // In this order, because `detach` deletes the wal-index only if no other descriptor has a lock.
     try {
-      closeSync(db);
-    } finally {
+      // In this order, because `detach` deletes the wal-index only if no other descriptor has a lock.
+      if (may_have_wal) unlockRange(db, SHARED);
       if (attached !== undefined) detach(path, attached);
+      if (may_have_wal) await beforeClose?.(path, db);
+    } finally {
+      closeSync(db);
     }
   }
 }
