@@ -40,6 +40,21 @@ describe('keep, the free space for a database', () => {
     expect(codes).to.deep.equal(['keep-full', 'keep-room']);
   });
 
+  it('is available again on a small volume once a quarter of it is free', async () => {
+    let free_bytes = 7 * MIB;
+    const space = new DiskSpace(
+      'data.db',
+      () => undefined,
+      () => Promise.resolve(free_bytes),
+      () => Promise.resolve(128 * MIB),
+    );
+    await space.poll();
+    expect(space.problem).to.include('at least 32 MiB');
+    free_bytes = 32 * MIB;
+    await space.poll();
+    expect(space.is_full).to.equal(false);
+  });
+
   it('is assumed to be available if it cannot be measured', async () => {
     const space = new DiskSpace(
       'data.db',

@@ -9,6 +9,9 @@ const MIB = 2 ** 20;
 /** A volume counts as full below this amount of free space, until it has RECOVERED_BYTES. */
 export const MIN_FREE_BYTES = 8 * MIB;
 
+/** A small volume may never have RECOVERED_BYTES free, so this share of it suffices. */
+const RECOVERED_SHARE = 0.25;
+
 /** The free blocks of ext4 include up to this many that it reserves for itself, and that not even root can use. */
 const EXT4_RESERVED_BLOCKS = 4096;
 
@@ -19,31 +22,43 @@ export async function freeBytes(file: string): Promise<number> {
   return (process.getuid?.() === 0 ? Math.max(bavail, bfree - EXT4_RESERVED_BLOCKS) : bavail) * bsize;
 }
 
+async function volumeBytes(file: string): Promise<number> {
+  const { blocks, bsize } = await statfs(dirname(file));
+  return blocks * bsize;
+}
+
 /** Monitors the free space for one database. */
 export class DiskSpace {
   readonly #file: string;
   readonly #log: Log;
   readonly #free: (file: string) => Promise<number>;
+  readonly #size: (file: string) => Promise<number>;
+  #recovered_bytes = RECOVERED_BYTES;
   is_full = false;
 
-  constructor(file: string, log: Log, free = freeBytes) {
+  constructor(file: string, log: Log, free = freeBytes, size = volumeBytes) {
     this.#file = file;
     this.#log = log;
     this.#free = free;
+    this.#size = size;
   }
 
   /** Why the program cannot write its database here; undefined if it can. */
   get problem(): string | undefined {
     if (!this.is_full) return undefined;
-    return `the volume of ${this.#file} is full. Free at least ${RECOVERED_BYTES / MIB} MiB on it`;
+    return `the volume of ${this.#file} is full. Free at least ${Math.ceil(this.#recovered_bytes / MIB)} MiB on it`;
   }
 
   /** `path` is the database with symbolic links resolved. */
   async poll(path = this.#file): Promise<void> {
     try {
       const free_bytes = await this.#free(path);
+      if (free_bytes < MIN_FREE_BYTES) {
+        const share_bytes = RECOVERED_SHARE * (await this.#size(path));
+        this.#recovered_bytes = Math.min(RECOVERED_BYTES, Math.max(2 * MIN_FREE_BYTES, share_bytes));
+      }
       const was_full = this.is_full;
-      this.is_full = free_bytes < (was_full ? RECOVERED_BYTES : MIN_FREE_BYTES);
+      this.is_full = free_bytes < (was_full ? this.#recovered_bytes : MIN_FREE_BYTES);
       if (this.is_full === was_full) return;
       if (was_full)
         this.#log('info', 'keep-room', `the volume of ${this.#file} has free space again`, { free_bytes });
