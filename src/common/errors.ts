@@ -7,6 +7,12 @@ export function hasCode(error: unknown, code: string): boolean {
   return error instanceof Error && 'code' in error && error.code === code;
 }
 
+/** Whether an error, or one that caused it, reports a full volume or quota. */
+export function isOutOfSpace(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  return hasCode(error, 'ENOSPC') || hasCode(error, 'EDQUOT') || isOutOfSpace(error.cause);
+}
+
 /** Returns the errno name, such as `ECONNRESET`, or the message if there is none. */
 export function errorCode(error: Error): string {
   return 'code' in error && typeof error.code === 'string' ? error.code : error.message;

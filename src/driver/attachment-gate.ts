@@ -9,7 +9,7 @@ import {
   type PeerMessage,
 } from '../core/types/message.js';
 import type { Value } from '../core/types/value.js';
-import type { Attachments } from './ports.js';
+import type { Attachments, LaggingDownload } from './ports.js';
 
 /** Peer messages that wait for attachments. Further ones count as lost. */
 export const MAX_WAITING_MESSAGES = 256;
@@ -35,6 +35,8 @@ export interface ClientInput {
 export interface AttachmentGateOptions {
   readonly state: AgentState;
   readonly store: Attachments;
+  /** Whether a node that is behind has disk space for another attachment. By default it has. */
+  readonly hasRoomFor?: ((purpose: LaggingDownload) => boolean) | undefined;
   /** Whether this node replicates a program (`--keep`). */
   readonly is_replica: boolean;
   /** Retries a peer message whose attachment has arrived. */
@@ -90,8 +92,26 @@ export class AttachmentGate {
       if (!is_promise) return false;
       if (!is_replica) return true;
     }
+    if (!is_promise && !this.#canAffordVote(from, message.entry)) return false;
     this.#delay(`${from} ${message.type} ${message.entry} ${name}`, name, from, message);
     return false;
+  }
+
+  /**
+   * A2 retains the attachment of a vote until the gap below it is filled, so such votes could use up the space that
+   * filling it needs. Only a gap that `leader` can fill counts: another may need these votes to be chosen again.
+   */
+  #canAffordVote(leader: AgentIndex, entry: Entry): boolean {
+    const { state, hasRoomFor } = this.#options;
+    const { committed } = state.learner;
+    const is_behind = committed < (state.catchup.commit_indexes.get(leader) ?? 0);
+    return !is_behind || entry <= committed || hasRoomFor?.('vote') !== false;
+  }
+
+  /** As `obtain`, for a fetched entry. */
+  obtainFetched(name: string, from: AgentIndex): Promise<string | undefined> {
+    if (this.#options.hasRoomFor?.('catch-up') !== false) return this.obtain(name, from);
+    return Promise.resolve('disk space is short; continuing after the next snapshot and compaction');
   }
 
   #delay(key: string, name: string, from: AgentIndex, message: PeerMessage): void {

@@ -22,7 +22,7 @@ import type { AgentState } from '../core/state/state.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import type { Journal } from '../journal/journal.js';
 import type { Log } from '../journal/log.js';
-import { AttachmentGate } from './attachment-gate.js';
+import { AttachmentGate, type AttachmentGateOptions } from './attachment-gate.js';
 import { Staleness } from './staleness.js';
 import { BatchTimers, MAX_BATCH_DELAY_MS } from './batching.js';
 import { Gate } from './gate.js';
@@ -107,6 +107,7 @@ export interface DriverOptions {
   readonly callbacks: DriverCallbacks;
   readonly transfer: SnapshotReceiver;
   readonly attachments?: Attachments | undefined;
+  readonly hasRoomFor?: AttachmentGateOptions['hasRoomFor'];
   /** Whether the application is the replica of a program (`--keep`). */
   readonly is_replica?: boolean;
   readonly watch?: RequestObserver;
@@ -161,6 +162,7 @@ export class Driver {
       new AttachmentGate({
         state,
         store: options.attachments,
+        hasRoomFor: options.hasRoomFor,
         is_replica: options.is_replica === true,
         receive: (from, message) => this.receive(from, message),
         onFailed: (text) => this.#stopped || options.limited_log('warn', 'attachment-unavailable', text),
@@ -592,7 +594,7 @@ export class Driver {
       return this.#resumeFetch('attachment');
     }
     this.#pauseFetch('attachment');
-    void gate.obtain(name, peer).then((failure) => {
+    void gate.obtainFetched(name, peer).then((failure) => {
       if (this.#fetch !== fetch) return;
       if (failure === undefined) this.#takeAttached(gate, peer, entry, decree);
       else this.#endFetch(peer, failure);

@@ -54,6 +54,9 @@ export interface Attachments {
   verify(): Promise<void>;
 }
 
+/** Why a node that is behind needs an attachment: to vote above its commit index, or for a fetched entry. */
+export type LaggingDownload = 'vote' | 'catch-up';
+
 /** Receives the log of a peer. */
 export interface LogSink {
   /** The first entry wanted. */

@@ -332,5 +332,6 @@ export function unreadable(path: string, error: unknown): JournalError {
 export function unwritable(path: string, error: unknown): JournalError {
   const advice =
     'Free disk space if the disk is full; otherwise check the disk, the path and the permissions.';
-  return new JournalError('unreadable', `${path} can't be written: ${describeError(error)}. ${advice}`, path);
+  const text = `${path} can't be written: ${describeError(error)}. ${advice}`;
+  return Object.assign(new JournalError('unreadable', text, path), { cause: error });
 }

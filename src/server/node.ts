@@ -426,6 +426,7 @@ export class Node implements StatusSource {
       journal,
       transfer: snapshots.transfer,
       attachments: snapshots.attachments,
+      hasRoomFor: (purpose) => snapshots.hasRoomFor(purpose),
       is_replica: options.members_write === true,
       ports: nodePorts({ state, here: security.here, clock, socket: this.#socket, peers: this.#peers }),
       watch: this.#monitor.stopwatch,

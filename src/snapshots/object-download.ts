@@ -130,7 +130,8 @@ export class ObjectDownload {
     const text =
       `cannot store the objects of the snapshot in ${this.directory}: ${mebibytes(needed)} are needed, ` +
       `but ${mebibytes(free)} are free. Free disk space.`;
-    throw new JournalError('unreadable', text, this.directory);
+    const cause = Object.assign(new Error('not enough free space'), { code: 'ENOSPC' });
+    throw Object.assign(new JournalError('unreadable', text, this.directory), { cause });
   }
 
   /** Requests objects until none is missing or the source fails. Returns the reason of a failure. */

@@ -5,6 +5,7 @@ import { appPath, objectsPath, readSnapshot, snapshotsPath } from './files.js';
 import { DAMAGED_SUFFIX, MIN_SPARSE_BYTES, ObjectDirectory } from './object-directory.js';
 import type { DownloadOptions, ObjectSource } from './object-download.js';
 import type { ObjectFault } from './object-reader.js';
+import { PARTIAL_SUFFIX } from './object-writer.js';
 import {
   MAX_REQUEST_OBJECTS,
   objectsNamed,
@@ -153,14 +154,30 @@ export class SnapshotObjects {
     return faults;
   }
 
-  /** Removes the objects that none of `snapshots` names. Removes nothing unless every list is readable. */
-  async collect(snapshots: readonly string[], mayContinue: () => boolean): Promise<void> {
+  /** Reads all objects of a snapshot, and changes nothing. */
+  async areIntact(snapshot: string): Promise<boolean> {
+    const { missing, unverified } = await this.survey(snapshot);
+    if (missing.length > 0) return false;
+    const faults = await this.files.verify(objectsNamed(unverified));
+    return faults.length === 0;
+  }
+
+  /**
+   * Removes the objects that neither one of `snapshots` nor the verified list of `incoming` names. Removes nothing
+   * unless every list is readable.
+   */
+  async collect(snapshots: readonly string[], mayContinue: () => boolean, incoming?: string): Promise<void> {
     try {
       // Removed snapshots must not reappear without their objects after a crash.
       await this.storage.syncDirectory(snapshotsPath(this.directory));
       const unused = await this.files.list();
       const fault = await this.#subtract(unused, snapshots);
       if (fault !== undefined) throw new Error(fault);
+      if (incoming !== undefined)
+        await this.#visit(incoming, (name) => {
+          unused.delete(name);
+          unused.delete(name + PARTIAL_SUFFIX);
+        });
       await this.files.collect(unused, mayContinue);
     } catch (error) {
       this.log('warn', 'snapshot-left', `cannot remove unused snapshot objects: ${describeError(error)}`);

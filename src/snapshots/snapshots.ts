@@ -1,7 +1,7 @@
 import type { Entry } from '../core/types/ids.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import { JournalError } from '../journal/journal-error.js';
-import { describeError, hasCode } from '../common/errors.js';
+import { describeError, hasCode, isOutOfSpace } from '../common/errors.js';
 import type { Log } from '../journal/log.js';
 import { removeIfExists } from '../journal/segment.js';
 import { unreadable, type Storage } from '../journal/storage.js';
@@ -270,6 +270,12 @@ export class Snapshots {
     }
   }
 
+  /** Reads a whole snapshot, and resolves to whether it is intact. */
+  async verify({ name, objects }: StoredSnapshot): Promise<boolean> {
+    if (!(await this.#isIntact(name))) return false;
+    return objects === undefined || this.objects.areIntact(name);
+  }
+
   /** False if the snapshot has been removed, or one of its two files is damaged and now quarantined. */
   async #isIntact(name: string): Promise<boolean> {
     const fault = await this.objects.faultOf(name);
@@ -365,12 +371,21 @@ export class Snapshots {
     const contents = await readNodePart(storage, unfinishedPath(directory, name));
     const fault = typeof contents === 'string' ? contents : await faultOfAppFile(storage, app_file, contents);
     if (fault === undefined && typeof contents !== 'string') {
-      if (contents.objects !== undefined)
-        await this.objects.complete(name, contents.objects, this.#with_objects, fetch);
+      if (contents.objects !== undefined) await this.#fetchObjects(name, contents.objects, fetch);
       return { complete: await this.#put(name, contents), snapshot: contents.snapshot };
     }
     await this.discard({ name });
     throw new Error(`the snapshot ${name} was damaged when received: ${fault ?? ''}`);
+  }
+
+  async #fetchObjects(name: string, totals: ObjectTotals, fetch: ObjectFetch): Promise<void> {
+    try {
+      await this.objects.complete(name, totals, this.#with_objects, fetch);
+    } catch (error) {
+      // An unfinished transfer prevents other collections, so the next attempt would find no more space.
+      if (isOutOfSpace(error)) await this.collect(fetch.signal, name);
+      throw error;
+    }
   }
 
   /**
@@ -480,18 +495,22 @@ export class Snapshots {
     if (has_objects && collects) await this.collect();
   }
 
-  /** Removes the objects that no snapshot names. That takes time in proportion to their number. */
-  async collect(signal?: AbortSignal): Promise<void> {
+  /**
+   * Removes the objects that no snapshot names. That takes time in proportion to their number. `incoming` is a
+   * received snapshot whose list is verified and whose download is not running.
+   */
+  async collect(signal?: AbortSignal, incoming?: string): Promise<void> {
     while (this.#collecting !== undefined) await this.#collecting;
     const stored = this.#complete;
-    // Only the complete snapshots are listed, so nothing else may depend on an object.
+    // Only these snapshots are listed, so nothing else may depend on an object.
     const isSafe = (): boolean =>
       signal?.aborted !== true &&
       this.#complete === stored &&
-      stored.length > 0 &&
-      this.#drafts.size + this.#incoming.size + this.#left.length + this.#refused.size + this.#repairs === 0;
+      (stored.length > 0 || incoming !== undefined) &&
+      [...this.#incoming].every((name) => name === incoming) &&
+      this.#drafts.size + this.#left.length + this.#refused.size + this.#repairs === 0;
     if (!isSafe()) return;
-    this.#collecting = this.objects.collect(this.#with_objects, isSafe);
+    this.#collecting = this.objects.collect(this.#with_objects, isSafe, incoming);
     await this.#collecting;
     this.#collecting = undefined;
   }

@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect } from 'chai';
 import { newAgent, step } from '../../src/core/agent.js';
+import type { AgentState } from '../../src/core/state/state.js';
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { connectionId, entry } from '../../src/core/types/ids.js';
 import { MAX_REQUESTS_PER_CLIENT } from '../../src/core/types/limits.js';
@@ -21,12 +22,15 @@ class Harness {
   readonly gate: AttachmentGate;
   /** The entries of the retried messages, and the outcomes of the client requests. */
   readonly events: (number | string)[] = [];
+  readonly state: AgentState;
+  has_room = true;
   #is_held = false;
   readonly #downloads: ((has_arrived: boolean) => void)[] = [];
 
   constructor(kind: 'application' | 'witness' | 'replica', format: number) {
     const state = newAgent({ ...config(0), has_app: kind !== 'witness' });
     state.learner.configuration = { cluster: 'c', format };
+    this.state = state;
     this.gate = new AttachmentGate({
       state,
       is_replica: kind === 'replica',
@@ -41,6 +45,7 @@ class Harness {
         verify: () => Promise.resolve(),
       },
       receive: (_from, message) => this.events.push('entry' in message ? message.entry : -1),
+      hasRoomFor: () => this.has_room,
       onFailed: () => undefined,
     });
   }
@@ -90,6 +95,23 @@ describe('attachment gate (spec.md, "Attachments")', () => {
     node.admits(0);
     await node.finish(true);
     expect(node.events).to.deep.equal(Array.from({ length: MAX_WAITING_MESSAGES }, (_, at) => at));
+  });
+
+  it('does not vote beyond a gap that the leader can fill while space is short', async () => {
+    for (const [ahead, has_room, votes] of [
+      [agent(1), false, [0]],
+      [agent(1), true, [0, 9]],
+      // That member may have failed, and the leader then needs these votes to choose the entries again.
+      [agent(2), false, [0, 9]],
+    ] as const) {
+      const node = new Harness('replica', 5);
+      node.has_room = has_room;
+      node.state.catchup.commit_indexes.set(ahead, entry(5));
+      node.admits(0);
+      node.admits(9);
+      await node.finish(true);
+      expect(node.events).to.deep.equal(votes);
+    }
   });
 
   it('retains the order of a connection without delaying the others', async () => {

@@ -7,6 +7,7 @@ import { SnapshotRepair } from '../../src/cluster/snapshots/snapshot-repair.js';
 import { SnapshotTransfer } from '../../src/cluster/snapshots/snapshot-transfer.js';
 import { appPath, objectsPath } from '../../src/snapshots/files.js';
 import type { ObjectRequest, ObjectSource } from '../../src/snapshots/object-download.js';
+import { PARTIAL_SUFFIX } from '../../src/snapshots/object-writer.js';
 import { objectName, OBJECT_LIST_MAGIC, parseObjectNames } from '../../src/snapshots/objects.js';
 import { DamagedStateError } from '../../src/snapshots/snapshot-objects.js';
 import { savedBytes, Snapshots, type StoredSnapshot } from '../../src/snapshots/snapshots.js';
@@ -287,6 +288,17 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
         if (node.snapshots.newest === undefined) await node.receive(sender, sender.source);
         await node.expectIntact(A, B, EMPTY, C);
       }
+    });
+
+    it('replace those of abandoned transfers if space is short', async () => {
+      const sender = await Node.with(2, B, LARGE);
+      const receiver = await Node.with(1, A);
+      const partial = { name: LARGE.name + PARTIAL_SUFFIX, bytes: LARGE.bytes.subarray(0, PART_BYTES) };
+      await receiver.link(B, C, partial);
+      const freeBytes = (): Promise<number> => Promise.resolve(0);
+      Object.assign(receiver.storage, { freeBytes });
+      await failureOf(receiver.receive(sender, sender.source));
+      expect(receiver.objects).to.deep.equal(namesOf(A, B, partial));
     });
 
     it('are not requested if they would fill the disk', async () => {

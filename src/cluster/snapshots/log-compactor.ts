@@ -8,8 +8,15 @@ import type { Journal } from '../../journal/journal.js';
 import { SEGMENT_BYTES } from '../../journal/segment.js';
 import type { AttachmentStore } from '../../snapshots/attachment-store.js';
 import { MAX_ATTACHMENT_BYTES } from '../../snapshots/attachments.js';
-import { KEPT_SNAPSHOTS, savedBytes, type Snapshots } from '../../snapshots/snapshots.js';
+import {
+  KEPT_SNAPSHOTS,
+  savedBytes,
+  stateBytes,
+  type Snapshots,
+  type StoredSnapshot,
+} from '../../snapshots/snapshots.js';
 import type { LogHolds } from './log-holds.js';
+import type { SnapshotTransfer } from './snapshot-transfer.js';
 
 /** The space that the next write may need. */
 const RESERVE_BYTES = SEGMENT_BYTES + MAX_ATTACHMENT_BYTES;
@@ -20,6 +27,8 @@ export interface LogCompactorOptions {
   readonly attachments?: Pick<AttachmentStore, 'bytesSince' | 'collect'>;
   readonly snapshots: Snapshots;
   readonly holds: LogHolds;
+  /** The transfer of the snapshot that this node needs to catch up. */
+  readonly transfer?: Pick<SnapshotTransfer, 'lacks_space' | 'status'>;
   /** The first entry that the continuous backup still needs, if any. */
   readonly needed?: () => Entry | undefined;
   /** Measures the free space in the data directory. Undefined means unlimited. */
@@ -40,6 +49,8 @@ export class LogCompactor {
   /** The attachments of the entries below this one are deleted. */
   #collected_to = 0;
   #has_failed = false;
+  /** The last snapshot that was read in full to make space for a transfer. If intact, it needs no older one. */
+  #checked: { readonly snapshot: StoredSnapshot; readonly is_intact: boolean } | undefined;
 
   constructor(options: LogCompactorOptions) {
     this.#options = options;
@@ -60,17 +71,37 @@ export class LogCompactor {
     this.covered_bytes = this.bytesSince(target) - this.bytesSince(snapshots.newest?.entry ?? target);
   }
 
+  /** Whether a peer's snapshot might not fit after the next write. It may share nothing with the local ones. */
+  get is_space_short(): boolean {
+    const { snapshots, transfer } = this.#options;
+    if (transfer?.lacks_space === true) return true;
+    const { bytes = 0, total_bytes = 0 } = transfer?.status ?? {};
+    const state_bytes = snapshots.newest === undefined ? 0 : stateBytes(snapshots.newest);
+    return this.free_bytes < Math.max(state_bytes, total_bytes - bytes) + RESERVE_BYTES;
+  }
+
+  /** The newest snapshot, if a transfer needs the space of everything before it and it is not verified yet. */
+  get #unchecked(): StoredSnapshot | undefined {
+    const { state, snapshots, transfer } = this.#options;
+    const { newest } = snapshots;
+    if (transfer?.lacks_space !== true || newest === undefined) return undefined;
+    const is_in_log = newest.entry > state.learner.first && newest.entry <= state.learner.committed;
+    return is_in_log && newest !== this.#checked?.snapshot ? newest : undefined;
+  }
+
   /** Whether `compact` would now remove something that its last run had to leave. */
   get is_due(): boolean {
     const held_from = this.#heldFrom(this.#neededEntries());
     if (this.#has_failed || this.#first_attachment > this.#collected_to) return true;
+    if (this.#unchecked !== undefined) return true;
     if (this.#held_at === undefined) return false;
     return held_from > this.#held_at || !this.#canAfford(held_from);
   }
 
   /**
    * Compacts the log up to the oldest retained snapshot. The newest two are retained, plus any that are on
-   * hold. See `Snapshots.prune` for `collects`. Every step can be repeated, so a failure only sets `is_due`.
+   * hold, or only the newest while a transfer lacks space.
+   * See `Snapshots.prune` for `collects`. Every step can be repeated, so a failure only sets `is_due`.
    */
   async compact(collects = true): Promise<void> {
     const { state, attachments, log } = this.#options;
@@ -90,11 +121,13 @@ export class LogCompactor {
 
   async #compactJournal(collects: boolean): Promise<void> {
     const { state, journal, snapshots, dispatch } = this.#options;
+    const snapshot = this.#unchecked;
+    if (snapshot !== undefined) this.#checked = { snapshot, is_intact: await snapshots.verify(snapshot) };
     const needed = this.#affordableEntries();
     const first = this.#heldFrom(needed);
     this.#held_at = first < this.#target ? first : undefined;
     const anchors = new Set(needed.map((entry) => this.#anchorOf(entry)));
-    await snapshots.prune(state.learner.first, (entry) => anchors.has(entry), collects);
+    await snapshots.prune(first, (entry) => anchors.has(entry), collects);
     const advances = first > state.learner.first;
     // A snapshot may have been found damaged meanwhile, and the log is then its only replacement.
     if (advances && first > this.#target) return;
@@ -106,7 +139,9 @@ export class LogCompactor {
   get #target(): Entry {
     const { state, snapshots } = this.#options;
     const older = snapshots.complete.at(-KEPT_SNAPSHOTS)?.entry ?? 0;
-    return Math.max(older, state.learner.first) as Entry;
+    const checked = this.#checked;
+    const suffices = checked?.is_intact === true && snapshots.usable.includes(checked.snapshot);
+    return Math.max(older, suffices ? checked.snapshot.entry : 0, state.learner.first) as Entry;
   }
 
   /** The entries of the holds and of the backup, except those that are already compacted. */
@@ -149,6 +184,7 @@ export class LogCompactor {
   #canAfford(first: Entry): boolean {
     const target = this.#target;
     if (first >= target) return true;
+    if (this.#options.transfer?.lacks_space === true) return false;
     const { newest } = this.#options.snapshots;
     const snapshot_bytes = newest === undefined ? 0 : savedBytes(newest);
     const held_bytes = this.bytesSince(first) - this.bytesSince(target);

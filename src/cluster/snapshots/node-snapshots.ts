@@ -30,7 +30,7 @@ import { LogHolds, type Hold } from './log-holds.js';
 import { SnapshotRepair } from './snapshot-repair.js';
 import { SnapshotSelector } from './snapshot-selector.js';
 import type { Driver } from '../../driver/driver.js';
-import type { After } from '../../driver/ports.js';
+import type { After, LaggingDownload } from '../../driver/ports.js';
 import { afterTimeout } from '../common/platform.js';
 import { DurableWaits } from '../common/flushes.js';
 import { listOf } from '../common/member-lists.js';
@@ -219,6 +219,7 @@ export class NodeSnapshots {
       snapshots: this.snapshots,
       attachments: this.attachments,
       holds: this.#holds,
+      transfer: this.transfer,
       freeBytes: () => this.host.storage.freeBytes?.(this.host.directory),
       dispatch: (event) => driver.dispatch(event),
       copy: (least) => this.#copy(deps, least),
@@ -266,6 +267,11 @@ export class NodeSnapshots {
   poll(): void {
     if (this.#deps !== undefined) this.transfer.overtaken(this.#deps.state.learner.committed);
     this.#scheduler?.poll();
+  }
+
+  /** See `SnapshotScheduler.hasRoomFor`. */
+  hasRoomFor(purpose: LaggingDownload): boolean {
+    return this.#scheduler?.hasRoomFor(purpose) ?? true;
   }
 
   /** See `SnapshotScheduler.maintain`. */

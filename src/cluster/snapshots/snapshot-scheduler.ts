@@ -3,6 +3,7 @@ import { FORMAT, type Configuration } from '../../core/types/configuration.js';
 import type { Entry, Position } from '../../core/types/ids.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
 import { describeError } from '../../common/errors.js';
+import type { LaggingDownload } from '../../driver/ports.js';
 import type { Journal } from '../../journal/journal.js';
 import { DamagedStateError } from '../../snapshots/snapshot-objects.js';
 import { stateBytes, type StoredSnapshot } from '../../snapshots/snapshots.js';
@@ -94,8 +95,8 @@ export class SnapshotScheduler {
   #stopped = false;
   /** The growth, relative to the threshold, at which the next snapshot is due. */
   #delay: number;
-  /** No early snapshot is attempted before this time. */
-  #urgent_retry_ms = -Infinity;
+  /** No early snapshot is attempted before these times. A fetch often fails while the application starts. */
+  readonly #urgent_retry_ms = { save: -Infinity, fetch: -Infinity };
   /** The hold for the snapshot that the application was last given. */
   #load: { readonly hold: Hold; has_connected: boolean } | undefined;
   #is_measuring = false;
@@ -213,7 +214,7 @@ export class SnapshotScheduler {
     if (state.learner.is_membership_ahead) return false;
     // The node could not restart, because every snapshot of its compacted entries was found damaged.
     const is_uncovered = (snapshots.complete.at(-1)?.entry ?? 0) < journal.first;
-    if (is_uncovered && this.can_save) return now_ms() >= this.#urgent_retry_ms;
+    if (is_uncovered && this.can_save) return now_ms() >= this.#urgent_retry_ms.save;
     const since = snapshots.newest?.entry ?? state.learner.first;
     if (state.learner.committed > since) return this.#growth >= this.#delay || this.#is_urgent;
     // Compaction needs two snapshots. A full disk prevents commits, so the second may have the same entry.
@@ -240,14 +241,33 @@ export class SnapshotScheduler {
     return overheadBytes(newest, previous);
   }
 
-  /** Whether the log could fill the disk before it reaches the threshold, and snapshots would free space. */
+  /** Whether a snapshot is due early, because the log or a transfer needs the space that it would free. */
   get #is_urgent(): boolean {
-    const { snapshots, now_ms } = this.#options;
-    const { free_bytes, covered_bytes } = this.#compactor;
-    const log_bytes = covered_bytes + this.#new_bytes;
-    if (log_bytes <= Math.max(MIN_URGENT_LOG_BYTES, free_bytes * MAX_LOG_PER_FREE_BYTE)) return false;
-    const fits = free_bytes > (snapshots.newest?.app_bytes ?? 0);
-    return fits && log_bytes > this.#overhead_bytes && now_ms() >= this.#urgent_retry_ms;
+    const { snapshots, transfer, now_ms } = this.#options;
+    const is_needed = transfer?.lacks_space === true && this.can_save;
+    if (!is_needed && !this.#isTooLarge(this.#compactor.covered_bytes + this.#new_bytes)) return false;
+    const fits = this.#compactor.free_bytes > (snapshots.newest?.app_bytes ?? 0);
+    return fits && now_ms() >= this.#urgent_retry_ms[this.can_save ? 'save' : 'fetch'];
+  }
+
+  /** Whether this much log could fill the disk before it reaches the threshold, and snapshots would free space. */
+  #isTooLarge(log_bytes: number): boolean {
+    const share_bytes = this.#compactor.free_bytes * MAX_LOG_PER_FREE_BYTE;
+    return log_bytes > Math.max(MIN_URGENT_LOG_BYTES, share_bytes) && log_bytes > this.#overhead_bytes;
+  }
+
+  /** Whether this node, which is behind, may download another attachment (spec.md, "Catching up with little space"). */
+  hasRoomFor(purpose: LaggingDownload): boolean {
+    const { config, learner } = this.#options.state;
+    const compactor = this.#compactor;
+    // A catch-up can fill a small disk between two calls of `maintain`.
+    void compactor.measure();
+    if (!compactor.is_space_short) return true;
+    if (purpose === 'vote') return false;
+    // A catch-up waits only for an early snapshot, and these nodes cannot get one until they have caught up.
+    if (!config.has_app || config.is_witness === true || learner.is_membership_ahead) return true;
+    const uncommitted_bytes = compactor.bytesSince(learner.committed);
+    return !this.#isTooLarge(compactor.covered_bytes + this.#new_bytes - uncommitted_bytes);
   }
 
   /**
@@ -264,15 +284,18 @@ export class SnapshotScheduler {
   async #work(configuration: Configuration): Promise<void> {
     const { state, snapshots, copy, log, now_ms } = this.#options;
     const saves = this.can_save && this.#may_interrupt;
+    const before = snapshots.newest;
     try {
       if (saves) await this.#save(configuration);
       else await copy(((snapshots.newest?.entry ?? state.learner.first) + 1) as Entry);
       this.#delay = this.#randomDelay();
       await this.compact();
     } catch (error) {
+      const action = saves ? 'save' : 'fetch';
       this.#delay = this.#growth + (saves ? FAILURE_RETRY_GROWTH : COPY_RETRY_GROWTH);
-      this.#urgent_retry_ms = now_ms() + URGENT_RETRY_MS;
-      const text = `cannot ${saves ? 'save' : 'fetch'} a snapshot: ${describeError(error)}; will retry later`;
+      // The installation of a peer's snapshot interrupts a save, which is no reason to delay the next one.
+      if (snapshots.newest === before) this.#urgent_retry_ms[action] = now_ms() + URGENT_RETRY_MS;
+      const text = `cannot ${action} a snapshot: ${describeError(error)}; will retry later`;
       if (!this.#stopped) log(saves ? 'warn' : 'debug', 'snapshot-failed', text);
     }
   }

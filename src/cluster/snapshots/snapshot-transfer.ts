@@ -1,7 +1,7 @@
 import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import type { Snapshot } from '../../core/types/snapshot.js';
 import { JournalError } from '../../journal/journal-error.js';
-import { describeError } from '../../common/errors.js';
+import { describeError, isOutOfSpace } from '../../common/errors.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import { TimeEstimate } from '../../common/time-estimate.js';
 import type { SnapshotPart, SnapshotSink } from '../../driver/ports.js';
@@ -51,6 +51,8 @@ export class SnapshotTransfer {
   /** The download of the incoming snapshot's objects. */
   #download: Download | undefined;
   readonly #limited: Log;
+  /** Whether a snapshot did not fit, and the node has made no progress since. */
+  lacks_space = false;
 
   constructor(
     private readonly snapshots: Snapshots,
@@ -101,8 +103,9 @@ export class SnapshotTransfer {
     return partial !== undefined || this.#may_restart ? { partial } : undefined;
   }
 
-  /** Discards a partly received snapshot once the commit index has reached its entry. */
+  /** Call when the commit index advances. Discards a partly received snapshot once it has reached its entry. */
   overtaken(committed: Entry): void {
+    this.lacks_space = false;
     const incoming = this.#incoming;
     if (incoming === undefined || incoming.entry > committed) return;
     this.#download?.cancel.abort();
@@ -130,10 +133,12 @@ export class SnapshotTransfer {
       await this.options.beforeAdopting?.(incoming.entry);
       const { complete: stored, snapshot: contents } = await this.#adopt(incoming);
       this.#incoming = undefined;
+      this.lacks_space = false;
       const details = { entry: stored.entry, bytes: stateBytes(stored) };
       this.log('info', 'snapshot-received', 'received a snapshot from another node', details);
       return contents;
     } catch (error) {
+      this.lacks_space ||= isOutOfSpace(error);
       if (!isResumable(error)) await this.#discard();
       throw error;
     }

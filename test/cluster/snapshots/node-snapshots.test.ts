@@ -8,7 +8,13 @@ import { readBase } from '../../../src/journal/base.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import { ANY_SNAPSHOT } from '../../../src/net/log/snapshot-stream.js';
 import { NodeSnapshots } from '../../../src/cluster/snapshots/node-snapshots.js';
-import { entriesOfSnapshots, entryOfName, objectsPath, partOf } from '../../../src/snapshots/files.js';
+import {
+  entriesOfSnapshots,
+  entryOfName,
+  nameOf,
+  objectsPath,
+  partOf,
+} from '../../../src/snapshots/files.js';
 import { systemError, type MemoryStorage } from '../../journal/memory-storage.js';
 import {
   accepted,
@@ -144,6 +150,40 @@ describe('a node\'s snapshots (spec.md, "Snapshots")', () => {
     node.snapshots.release(entry(DUE));
     await node.snapshots.maintain();
     expect(node.first).to.equal(3 * DUE);
+  });
+
+  describe('if a received snapshot does not fit', () => {
+    /** Returns a node with two snapshots and three later entries. */
+    async function withoutSpace(): Promise<Follower> {
+      const node = await (await follower()).attach();
+      await node.grow(2 * DUE + 3);
+      const snapshot = nameOf(entry(100), '0badcafe');
+      node.storage.before = ({ operation, path }) => {
+        if (operation === 'write' && path.includes(snapshot)) throw systemError('ENOSPC', path);
+        return undefined;
+      };
+      const part = { snapshot, entry: entry(100), file: 'node', offset: 0, bytes: Buffer.from('x') } as const;
+      expect(await node.snapshots.transfer.take(part).catch(String)).to.include('ENOSPC');
+      return node;
+    }
+
+    it('retains only one snapshot, at the commit index', async () => {
+      const node = await withoutSpace();
+      await node.snapshots.maintain();
+      expect(node.first, 'before it needs space for a save').to.equal(2 * DUE);
+      await eventually('the compaction', () => node.first === 2 * DUE + 3 || undefined);
+      expect(await entriesOfSnapshots(node.storage, DIRECTORY)).to.deep.equal([2 * DUE + 3]);
+    });
+
+    it('retains the older snapshot if the newest is damaged', async () => {
+      const node = await withoutSpace();
+      const newest = node.storage
+        .paths()
+        .find((path) => path.includes(`${2 * DUE}-`) && path.endsWith('.app'))!;
+      node.storage.bytes(newest)[0]! ^= 1;
+      await node.snapshots.maintain();
+      expect([node.first, node.snapshots.kept]).to.deep.equal([DUE, [DUE]]);
+    });
   });
 
   it('removes unused objects after startup, without delaying it', async () => {

@@ -42,7 +42,7 @@ class Fixture {
     readonly storage: MemoryStorage,
     readonly snapshots: Snapshots,
   ) {
-    this.state = newAgent(config(0, agents));
+    this.state = newAgent({ ...config(0, agents), has_app: true });
   }
 
   static async of(agents = 3): Promise<Fixture> {
@@ -331,6 +331,34 @@ describe('log retention (spec.md, "Compaction")', () => {
     expect(await fixture.snapshots.newestLoadable()).to.equal(undefined);
     await fixture.tick();
     expect(fixture.saves).to.deep.equal([10, 20, 20]);
+  });
+
+  it('takes an early snapshot as soon as the application can save, although a fetch has just failed', async () => {
+    const fixture = (await Fixture.of()).configure();
+    await fixture.grow(6);
+    fixture.free_bytes = 11 * MIB;
+    fixture.can_save = false;
+    fixture.failure = 'no peer has a snapshot';
+    await fixture.tick();
+    fixture.can_save = true;
+    fixture.failure = undefined;
+    await fixture.tick();
+    expect([fixture.copies, fixture.saves]).to.deep.equal([[1], [6]]);
+  });
+
+  it('pauses a catch-up on a small disk only until early snapshots have released the log', async () => {
+    const fixture = (await Fixture.of()).configure();
+    const room = (): boolean[] => [
+      fixture.scheduler.hasRoomFor('vote'),
+      fixture.scheduler.hasRoomFor('catch-up'),
+    ];
+    await fixture.grow(6);
+    expect(room()).to.deep.equal([true, true]);
+    fixture.free_bytes = 11 * MIB;
+    await fixture.tick();
+    expect(room()).to.deep.equal([false, false]);
+    await fixture.tick();
+    expect(room()).to.deep.equal([false, true]);
   });
 
   it('takes snapshots early on a small disk, and retries them without a commit', async () => {
