@@ -175,6 +175,25 @@ describe('integration: backups of a directory with large files', function () {
     });
   });
 
+  describe('with a long interval', () => {
+    const cluster = useClusters();
+
+    it('uploads after each local snapshot, so that the log is compacted', async () => {
+      const all = await cluster({ nodes: 1, starting: [] });
+      const [machine] = await FilesMachine.on(all);
+      fs.mkdirSync(machine.path);
+      const backup = ['--backup-to', join(all.directory, 'store'), '--backup-every', '1h'];
+      await machine.start(...backup, '--snapshot-log-bytes', String(FILE_BYTES));
+      await backupOf(machine.node, 'a timeline', ({ timeline }) => timeline !== null);
+      await uploadAttached(machine, {});
+      const early = attachmentsOf(machine.node.directory);
+      await eventually('the compaction', async () => {
+        await machine.upload({}, FILE_BYTES);
+        return !early.some(fs.existsSync) || undefined;
+      });
+    });
+  });
+
   describe('of three nodes', () => {
     const cluster = useClusters();
 

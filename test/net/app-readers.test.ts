@@ -14,6 +14,7 @@ import { LogReaders, type ReaderConnection } from '../../src/net/log/app-readers
 import type { AppProblem } from '../../src/net/log/app-problem.js';
 import { openClientListener, type ClientConnection } from '../../src/net/clients/client-listener.js';
 import { CatchUpThrottle } from '../../src/net/log/catch-up-throttle.js';
+import { ANY_SNAPSHOT, type OpenSnapshot } from '../../src/net/log/snapshot-stream.js';
 import { MemoryLog, responsesOf, signal } from './app-source.js';
 
 class Connection implements ReaderConnection {
@@ -115,6 +116,24 @@ function fixture(options: FixtureOptions = {}): Fixture {
 }
 
 describe('log readers on a port (spec.md, "Applications")', () => {
+  it('releases the hold of a snapshot when the peer disconnects, not when it is sent', async () => {
+    const { log, readers, events } = fixture();
+    const snapshot: OpenSnapshot = {
+      name: 's',
+      entry: entry(3),
+      read: () => Promise.resolve(Buffer.alloc(0)),
+      close: () => Promise.resolve(void events.push('sent')),
+      release: () => events.push('released'),
+    };
+    Object.assign(log, { first: () => entry(3), openSnapshot: () => Promise.resolve(snapshot) });
+    const peer = new Connection(1);
+    readers.handle(peer, { ...clientApp(0, true), snapshot: ANY_SNAPSHOT });
+    await settle();
+    expect(events).to.deep.equal(['sent']);
+    readers.closed(peer.id);
+    expect(events).to.deep.equal(['sent', 'released']);
+  });
+
   it('registers the first reader as the application and later ones as followers', async () => {
     const { readers, events } = fixture();
     const [app, second, third] = [new Connection(1), new Connection(2), new Connection(3)];

@@ -114,6 +114,19 @@ describe('continuous backup', () => {
       ]);
     });
 
+    it('releases the first snapshot after its upload, and a later one even after a failure', async () => {
+      node = new FakeNode((store = new MemoryStore()), directory);
+      node.write('a');
+      const first = await node.save();
+      await node.upload('b');
+      expect(node.released).to.deep.equal([first.entry]);
+      const later = await node.save();
+      store.fault = (_, key) => (key.includes('/data/') ? 'refused' : undefined);
+      await node.maintain(DAY_MS);
+      expect(node.maintenance.error).to.include('uploading a snapshot failed');
+      expect(node.released).to.deep.equal([first.entry, later.entry]);
+    });
+
     it('does not upload a damaged local snapshot, and starts from a newer one', async () => {
       node = new FakeNode((store = new MemoryStore()), directory);
       node.write('a');

@@ -328,7 +328,9 @@ export class FakeNode implements UploadSource {
     return may_save && this.can_save ? this.save() : undefined;
   };
 
-  readonly release: UploadSource['release'] = () => Promise.resolve();
+  /** The entries of the snapshots that the uploader has released. */
+  readonly released: number[] = [];
+  readonly release: UploadSource['release'] = (entry) => Promise.resolve(void this.released.push(entry));
   readonly hold: UploadSource['hold'] = () => Promise.resolve();
 
   repair: UploadSource['repair'] = () => Promise.resolve();
