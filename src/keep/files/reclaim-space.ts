@@ -7,7 +7,7 @@ import { ROOT, type InodeTable } from '../store/inode-table.js';
 import { list, lstat, raw, toBytePath } from './paths.js';
 import { discardedPath, removeDatabase } from './set-aside.js';
 
-/** A volume that was full needs this much free space before its node is eligible again. */
+/** A volume that was full needs up to this much free space before its node is eligible again. */
 export const RECOVERED_BYTES = 64 * 2 ** 20;
 
 /**
