@@ -86,6 +86,29 @@ describe('paxosd copy of a replicated database', function () {
     expect([target, `${target}.part`].filter(existsSync)).to.deep.equal([]);
   });
 
+  describe('with a connection that holds no lock on the database', () => {
+    it('retains the WAL and its index after the program has closed another descriptor', async () => {
+      const { path } = await onPrimary('running');
+      // Closing any descriptor of a file releases all of the process's POSIX locks on it.
+      const unlocked = `file:${path}?vfs=unix-none`;
+      await sqlite.program.run(unlocked, 'select 1');
+      await sqlite.program.close(unlocked);
+      await copyDatabase(path, sqlite.path(), false);
+      expect(readdirSync(dirname(path))).to.have.members(['data.db', 'data.db-shm', 'data.db-wal']);
+    });
+
+    it('loses no later commit of a program that uses dot-file locks', async () => {
+      const [path, program] = [sqlite.path(), sqlite.another()];
+      const uri = `file:${path}?vfs=unix-dotfile`;
+      await program.runAll(uri, 'pragma locking_mode=exclusive', 'pragma journal_mode=wal');
+      await program.run(uri, 'create table t as select 1');
+      await copyDatabase(path, sqlite.path(), false);
+      await program.run(uri, 'insert into t values (2)');
+      await program.kill();
+      expect(await sqlite.program.run(path, 'select * from t')).to.deep.equal([[1], [2]]);
+    });
+  });
+
   describe('as the last connection', () => {
     /** Leaves the files as if the program had run `sql` and closed the database during a copy. */
     async function withWal(

@@ -42,11 +42,15 @@ const SECOND_NS = 1_000_000_000n;
 /** The clock may tick during an attempt to observe fine-grained timestamps. */
 const TIMESTAMP_ATTEMPTS = 3;
 
+/** A writer that opens a file during its lease sends SIGIO, which would terminate the process. */
+function ignoreLeaseBreaks(): void {
+  if (process.listenerCount('SIGIO') === 0) process.on('SIGIO', () => undefined);
+}
+
 /** Tests the file system of `directory`, which is private to the node. */
 export function testFileSystem(directory: string): Abilities {
   const path = join(directory, `self-test-${process.pid}`);
-  // A writer that opens a file during its lease sends this signal, which would terminate the process.
-  if (process.listenerCount('SIGIO') === 0) process.on('SIGIO', () => undefined);
+  ignoreLeaseBreaks();
   writeFileSync(path, Buffer.alloc(PAGE_BYTES), { mode: 0o600 });
   try {
     return withFile(path, 'r', (reader) => {
@@ -137,6 +141,17 @@ export function isTrusted({ timestamps }: Abilities, ctime_ns: bigint, now_ns: b
 /** True only if no process has the file open for writing, which is the condition for a read lease. */
 export function hasNoWriter(fd: number): boolean {
   return tryLease(fd) === 'granted';
+}
+
+/** As `hasNoWriter`, for a process that has not called `testFileSystem`. False if the file does not exist. */
+export function hasNoWriterAt(path: string): boolean {
+  ignoreLeaseBreaks();
+  try {
+    return withFile(path, 'r', hasNoWriter);
+  } catch (error) {
+    if (hasCode(error, 'ENOENT')) return false;
+    throw error;
+  }
 }
 
 /** `failed` shows neither that the file has a writer, nor that leases can detect one. */

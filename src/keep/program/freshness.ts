@@ -3,6 +3,7 @@ import { dirname, join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isAccessible } from '../../common/path-errors.js';
 import { pathExists } from '../../common/file-io.js';
+import { hasNoWriterAt } from '../files/file-system.js';
 import { IgnoreRules } from '../files/ignore.js';
 import { toBytePath } from '../files/paths.js';
 import { NODE_LOCK, possibleStatePaths } from '../files/state-directory.js';
@@ -43,6 +44,8 @@ export async function freshnessOf(path: string, settle_ms = SETTLE_MS): Promise<
  */
 export function mayCheckpoint(database: string, before: Freshness): boolean {
   if (before.type !== 'current' || pathExists(markerPath(database))) return false;
+  // A connection may hold no lock: its VFS uses none, or its process has closed another descriptor of the database.
+  if (!hasNoWriterAt(`${database}-wal`)) return false;
   const now = freshnessNow(database);
   return now.type === 'current' && now.epoch === before.epoch;
 }

@@ -83,7 +83,8 @@ export function attach(path: string): Attached {
  * connection does (walformat.html, "File Lifecycles").
  */
 export function detach(path: string, { db, shm }: Attached): void {
-  if (tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) {
+  // A process that closes another descriptor of the database loses its lock there, but not on the wal-index.
+  if (tryLockRange(db, ALL_OF_DATABASE, 'exclusive') && tryLockRange(shm, OPEN, 'exclusive')) {
     try {
       // The path may belong to another database by now.
       if (statSync(`${path}-shm`).ino === fstatSync(shm).ino) unlinkSync(`${path}-shm`);
