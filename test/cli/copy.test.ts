@@ -1,5 +1,13 @@
 import { expect } from 'chai';
-import { closeSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  truncateSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { copyDatabase } from '../../src/cli/commands/copy.js';
 import { NODE_LOCK } from '../../src/keep/files/state-directory.js';
@@ -165,17 +173,28 @@ describe('paxosd copy of a replicated database', function () {
       await expectUnchanged(path, () => copyDatabase(path, sqlite.path(), false));
     });
 
-    it('does not apply the WAL to a file that has replaced the database', async () => {
-      const [{ path }, imported, target] = [await withWal('running'), sqlite.path(), sqlite.path()];
-      await sqlite.program.run(imported, 'create table other (v)');
-      const contents = readFileSync(imported);
+    async function duringCopy(path: string, act: () => void): Promise<void> {
+      const target = sqlite.path();
       const copying = copyDatabase(path, target, false);
       // The copy runs in microtasks, and awaits its last check while the temporary file exists.
       for (let turn = 0; turn < 100 && !existsSync(`${target}.part`); turn++) await Promise.resolve();
       expect(existsSync(`${target}.part`)).to.equal(true);
-      renameSync(imported, path);
+      act();
       await copying;
+    }
+
+    it('does not apply the WAL to a file that has replaced the database', async () => {
+      const [{ path }, imported] = [await withWal('running'), sqlite.path()];
+      await sqlite.program.run(imported, 'create table other (v)');
+      const contents = readFileSync(imported);
+      await duringCopy(path, () => renameSync(imported, path));
       expect(readFileSync(path)).to.deep.equal(contents);
+    });
+
+    it('does not apply the WAL to a database that was emptied', async () => {
+      const { path } = await withWal('running');
+      await duringCopy(path, () => truncateSync(path));
+      expect(await sqlite.program.run(path, 'select * from sqlite_master')).to.deep.equal([]);
     });
   });
 

@@ -28,7 +28,8 @@ export async function checkpointIfClosed(path: string): Promise<void> {
  * returns false or another file has replaced the database, and checks both before each slice of work.
  */
 export async function checkpointIfLast(path: string, db: number, mayWrite: () => boolean): Promise<void> {
-  const mayContinue = (): boolean => mayWrite() && isAt(path, db);
+  // SQLite discards the WAL of an empty file.
+  const mayContinue = (): boolean => mayWrite() && isAt(path, db) && fstatSync(db).size > 0;
   if (!mayContinue() || !tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) return;
   const wal = openToUse(`${path}-wal`, constants.O_RDONLY);
   if (wal === undefined) return;
