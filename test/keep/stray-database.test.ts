@@ -44,6 +44,13 @@ describe('keep, a database that the program writes instead of the replicated one
     expect(find()).to.equal(other);
   });
 
+  it('is searched without an error if the replicated path has become a directory', async () => {
+    const { create, find } = setUp();
+    const other = await create('other.db', 'users');
+    mkdirSync(join(other, '..', 'data.db'));
+    expect(find).to.not.throw();
+  });
+
   it('is not ruled out by a failed read, unless the file is older than the start of the program', async () => {
     const { create, find } = setUp();
     await create('data.db', 'users');

@@ -1,6 +1,6 @@
 import { closeSync, openSync, readdirSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { describeError } from '../../common/errors.js';
+import { describeError, hasCode } from '../../common/errors.js';
 import { isPathError, unlessInaccessible } from '../../common/path-errors.js';
 import { readFullySync } from '../../common/file-io.js';
 import { linkTarget, openFilesOf } from '../../process/processes.js';
@@ -190,7 +190,8 @@ function headOf(path: string, bytes: number): string {
     const head = Buffer.alloc(bytes);
     return head.toString('latin1', 0, readFullySync(fd, head, 0));
   } catch (error) {
-    if (isPathError(error)) return '';
+    // A `--keep` path that did not exist at the start may turn out to be a directory.
+    if (isPathError(error) || hasCode(error, 'EISDIR')) return '';
     throw new Error(`cannot check whether the program writes to ${path}: ${describeError(error)}`, {
       cause: error,
     });
