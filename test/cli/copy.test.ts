@@ -106,7 +106,8 @@ describe('paxosd copy of a replicated database', function () {
     });
 
     it('loses no later commit of a program that uses dot-file locks', async () => {
-      const [path, program] = [sqlite.path(), sqlite.another()];
+      const path = join(dirname((await onPrimary('running')).path), 'dotfile.db');
+      const program = sqlite.another();
       const uri = `file:${path}?vfs=unix-dotfile`;
       await program.runAll(uri, 'pragma locking_mode=exclusive', 'pragma journal_mode=wal');
       await program.run(uri, 'create table t as select 1');
@@ -156,6 +157,14 @@ describe('paxosd copy of a replicated database', function () {
     it('does not write a stale database', async () => {
       const { path } = await withWal('crashed');
       await expectUnchanged(path, () => copyDatabase(path, sqlite.path(), true));
+    });
+
+    it('does not write a database outside a replicated directory', async () => {
+      const path = sqlite.path();
+      const program = sqlite.another();
+      await program.runAll(path, 'pragma journal_mode=wal', 'create table t as select 1');
+      await program.kill();
+      await expectUnchanged(path, () => copyDatabase(path, sqlite.path(), false));
     });
 
     it('does not write after its epoch', async () => {

@@ -43,7 +43,9 @@ export async function freshnessOf(path: string, settle_ms = SETTLE_MS): Promise<
  * the database of `--keep FILE` itself, and takes a write by another process for an overwrite.
  */
 export function mayCheckpoint(database: string, before: Freshness): boolean {
-  if (before.type !== 'current' || pathExists(markerPath(database))) return false;
+  // A database without an epoch is not replicated, and is only read.
+  if (before.type !== 'current' || before.epoch === undefined) return false;
+  if (pathExists(markerPath(database))) return false;
   // A connection may hold no lock: its VFS uses none, or its process has closed another descriptor of the database.
   if (!hasNoWriterAt(`${database}-wal`)) return false;
   const now = freshnessNow(database);
