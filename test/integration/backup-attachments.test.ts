@@ -188,7 +188,10 @@ describe('integration: backups of a directory with large files', function () {
       await uploadAttached(machine, {});
       const early = attachmentsOf(machine.node.directory);
       await eventually('the compaction', async () => {
-        await machine.upload({}, FILE_BYTES);
+        const before = await backupOf(machine.node, 'the status', () => true);
+        await machine.upload({}, 2 * FILE_BYTES);
+        // The uploader has a low priority, so on a busy machine it would fall behind unlimited writes.
+        await backupOf(machine.node, 'an upload', ({ uploaded }) => uploaded > before.uploaded);
         return !early.some(fs.existsSync) || undefined;
       });
     });
