@@ -19,15 +19,12 @@ import {
   type FileType,
 } from '../store/records.js';
 import type { Store } from '../store/store.js';
-import { contains, contentOf, differs } from './compare.js';
+import { contains, contentOf, differs, MIXED } from './compare.js';
 import { Costs } from './costs.js';
-import { DatabaseLocation, type DatabaseFilter } from './database-filter.js';
-import { DatabaseScanner } from './database-scanner.js';
 import { Databases } from './databases.js';
 import { DirectoryAccess } from './directory-access.js';
 import { FileReader } from './file-reader.js';
 import type { Abilities } from './file-system.js';
-import { MIXED } from './file-writer.js';
 import { mayBecomeSharedMemory } from './ignore.js';
 import { Location } from './location.js';
 import { OpenFiles, PauseNeeded } from './open-files.js';
@@ -47,6 +44,7 @@ import { findChanged, Round, type Reading, type RoundContext } from './round.js'
 import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
 import { TICK_MS } from './state-directory.js';
 import type { Link, Node, Tree } from './tree.js';
+import type { CaptureFilter } from './capture-filter.js';
 
 export interface CutRequest {
   /** Whether output waits for this cut. */
@@ -85,7 +83,7 @@ export interface CaptureOptions {
   /** The byte paths of the databases that the store has from `--keep FILE`, in order. */
   readonly databases: readonly string[];
   /** Present with `--keep FILE`. */
-  readonly filter?: DatabaseFilter | undefined;
+  readonly filter?: CaptureFilter | undefined;
   /** The byte path of the directory as the user named it. */
   readonly configured_path: string;
   readonly abilities: Abilities;
@@ -193,7 +191,7 @@ export class Capture {
     this.#next_id = store.table.next_id;
     this.is_replacing = options.is_replacing;
     this.#open = new OpenFiles(tree, abilities, databases);
-    this.#location = filter ? new DatabaseLocation(filter) : new Location(tree, options.configured_path);
+    this.#location = filter?.newLocation() ?? new Location(tree, options.configured_path);
     this.#access = new DirectoryAccess(tree);
     this.costs = new Costs(log);
     this.costs.noteAbilities(tree.path, abilities);
@@ -205,7 +203,7 @@ export class Capture {
         (this.#has_imports ||= Number(birthTimeOf(stats)) / 1e6 < this.#complete_ms - TICK_MS),
       onOutsideLink: (path, target) => this.#noteOutsideLink(path, target),
     };
-    this.#scanner = filter ? new DatabaseScanner({ ...scanning, tree: filter.tree }) : new Scanner(scanning);
+    this.#scanner = filter?.newScanner(scanning) ?? new Scanner(scanning);
     this.#context = {
       tree,
       abilities,
@@ -578,8 +576,7 @@ export class Capture {
     // A delta is built from the store's bytes, which lack the spooled writes.
     const has_deltas = format >= ATTACHMENTS_FORMAT && !has_staged;
     const records = changes.concat(has_deltas ? this.#withDeltas(this.#takeData()) : this.#takeData());
-    if (filter?.settings.needs_fence === true && !store.has_tree)
-      records.push(...fenceRecords(() => this.#next_id++));
+    if (filter?.needs_fence === true && !store.has_tree) records.push(...fenceRecords(() => this.#next_id++));
     // Staged bytes must be resolved by a commit, even if the directory is unchanged after all.
     if (this.#has_new_settings || (has_staged && records.length === 0))
       records.push({ kind: 'settings', ignore: tree.ignore.patterns });

@@ -22,9 +22,9 @@ import { WAL_VERSION } from '../sqlite/wal-index.js';
 import type { Inode } from '../store/inode-table.js';
 import { MAX_NAME_BYTES, PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
-import { needsReplacement } from './compare.js';
+import { MIXED, needsReplacement } from './compare.js';
 import type { Displaced } from './displaced.js';
-import { FileWriter, MIXED } from './file-writer.js';
+import { FileWriter } from './file-writer.js';
 import { isLmdbLock } from './ignore.js';
 import {
   headOf,

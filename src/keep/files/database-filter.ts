@@ -5,6 +5,9 @@ import { Location } from './location.js';
 import { shown, toBytePath } from './paths.js';
 import { PinnedDatabase } from './pinned-database.js';
 import type { Node } from './tree.js';
+import type { CaptureFilter } from './capture-filter.js';
+import { DatabaseScanner } from './database-scanner.js';
+import type { Scanner, ScannerOptions } from './scanner.js';
 
 /** The settings of `--keep FILE`. */
 export interface FilterSettings {
@@ -28,7 +31,7 @@ export interface DatabaseState {
 }
 
 /** The part of a capture that is specific to `--keep FILE`: pins the databases, and detects their replacement. */
-export class DatabaseFilter {
+export class DatabaseFilter implements CaptureFilter {
   readonly tree: DatabaseTree;
   readonly settings: FilterSettings;
   readonly pins: readonly PinnedDatabase[];
@@ -37,6 +40,18 @@ export class DatabaseFilter {
     this.tree = tree;
     this.settings = settings;
     this.pins = tree.databases.map((path) => new PinnedDatabase(path));
+  }
+
+  get needs_fence(): boolean {
+    return this.settings.needs_fence;
+  }
+
+  newLocation(): Location {
+    return new DatabaseLocation(this);
+  }
+
+  newScanner(options: ScannerOptions): Scanner {
+    return new DatabaseScanner({ ...options, tree: this.tree });
   }
 
   /** Pins the databases with the positions in `wanted`, and returns the state of all. */
@@ -90,7 +105,7 @@ export class DatabaseFilter {
 }
 
 /** D14 for the databases. */
-export class DatabaseLocation extends Location {
+class DatabaseLocation extends Location {
   readonly #filter: DatabaseFilter;
 
   constructor(filter: DatabaseFilter) {

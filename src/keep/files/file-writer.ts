@@ -16,7 +16,7 @@ import { PIECE_BYTES } from '../store/contents.js';
 import type { Inode } from '../store/inode-table.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
-import { contentOf, needsReplacement } from './compare.js';
+import { contentOf, MIXED, needsReplacement } from './compare.js';
 import { openFile, readAt, stampOf } from './paths.js';
 import type { Node, Tree } from './tree.js';
 
@@ -29,9 +29,6 @@ interface Delta {
 
 /** The unit in which overwritten data is copied. */
 const PATCH_BYTES = 16 * 1024;
-
-/** The `Node.content` of a file that has only replicated bytes, but not those of one version. */
-export const MIXED = 'mixed';
 
 /** Setting a time loses digits below a microsecond. */
 const MTIME_TOLERANCE_MS = 0.01;

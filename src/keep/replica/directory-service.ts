@@ -15,7 +15,6 @@ import { DatabaseFilter, type DatabaseState } from '../files/database-filter.js'
 import { DatabaseTree } from '../files/database-tree.js';
 import { Displaced } from '../files/displaced.js';
 import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '../files/file-system.js';
-import { MIXED } from '../files/file-writer.js';
 import { Follower } from '../files/follower.js';
 import { IgnoreRules } from '../files/ignore.js';
 import { shown, stampOf, toBytePath } from '../files/paths.js';
@@ -40,6 +39,7 @@ import { databaseCount, storedFiles } from '../store/database-layout.js';
 import type { Commit, Store } from '../store/store.js';
 import type { DirectorySettings, DirectoryStatus, Methods, Notice } from './control.js';
 import type { Replica, ReplicaListener } from './replica.js';
+import { MIXED } from '../files/compare.js';
 
 export interface DirectoryServiceOptions {
   readonly replica: Replica;
