@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Listing, RequestCounts } from '../../src/backup/store/object-store.js';
+import type { Listing, RequestCounts } from '../../src/object-store/object-store.js';
 import { FakeNode, MemoryStore } from '../../test/backup/continuous/fake-node.js';
 import type { Table } from '../report.js';
 import { figure } from '../stats.js';

@@ -25,7 +25,7 @@ import type { Log } from '../journal/log.js';
 import { AttachmentGate, type AttachmentGateOptions } from './attachment-gate.js';
 import { Staleness } from './staleness.js';
 import { BatchTimers, MAX_BATCH_DELAY_MS } from './batching.js';
-import { Gate } from './gate.js';
+import { Gate } from './durability-gate.js';
 import { installSnapshot } from './install-snapshot.js';
 import { LeaderProbe } from './leader-probe.js';
 import type {

@@ -1,7 +1,7 @@
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 import { listenerOn } from './program/health.js';
-import type { KeptDatabases } from './program/kept-databases.js';
+import type { KeptDatabases } from './databases/node/kept-databases.js';
 import { isUsedByOther } from './program/port-owner.js';
 import type { Program } from './program/supervisor.js';
 

@@ -44,7 +44,7 @@ import type { Upstream } from './proxy/router.js';
 import { readReplicaState, watchReplicaState } from './replica/replica.js';
 import { sizeOf } from './sqlite/paths.js';
 import { Stats } from './stats.js';
-import { StrayDatabases } from './program/stray-database.js';
+import { StrayDatabases } from './databases/node/stray-database.js';
 import { ProgramData, type DataSettings } from './program-data.js';
 import { atEveryTick, atNextTick } from '../common/ticks.js';
 

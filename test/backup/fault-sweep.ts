@@ -1,4 +1,4 @@
-import { deep, EVERY } from '../faults/support/mode.js';
+import { deep, EVERY } from '../support/depth.js';
 import { FAULT_KINDS, type Fault, type SystemFaults } from '../support/system-faults.js';
 
 export const SWEEP_TIMEOUT_MS = EVERY ? 7_200_000 : 240_000;

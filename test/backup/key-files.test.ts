@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 
 import { readBackupKey } from '../../src/backup/continuous/envelope.js';
 import { infoKey, newTimelineId } from '../../src/backup/continuous/layout.js';
-import { CredentialSource } from '../../src/backup/store/credentials.js';
+import { CredentialSource } from '../../src/object-store/credentials.js';
 import { describeError } from '../../src/common/errors.js';
 import { paxosd, runToEnd } from '../support/process.js';
 import { textVariants, utf16Variants } from '../support/text-variants.js';

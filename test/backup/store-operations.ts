@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 
-import { StoreError, type ObjectStore } from '../../src/backup/store/object-store.js';
+import { StoreError, type ObjectStore } from '../../src/object-store/object-store.js';
 
 export async function failure(request: Promise<unknown>): Promise<StoreError> {
   const error = await request.then(

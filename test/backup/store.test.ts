@@ -3,11 +3,11 @@ import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { CredentialSource } from '../../src/backup/store/credentials.js';
-import { createStoreDirectory } from '../../src/backup/store/directory-store.js';
-import { parseLocation, type S3Location } from '../../src/backup/store/location.js';
-import { openStore } from '../../src/backup/store/open-store.js';
-import { bucketUrl, S3Store } from '../../src/backup/store/s3-store.js';
+import { CredentialSource } from '../../src/object-store/credentials.js';
+import { createStoreDirectory } from '../../src/object-store/directory-store.js';
+import { parseLocation, type S3Location } from '../../src/object-store/location.js';
+import { openStore } from '../../src/object-store/open-store.js';
+import { bucketUrl, S3Store } from '../../src/object-store/s3-store.js';
 import type { Fault, FaultProxy } from '../support/fault-proxy.js';
 import { describeWithMinio, Minio, NO_RETRIES, S3_ENV } from '../support/minio.js';
 import { checkOperations, failure } from './store-operations.js';

@@ -12,7 +12,7 @@ import { needsKey } from '../../src/cluster/common/security.js';
 import { describeError } from '../../src/common/errors.js';
 import { libc } from '../../src/common/linux.js';
 import { readBackupNote } from '../../src/server/backup/note.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { useSharedCluster } from '../support/cluster-hooks.js';
 import type { TestNode } from '../support/cluster.js';
 import { PROJECT, runToEnd } from '../support/process.js';

@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { CredentialSource } from '../../src/backup/store/credentials.js';
+import { CredentialSource } from '../../src/object-store/credentials.js';
 import { describeError } from '../../src/common/errors.js';
 
 const MINUTE_MS = 60_000;

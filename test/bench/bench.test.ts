@@ -16,7 +16,7 @@ import { runBench, type BenchOptions } from '../../bench/run.js';
 import { TINY } from '../../bench/scale.js';
 import { until } from '../../bench/wait.js';
 import type { Address } from '../../src/index.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 
 /** Runs the benchmarks at their smallest scale, and checks their counts and reports but not their speed. */
 

@@ -9,7 +9,7 @@ import { DRAGONBOAT, HASHICORP, RaftPeer, type RaftLibrary } from '../../bench/p
 import { SILENT } from '../../bench/progress.js';
 import { runBench } from '../../bench/run.js';
 import { TINY } from '../../bench/scale.js';
-import { EVERY, itSlow } from '../faults/support/mode.js';
+import { EVERY, itSlow } from '../support/depth.js';
 import { isOnPath, PROJECT } from '../support/process.js';
 
 /** Checks that the Go servers with which the benchmark compares paxosd build and respond. */

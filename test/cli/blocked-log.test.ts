@@ -3,7 +3,7 @@ import { closeSync, openSync } from 'node:fs';
 import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
 import { initialise } from '../../src/index.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { paxosd, Program } from '../support/process.js';
 import { useSandbox } from './support.js';

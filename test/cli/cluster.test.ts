@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { eventually, gone, isAlive, PROJECT, runToEnd, type Program } from '../support/process.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { run, useSandbox } from './support.js';
 
 const QUICK = ['--heartbeat-ms', '50', '--leader-timeout-ms', '300', '--segment-bytes', '65536'];

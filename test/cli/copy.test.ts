@@ -10,9 +10,9 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { copyDatabase } from '../../src/cli/commands/copy.js';
-import { NODE_LOCK } from '../../src/keep/files/state-directory.js';
+import { NODE_LOCK } from '../../src/keep/fs/state-directory.js';
 import { markerPath, openLocked, rolePath, writeMarker, type Marker } from '../../src/keep/program/marker.js';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from '../support/depth.js';
 import { useSqlite } from '../keep/support.js';
 import { paxosd, runToEnd } from '../support/process.js';
 import { needsPython } from '../support/python.js';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { checkKeepFlags } from '../../src/cli/arguments/keep-flags.js';
-import { IgnoreRules } from '../../src/keep/files/ignore.js';
+import { IgnoreRules } from '../../src/keep/fs/ignore.js';
 import { KeptDirectory, type KeptDirectoryOptions } from '../../src/keep/program/kept-directory.js';
 import { PAXOSD, runToEnd } from '../support/process.js';
 

@@ -9,7 +9,7 @@ import { sharedStartFlags, startArguments } from '../../src/cli/commands/start-l
 import { createProgram } from '../../src/cli/program.js';
 import { formatAddress, parseAddress } from '../../src/index.js';
 import type { MemberList } from '../../src/cluster/members/member-list.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually, type Program } from '../support/process.js';
 import { run, useSandbox } from './support.js';

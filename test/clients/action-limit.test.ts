@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { DEFAULT_LISTENER_LIMITS } from '../../src/net/clients/listener-options.js';
-import { some } from '../faults/support/mode.js';
+import { some } from '../support/depth.js';
 import { FakeNode } from './fake-node.js';
 import { describeLanguage, LANGUAGES, type Language } from './languages.js';
 import { RunningProgram } from './programs.js';

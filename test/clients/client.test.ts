@@ -22,7 +22,7 @@ import {
 import { clientId, entry, requestNumber } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { encodeMessage } from '../../src/wire/codec/codec.js';
-import { some } from '../faults/support/mode.js';
+import { some } from '../support/depth.js';
 import { FakeLeader } from './fake-leader.js';
 import { FakeNode } from './fake-node.js';
 import { describeLanguage, itOf, LANGUAGES, SHELL } from './languages.js';

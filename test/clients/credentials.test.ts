@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { once } from 'node:events';
 import { expect } from 'chai';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
-import { itSlow, some } from '../faults/support/mode.js';
+import { itSlow, some } from '../support/depth.js';
 import { TestCredentials } from '../support/credentials.js';
 import { FakeLeader } from './fake-leader.js';
 import { FakeNode, STEP_TIMEOUT_MS } from './fake-node.js';

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
-import { some } from '../faults/support/mode.js';
+import { some } from '../support/depth.js';
 import { TestCredentials } from '../support/credentials.js';
 import { textVariants, utf16Variants } from '../support/text-variants.js';
 import { FakeNode } from './fake-node.js';

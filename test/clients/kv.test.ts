@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { decodeKvAnswer, encodeKvRequest, KvStore } from '../../clients/typescript/index.js';
 import { splitWords } from '../../clients/typescript/args.js';
-import { EVERY, some } from '../faults/support/mode.js';
+import { EVERY, some } from '../support/depth.js';
 import { FakeNode, STEP_TIMEOUT_MS, type FakeConnection } from './fake-node.js';
 import {
   describeLanguage,

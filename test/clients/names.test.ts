@@ -4,7 +4,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { some } from '../faults/support/mode.js';
+import { some } from '../support/depth.js';
 import { FakeNode, STEP_TIMEOUT_MS } from './fake-node.js';
 import { describeLanguage, LANGUAGES, TYPESCRIPT, type Language } from './languages.js';
 import { languageWithBindMount } from './bind-mount.js';

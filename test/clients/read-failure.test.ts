@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { FakeNode } from './fake-node.js';
 import { describeInlineApps } from './inline-apps.js';
 

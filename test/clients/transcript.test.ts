@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { describeLanguage, itOf, LANGUAGES, TYPESCRIPT, type Language } from './languages.js';
 import { Driver } from './programs.js';
 import { Player, readTranscript, type Scenario } from './transcript.js';
-import { EVERY, some } from '../faults/support/mode.js';
+import { EVERY, some } from '../support/depth.js';
 import { TestCredentials } from '../support/credentials.js';
 import { urlOf } from '../support/project.js';
 

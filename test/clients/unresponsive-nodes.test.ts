@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { some } from '../faults/support/mode.js';
+import { some } from '../support/depth.js';
 import { FakeNode, type FakeConnection } from './fake-node.js';
 import { describeLanguage, LANGUAGES, SHELL } from './languages.js';
 import { Driver } from './programs.js';

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { dirname } from 'node:path';
 
 import { filesBelow, importsOf, read, moduleOf, type Import } from './source-files.js';
 
@@ -17,8 +18,8 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   snapshots: ['core', 'common', 'journal'],
   driver: ['core', 'journal'],
   net: ['core', 'common', 'keys', 'wire'],
-  'backup/store': ['common', 'process'],
-  cluster: ['core', 'common', 'process', 'keys', 'journal', 'snapshots', 'driver', 'net', 'backup/store'],
+  'object-store': ['common', 'process'],
+  cluster: ['core', 'common', 'process', 'keys', 'journal', 'snapshots', 'driver', 'net', 'object-store'],
   app: ['core', 'common', 'process', 'wire', 'journal', 'driver', 'net', 'cluster'],
   server: [
     'core',
@@ -31,7 +32,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'snapshots',
     'driver',
     'net',
-    'backup/store',
+    'object-store',
     'cluster',
     'app',
   ],
@@ -44,7 +45,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'journal',
     'snapshots',
     'net',
-    'backup/store',
+    'object-store',
     'cluster',
     'app',
     'server',
@@ -68,11 +69,15 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
     'common',
     'sqlite',
     'store',
+    'fs',
     'legacy',
-    'files',
+    'capture',
+    'checkout',
+    'databases',
     'replica',
     'proxy',
     'program',
+    'databases/node',
     'primary',
     'exec',
   ],
@@ -95,8 +100,8 @@ const MAY_IMPORT_TYPES: Readonly<Record<string, readonly string[]>> = {
 function innerViolations(file: string, imports: readonly Import[]): string[] {
   return Object.entries(SUBDIRECTORIES).flatMap(([module, inner]) => {
     const positionOf = (path: string): number => {
-      const [first = '', ...rest] = path.slice(module.length + 1).split('/');
-      return rest.length === 0 ? inner.length : inner.indexOf(first);
+      if (dirname(path) === module) return inner.length;
+      return inner.findLastIndex((name) => path.startsWith(`${module}/${name}/`));
     };
     if (!file.startsWith(`${module}/`)) return [];
     if (positionOf(file) < 0) return [`${file} is in no known module`];
@@ -211,7 +216,7 @@ describe('code base, imports (docs/design/architecture.md)', () => {
   it('match the tables in the architecture page', () => {
     const rows = [
       ...read('docs/design/architecture.md').matchAll(
-        /^\| `(?:src\/)?([\w/]+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm,
+        /^\| `(?:src\/)?([\w/-]+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm,
       ),
     ];
     const modules = rows.map(([, module = '', may = '']) => [module, may.split(', ')] as const);

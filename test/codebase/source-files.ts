@@ -70,7 +70,5 @@ export function moduleOf(file: string): string | undefined {
   const [first, second, third] = file.split('/');
   if (first === 'tools') return third === 'cli.ts' ? 'cli' : `tools/${second}`;
   if (first !== 'src' || second === undefined) return undefined;
-  // The object store is a module of its own, because the server uses it too.
-  if (file.startsWith('src/backup/store/')) return 'backup/store';
   return third === undefined ? 'top' : second;
 }

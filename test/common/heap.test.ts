@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { youngGrowth } from '../../src/common/heap.js';
 import { urlOf } from '../support/project.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 
 const run = promisify(execFile);
 

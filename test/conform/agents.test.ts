@@ -2,7 +2,7 @@ import { build } from 'esbuild';
 import { AgentSuite } from '../../tools/conform/agents/role.js';
 import { AGENT_CHECKS, agentSuite } from '../../tools/conform/agents/suite.js';
 import type { Mutant } from '../../tools/mutants/switches.js';
-import { EVERY, some } from '../faults/support/mode.js';
+import { EVERY, some } from '../support/depth.js';
 import { isOnPath } from '../support/process.js';
 import { PROJECT } from '../support/project.js';
 import {

@@ -1,6 +1,6 @@
 import { appSuite } from '../../tools/conform/apps/suite.js';
 import { describeLanguage } from '../clients/languages.js';
-import { EVERY, some } from '../faults/support/mode.js';
+import { EVERY, some } from '../support/depth.js';
 import { PROJECT } from '../support/project.js';
 import {
   CHECKED_LANGUAGES,

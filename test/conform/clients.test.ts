@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { clientSuite } from '../../tools/conform/clients/suite.js';
 import { run } from '../../tools/conform/run.js';
 import { describeLanguage } from '../clients/languages.js';
-import { some } from '../faults/support/mode.js';
+import { some } from '../support/depth.js';
 import {
   CHECKED_LANGUAGES,
   expectDetected,

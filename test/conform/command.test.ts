@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { run, useSandbox, type Outcome } from '../cli/support.js';
-import { some } from '../faults/support/mode.js';
+import { some } from '../support/depth.js';
 import { eventually, gone, isAlive } from '../support/process.js';
 import { program } from './support.js';
 

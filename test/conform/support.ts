@@ -4,7 +4,7 @@ import type { Harness, Suite } from '../../tools/conform/harness/suite.js';
 import type { Check } from '../../tools/conform/common/check.js';
 import type { Clause } from '../../tools/conform/common/clauses.js';
 import { LANGUAGES } from '../clients/languages.js';
-import { some } from '../faults/support/mode.js';
+import { some } from '../support/depth.js';
 import { PROJECT } from '../support/project.js';
 
 /** The languages that `npm test` checks. `npm run test:faults` checks all. */

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { agentIndex, connectionId, type AgentIndex, type ConnectionId } from '../../src/core/types/ids.js';
 import { MAX_VOTED_LENGTH } from '../../src/core/types/limits.js';
 import { withMutant } from '../../tools/mutants/switches.js';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from '../support/depth.js';
 import { RandomNetwork, DEFAULT_ODDS, type Odds } from '../support/random-network.js';
 import { FaultFreeRun } from '../support/fault-free-run.js';
 import { ask, hello } from '../support/make.js';

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { BUILD_TIMEOUT_MS, GO, RUST } from '../clients/native.js';
-import { itSlow, some } from '../faults/support/mode.js';
+import { itSlow, some } from '../support/depth.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { registryEnvironment } from '../support/environment.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';

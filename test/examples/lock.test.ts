@@ -2,7 +2,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { useRuns, type AppRun } from './app-run.js';
 import { Example } from './readme.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';

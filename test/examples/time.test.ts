@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import type { Client } from '../../clients/typescript/index.js';
 import { codeBlocks, readText } from '../docs/markdown.js';
 import { preloadEnvironment } from '../faults/support/preload-environment.js';
-import { EVERY, itSlow } from '../faults/support/mode.js';
+import { EVERY, itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster } from '../support/cluster.js';
 import { itWith } from '../support/it-with.js';

@@ -3,7 +3,7 @@ import { ALARM_APP, FiredAlarms } from '../support/alarms.js';
 import type { Cluster } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
-import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 
 /** The number of leaders killed while alarms are due. */
 const KILLS = deep(4, 100);

@@ -4,7 +4,7 @@ import { eventually } from '../support/process.js';
 import { firing, promtoolTitle, samplesOf, withPromtool, type Samples } from '../monitoring/promtool.js';
 import type { Cluster } from '../support/cluster.js';
 import { load } from './support/load.js';
-import { slowRows, FAULTS_TIMEOUT_MS } from './support/mode.js';
+import { slowRows, FAULTS_TIMEOUT_MS } from '../support/depth.js';
 import { moveToSmallDisk, whyNoMounts } from './support/small-disk.js';
 import { STRACE, tamper, tracedTitle } from './support/strace.js';
 

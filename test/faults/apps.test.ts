@@ -9,7 +9,7 @@ import { errorCode, type RawClient } from '../support/process-wire.js';
 import { seededRandom, SEED } from './support/random.js';
 import { checkedTitle } from './support/porcupine.js';
 import { expectConsistent, mixedTimeouts, load } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;

@@ -10,7 +10,7 @@ import { expectSameTerm, STABLE_LEADER_FLAGS } from './network/support.js';
 import { examples, manyOf, type Rename } from './support/corpus.js';
 import { checkedTitle } from './support/porcupine.js';
 import { expectConsistent, load } from './support/load.js';
-import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 import { descriptors, residentBytes } from './support/watch.js';
 
 /** The corpus has about 22,000 cases, and then repeats with other bit flips. */

@@ -4,7 +4,7 @@ import type { TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually, PROJECT } from '../support/process.js';
 import { SHORT_TIMEOUTS } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 
 /** The number of leaders killed during a call. */
 const KILLS = deep(6, 500);

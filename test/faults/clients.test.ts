@@ -23,7 +23,7 @@ import {
   sameLog,
   type Acknowledged,
 } from './support/load.js';
-import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 import { descriptors, residentBytes } from './support/watch.js';
 
 const BASH = isOnPath('bash');

@@ -2,7 +2,7 @@ import { isOnPath } from '../support/process.js';
 import { rows as containers } from './deployment/containers.js';
 import { rows as haproxy } from './deployment/haproxy.js';
 import { rows as keepalived } from './deployment/keepalived.js';
-import { EVERY } from './support/mode.js';
+import { EVERY } from '../support/depth.js';
 import { describeRows } from './support/rows.js';
 
 function missing(...programs: readonly string[]): string | undefined {

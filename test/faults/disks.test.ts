@@ -16,7 +16,7 @@ import {
   sameLog,
   type Load,
 } from './support/load.js';
-import { deep, EVERY, FAULTS_TIMEOUT_MS, some } from './support/mode.js';
+import { deep, EVERY, FAULTS_TIMEOUT_MS, some } from '../support/depth.js';
 import { ONE_DISK_THREAD, spread, STRACE, tamper, tracedTitle, under } from './support/strace.js';
 import { moveToSmallDisk, whyNoMounts } from './support/small-disk.js';
 

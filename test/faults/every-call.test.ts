@@ -4,7 +4,7 @@ import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 import { expectAlive, expectInLog, load, sameLog, type Load } from './support/load.js';
-import { DEEP, deep, EVERY, FAULTS_TIMEOUT_MS, some } from './support/mode.js';
+import { DEEP, deep, EVERY, FAULTS_TIMEOUT_MS, some } from '../support/depth.js';
 import { countCalls, recording, spread, STRACE, tracedTitle, under } from './support/strace.js';
 
 /** The system calls through which a node has external effects. */

@@ -6,7 +6,7 @@ import { RawUdp } from '../support/process-wire.js';
 import { expectSameTerm, STABLE_LEADER_FLAGS } from './network/support.js';
 import { checkedTitle } from './support/porcupine.js';
 import { expectConsistent, load } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 import { descriptors, residentBytes } from './support/watch.js';
 
 /** Far more than a socket's receive buffer holds. */

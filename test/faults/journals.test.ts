@@ -20,7 +20,7 @@ import { CHECKSUM_BYTES, GROUP_HEADER_BYTES, SECTOR_BYTES } from '../../src/jour
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters, useSharedCluster } from '../support/cluster-hooks.js';
 import { endOf, lastSegment, overwrite, segments } from '../support/journal-files.js';
-import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 import { agentsOf, fill, onCopy, recoverOn } from './support/real-journal.js';
 import { moveToSmallDisk, whyNoMounts } from './support/small-disk.js';
 import { spread } from './support/strace.js';

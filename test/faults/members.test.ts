@@ -5,7 +5,7 @@ import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { checkedTitle } from './support/porcupine.js';
 import { expectConsistent, load, SHORT_TIMEOUTS, type Load } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;

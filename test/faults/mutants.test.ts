@@ -4,7 +4,7 @@ import { preloadEnvironment } from './support/preload-environment.js';
 import { expectLinearizable } from './support/history.js';
 import { checkedTitle, porcupineMissing } from './support/porcupine.js';
 import { expectDurableFirst, expectInLog, load, sameLog } from './support/load.js';
-import { FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 import { STRACE, tamper, tracedTitle } from './support/strace.js';
 
 const BETWEEN = 40;

@@ -13,7 +13,7 @@ import {
   SHORT_TIMEOUTS,
   sameLog,
 } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itSlow, some } from './support/mode.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow, some } from '../support/depth.js';
 import { ONE_DISK_THREAD, STRACE, tamper, tracedTitle } from './support/strace.js';
 
 /** Acknowledged requests between two faults. */

@@ -10,7 +10,7 @@ import { eventually, paxosd, type Program } from '../support/process.js';
 import { preloadPrefix } from './support/preload-environment.js';
 import { checkedTitle } from './support/porcupine.js';
 import { executedIn, expectAlive, expectInLog, expectConsistent, load, sameLog } from './support/load.js';
-import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow, some } from './support/mode.js';
+import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow, some } from '../support/depth.js';
 import { spread, STRACE, tracedTitle, under } from './support/strace.js';
 
 /** The number of consecutive leader kills. */

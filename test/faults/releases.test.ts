@@ -27,7 +27,7 @@ import {
   rebuildAt,
   succeed,
 } from '../support/restoring.js';
-import { EVERY, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { EVERY, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 
 /** Small segments and incompressible notes make the nodes take snapshots and compact their logs during a test. */
 const SEGMENT_BYTES = 128 * 1024;

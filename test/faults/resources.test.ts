@@ -9,7 +9,7 @@ import { RawClient } from '../support/process-wire.js';
 import { preloadEnvironment } from './support/preload-environment.js';
 import { checkedTitle } from './support/porcupine.js';
 import { expectAlive, expectInLog, expectConsistent, load, sameLog } from './support/load.js';
-import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 
 const BETWEEN = 30;
 const DAY_MS = 24 * 60 * 60 * 1000;

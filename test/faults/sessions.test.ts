@@ -24,7 +24,7 @@ import {
   type Acknowledged,
   type Load,
 } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 import { abandonedSession, EXPIRED, NumberedRequests, SessionModel, REUSED } from './support/numbers.js';
 
 /** Acknowledged requests between two faults. */

@@ -4,7 +4,7 @@ import { useClusters } from '../support/cluster-hooks.js';
 import { expectLinearizable } from './support/history.js';
 import { checkedTitle } from './support/porcupine.js';
 import { expectAlive, load } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 
 /** The number of consecutive kills. */
 const KILLS = deep(2, 200);

@@ -7,7 +7,7 @@ import { eventually, PROJECT } from '../support/process.js';
 import { expectResponsesMatchLog, LogCollector, versionName } from './support/expected-responses.js';
 import { expectLinearizable } from './support/history.js';
 import { expectAlive, expectInLog, load, type Load } from './support/load.js';
-import { FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 import { checkedTitle } from './support/porcupine.js';
 
 /** Acknowledged requests between two faults. */

@@ -6,7 +6,7 @@ import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../sup
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, PROJECT } from '../support/process.js';
 import { errorCode } from '../support/process-wire.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 
 /** The pid of the application that runs at `node`, once it is connected. */
 async function appPid(node: TestNode): Promise<number> {

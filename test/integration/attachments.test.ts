@@ -2,7 +2,7 @@ import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { attachmentsPath, isAttachmentName, newAttachmentName } from '../../src/snapshots/attachments.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS } from '../support/cluster.js';
 import { FilesMachine } from '../support/files-service.js';

@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path';
 import type { BackupStatus } from '../../src/server/backup/status.js';
 import { attachmentsPath, isAttachmentName } from '../../src/snapshots/attachments.js';
 import { backupOf, separator } from '../backup/continuous/support.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
 import { FilesMachine, type Listing } from '../support/files-service.js';

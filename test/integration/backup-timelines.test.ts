@@ -3,13 +3,13 @@ import { existsSync } from 'node:fs';
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 
-import { openStore } from '../../src/backup/store/open-store.js';
+import { openStore } from '../../src/object-store/open-store.js';
 import { WINDOW_ENTRIES } from '../../src/core/types/log-hashes.js';
 import { initialise } from '../../src/journal/identity.js';
 import { parseAddress } from '../../src/index.js';
 import { readBackupNote, writeBackupNote } from '../../src/server/backup/note.js';
 import { backupOf, caughtUp, separator } from '../backup/continuous/support.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';

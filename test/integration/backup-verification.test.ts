@@ -10,7 +10,7 @@ import { verify } from '../../src/backup/continuous/verify.js';
 import { describeError } from '../../src/common/errors.js';
 import { DAY_MS } from '../../src/server/backup/status.js';
 import { backupOf, installNotes, post } from '../backup/continuous/support.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { readdir, rename, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RequestError } from '../../clients/typescript/index.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
 import { testToken } from '../support/keyed.js';

@@ -7,7 +7,7 @@ import type { TestNode } from '../support/cluster.js';
 import { describeWithReleases, releasedScript } from '../support/releases.js';
 import { scrape } from '../monitoring/promtool.js';
 import { codeSpans, readText, section, tableRows } from '../docs/markdown.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
 import type { Client } from '../../clients/typescript/index.js';
 

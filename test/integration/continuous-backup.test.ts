@@ -16,7 +16,7 @@ import {
   separator,
   succeed,
 } from '../backup/continuous/support.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { LOOPBACK } from '../support/cluster-ports.js';
 import type { TestNode } from '../support/cluster.js';

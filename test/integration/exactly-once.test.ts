@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Client, RequestError, UnknownOutcomeError } from '../../clients/typescript/index.js';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from '../support/depth.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
 import { errorCode, withDefaults } from '../support/process-wire.js';
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { itSlow, some } from '../faults/support/mode.js';
+import { itSlow, some } from '../support/depth.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 

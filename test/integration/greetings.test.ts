@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { cp, rm } from 'node:fs/promises';
 import { initialise } from '../../src/index.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { testToken } from '../support/keyed.js';
 import type { Cluster, TestNode } from '../support/cluster.js';

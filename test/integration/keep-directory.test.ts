@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { EVERY, itSlow } from '../faults/support/mode.js';
+import { EVERY, itSlow } from '../support/depth.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { FilesMachine, progress, underLoad, type Listing } from '../support/files-service.js';
 import { eventually, PAXOSD } from '../support/process.js';

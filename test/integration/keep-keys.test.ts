@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import type { Cluster } from '../support/cluster.js';
 import { FilesMachine, progress, underLoad } from '../support/files-service.js';

@@ -11,7 +11,7 @@ import { eventually, paxosd, runToEnd } from '../support/process.js';
 import { byRole, installMachine, startAll, type Machines } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import { SqlMachine as Machine } from '../support/sql-machine.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 
 /** Several times the size at which SQLite checkpoints. */
 const LARGE_WAL_BYTES = 32 * 2 ** 20;

@@ -13,7 +13,7 @@ import { eventually } from '../support/process.js';
 import { servingMachine, startAll } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import { moveToSmallDisk, whyNoMounts } from '../faults/support/small-disk.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 
 const TEST_TIMEOUT_MS = 120_000;
 

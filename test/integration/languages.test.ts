@@ -8,7 +8,7 @@ import { Driver } from '../clients/programs.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually, PROJECT } from '../support/process.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 
 const TIMEOUT_MS = 120_000;
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { DefiniteError, MAX_VALUE_COST } from '../../clients/typescript/index.js';
 import { MAX_VALUE_COST as SMALL_COST } from '../../src/core/types/limits.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { PROJECT } from '../support/process.js';
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { decodeKvAnswer, encodeKvRequest, type Client } from '../../clients/typescript/index.js';
-import { some } from '../faults/support/mode.js';
+import { some } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 
 async function put(client: Client, key: string, value: string): Promise<unknown> {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 
 const CLIENTS = 300;

@@ -4,7 +4,7 @@ import type { MemberList } from '../../src/cluster/members/member-list.js';
 import type { Cluster } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually, paxosd, Program } from '../support/process.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 
 /** Replaces the machine-specific command path in a message with `paxosd`. */
 function plainly(text: string): string {

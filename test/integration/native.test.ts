@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { describeLanguage, LANGUAGES, type Program } from '../clients/languages.js';
 import { Driver, RunningProgram } from '../clients/programs.js';
-import { itSlow, some } from '../faults/support/mode.js';
+import { itSlow, some } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 
 /** The leader is killed after a quarter of these requests. */

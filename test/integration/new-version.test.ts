@@ -3,7 +3,7 @@ import { samplesOf } from '../monitoring/promtool.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, PROJECT } from '../support/process.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 
 /** The command of `deposits-app.ts` with this account limit. */
 const withLimit = (limit: number, states = ''): string =>

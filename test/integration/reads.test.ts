@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Answer, Client, ReadOptions } from '../../clients/typescript/index.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { raw } from '../../src/keep/files/paths.js';
+import { raw } from '../../src/keep/fs/paths.js';
 import { describeTree } from '../keep/directory/support.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { FilesMachine } from '../support/files-service.js';

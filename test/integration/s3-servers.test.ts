@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import { parseLocation, type S3Location } from '../../src/backup/store/location.js';
-import { openStore } from '../../src/backup/store/open-store.js';
-import { S3Store } from '../../src/backup/store/s3-store.js';
+import { parseLocation, type S3Location } from '../../src/object-store/location.js';
+import { openStore } from '../../src/object-store/open-store.js';
+import { S3Store } from '../../src/object-store/s3-store.js';
 import { isSafe, probeStore } from '../../src/cluster/tiebreaker/store-probe.js';
 import { caughtUp, succeed } from '../backup/continuous/support.js';
 import { checkOperations } from '../backup/store-operations.js';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { MINIO, Minio, NO_RETRIES, S3_ENV } from '../support/minio.js';
 import { expectKeys, put } from '../support/restoring.js';

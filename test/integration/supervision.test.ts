@@ -4,7 +4,7 @@ import { expect } from 'chai';
 import { join as shellJoin } from 'shlex';
 import { taggedFor } from '../../src/process/process-tags.js';
 import { isStopped, processInfo } from '../../src/process/processes.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { programCommand } from '../operations/harness/services.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';

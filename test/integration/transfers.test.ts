@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { paxosd, PROJECT, type Program } from '../support/process.js';
 

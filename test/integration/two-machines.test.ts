@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { openStore } from '../../src/backup/store/open-store.js';
+import { openStore } from '../../src/object-store/open-store.js';
 import { readIdentity } from '../../src/journal/identity.js';
 import type { MemberList, PairStatus } from '../../src/cluster/members/member-list.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';

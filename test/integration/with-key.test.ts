@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { paxosd, PROJECT, runToEnd } from '../support/process.js';
 
 /** These files use every kind of connection. `npm run test:keyed` runs all tests except `LEFT_OUT`. */

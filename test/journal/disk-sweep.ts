@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers/promises';
 import { libc } from '../../src/common/linux.js';
 import { disk, type Storage } from '../../src/journal/storage.js';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from '../support/depth.js';
 import { useSystemFaults, type SystemFaults } from '../support/system-faults.js';
 import { openFilesIn, useDirectories } from './real-disk.js';
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { useSystemFaults } from '../support/system-faults.js';
-import { DatabaseNames, hasReplicated } from '../../src/keep/program/database-names.js';
+import { DatabaseNames, hasReplicated } from '../../src/keep/databases/node/database-names.js';
 
 describe('keep, database names', () => {
   const useFaults = useSystemFaults();

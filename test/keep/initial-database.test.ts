@@ -3,7 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { useSystemFaults } from '../support/system-faults.js';
-import { digestOf, InitialDatabases, MAX_FIRST_BYTES } from '../../src/keep/program/initial-database.js';
+import {
+  digestOf,
+  InitialDatabases,
+  MAX_FIRST_BYTES,
+} from '../../src/keep/databases/node/initial-database.js';
 import { eventually } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { useSqlite } from './support.js';

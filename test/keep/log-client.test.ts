@@ -7,7 +7,7 @@ import { createAgent, formatAddress, initialise, type Agent } from '../../src/in
 import { LogClient } from '../../src/keep/primary/log-client.js';
 import { beginRotation, finishRotation, makeKeyFile } from '../../src/keys/key-file.js';
 import type { ReplicationPeers } from '../../src/cluster/members/replication-peers.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually } from '../support/process.js';
 

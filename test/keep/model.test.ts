@@ -3,7 +3,7 @@ import { namesOf, withMutant } from '../../tools/mutants/switches.js';
 import { REPLICATION_MUTANTS } from '../../tools/mutants/table.js';
 import { Counters } from '../simulator/report/counters.js';
 import { ENOUGH_SEEDS, run, unseen, type Options } from './model/run.js';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from '../support/depth.js';
 import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 type Mutant = keyof typeof REPLICATION_MUTANTS;

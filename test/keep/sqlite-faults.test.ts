@@ -5,7 +5,7 @@ import { attach, detach } from '../../src/keep/sqlite/attach.js';
 import { checkpointIfClosed } from '../../src/keep/sqlite/checkpoint.js';
 import { backUpDatabase } from '../../src/keep/sqlite/online-backup.js';
 import { openFilesOf } from '../../src/process/processes.js';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from '../support/depth.js';
 import { needsPython } from '../support/python.js';
 import { useSystemFaults } from '../support/system-faults.js';
 import { useSqlite } from './support.js';

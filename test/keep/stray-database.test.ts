@@ -3,7 +3,7 @@ import { closeSync, mkdirSync, openSync, symlinkSync, utimesSync, writeFileSync 
 import { join } from 'node:path';
 import { useSystemFaults } from '../support/system-faults.js';
 import { tryLockRange } from '../../src/journal/native-lock.js';
-import { StrayDatabases } from '../../src/keep/program/stray-database.js';
+import { StrayDatabases } from '../../src/keep/databases/node/stray-database.js';
 import { needsPython } from '../support/python.js';
 import { useSqlite } from './support.js';
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Server } from 'node:tls';
 import { ClientFile } from '../../clients/typescript/credentials.js';
-import { openStore } from '../../src/backup/store/open-store.js';
+import { openStore } from '../../src/object-store/open-store.js';
 import { readCredentials } from '../../src/keys/credentials.js';
 import { dial } from '../../src/net/common/dial.js';
 import { ping } from '../../src/server/backup/ping.js';

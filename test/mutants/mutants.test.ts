@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { readdirSync, readFileSync } from 'node:fs';
 import { mutants, namesOf, withMutant, withMutantAsync, type Mutant } from '../../tools/mutants/switches.js';
 import { PROTOCOL_MUTANTS } from '../../tools/mutants/table.js';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from '../support/depth.js';
 import type { Plan } from '../simulator/world/plan.js';
 import { simulate } from '../simulator/simulation.js';
 import { RandomNetwork, DEFAULT_ODDS } from '../support/random-network.js';

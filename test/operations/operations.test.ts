@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { tmpdir } from 'node:os';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { whyNoMounts } from '../faults/support/small-disk.js';
 import { MINIO } from '../support/minio.js';
 import type { Program } from '../support/process.js';

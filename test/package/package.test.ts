@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { PACK_TIMEOUT_MS, packedFile } from '../support/packed.js';
 

@@ -5,7 +5,7 @@ import { newAgent } from '../../src/core/agent.js';
 import { config } from '../../tools/lab/make.js';
 import { StepRecorder } from '../../tools/replay/step-recorder.js';
 import { RecordingWriter } from '../../src/recording/text.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { browserTitle, describePages, startBrowser } from '../support/browser.js';
 
 /** The subset of the DOM that the evaluated functions use. */

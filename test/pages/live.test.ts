@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import type { ClusterView, KeptView } from '../../src/server/monitoring/cluster-view.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import { browserTitle, describePages, startBrowser } from '../support/browser.js';
 import { Cluster, type TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';

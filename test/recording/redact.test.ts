@@ -4,7 +4,7 @@ import { valueCost } from '../../src/core/types/limits.js';
 import { decreeOfSystemEntry, systemEntryOf } from '../../src/core/types/system-entry.js';
 import { pack } from '../../src/recording/pack.js';
 import { newRedaction } from '../../src/recording/redact.js';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from '../support/depth.js';
 import { anyString, valueLike } from '../wire/arbitraries.js';
 
 describe('recordings, redaction of values', () => {

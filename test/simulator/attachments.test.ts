@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { withMutantAsync, type Mutant } from '../../tools/mutants/switches.js';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from '../support/depth.js';
 import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 import { generateAttachmentsPlan } from './generate-attachments.js';
 import { Counters } from './report/counters.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { withMutantAsync } from '../../tools/mutants/switches.js';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from '../support/depth.js';
 import { generatePairPlan } from './generate-pair.js';
 import { simulate } from './simulation.js';
 import { CALM_DISK, CALM_NETWORK, type Plan } from './world/plan.js';

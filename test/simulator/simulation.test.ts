@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { EVERY, some } from '../faults/support/mode.js';
+import { EVERY, some } from '../support/depth.js';
 import { generatePlan } from './generate-plan.js';
 import { Counters, ENOUGH_SEEDS, SOMETIMES, unseen } from './report/counters.js';
 import { shrink } from './shrink.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expectLinearizable } from '../faults/support/history.js';
 import type { Acknowledged } from '../faults/support/load.js';
 import { checkedTitle } from '../faults/support/porcupine.js';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow } from '../support/depth.js';
 import type { Cluster, LogEntry } from '../support/cluster.js';
 import { Audit, expectOnce } from './audit.js';
 import { Violation, type SoakOptions } from './options.js';

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { suggestConfig } from '../../src/cli/terminal/shell.js';
 import { setDefaultCredentials } from '../../src/keys/credentials.js';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from './depth.js';
 import { findOnPath } from './process.js';
 
 const SAVED_CA_CERTS = 'TEST_EXTRA_CA_CERTS';

@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY } from './depth.js';
 import { eventually, PROJECT } from './process.js';
 import { ProgramMachine } from './program-machine.js';
 

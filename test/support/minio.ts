@@ -4,8 +4,8 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { openStore } from '../../src/backup/store/open-store.js';
-import type { RetryPolicy } from '../../src/backup/store/s3-store.js';
+import { openStore } from '../../src/object-store/open-store.js';
+import type { RetryPolicy } from '../../src/object-store/s3-store.js';
 import { freePorts, LOOPBACK } from './cluster-ports.js';
 import { FaultProxy } from './fault-proxy.js';
 import { eventually, findOnPath, Program } from './process.js';

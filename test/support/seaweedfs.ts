@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { openStore } from '../../src/backup/store/open-store.js';
+import { openStore } from '../../src/object-store/open-store.js';
 import { freePorts, LOOPBACK } from './cluster-ports.js';
 import { BUCKET, NO_RETRIES, S3_ENV } from './minio.js';
 import { eventually, findOnPath, Program } from './process.js';

@@ -621,28 +621,28 @@ export const DIRECTORY_MUTANTS = {
   ],
   cut_unvalidated: [
     'D2: a round counts as a cut although files changed while it was read.',
-    ['keep/files/round', 'return findChanged(', 'if ($on) return undefined; $&'],
+    ['keep/capture/attempt', 'return findChanged(', 'if ($on) return undefined; $&'],
   ],
   overflow_unnoticed: [
     'D4: lost events cause no rescan.',
-    ['keep/files/tree', '#noteOverflow(): void {', '$& if ($on) return;'],
+    ['keep/fs/tree', '#noteOverflow(): void {', '$& if ($on) return;'],
   ],
   new_directory_unlisted: [
     'D3: a new directory is watched but not listed.',
-    ['keep/files/scanner', 'list(`/proc', '$on ? [] : $&'],
+    ['keep/capture/scanner', 'list(`/proc', '$on ? [] : $&'],
   ],
   mappings_ignored: [
     'D12: files with a writable shared mapping are compared only after an event.',
-    ['keep/files/round', '!open.mayHaveWriter(node)) continue', '$on || $&'],
+    ['keep/capture/attempt', '!open.mayHaveWriter(node)) continue', '$on || $&'],
   ],
   missed_frames_unnoticed: [
     'D7: checkpointed pages are taken from the frames that were seen, although some were missed.',
-    ['keep/files/wal-tracker', 'if (!is_gapless', 'if (!$on) $&'],
+    ['keep/capture/wal-tracker', 'if (!is_gapless', 'if (!$on) $&'],
   ],
   rollback_by_stamp: [
     'D8: a file with an unchanged stamp is reused although the store has a later version.',
     [
-      'keep/files/file-writer',
+      'keep/checkout/file-writer',
       'if (stats.nlink >',
       'if ($on && !this.#deltas.has(node)) node.content = contentOf(node.id, inode); $&',
     ],

@@ -1,6 +1,6 @@
-import type { ObjectStore } from '../store/object-store.js';
-import { openStore } from '../store/open-store.js';
-import type { RetryPolicy } from '../store/s3-store.js';
+import type { ObjectStore } from '../../object-store/object-store.js';
+import { openStore } from '../../object-store/open-store.js';
+import type { RetryPolicy } from '../../object-store/s3-store.js';
 import { DamagedObject, readBackupKey, seal, unseal, WrongKey, type BackupKey } from './envelope.js';
 import { infoKey, timelinesOf, type Timeline, type TimelineInfo } from './layout.js';
 

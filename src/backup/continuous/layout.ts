@@ -5,7 +5,7 @@
 import { hash as hashOf, randomBytes } from 'node:crypto';
 import type { ClusterDescription, TimelineReason } from '../../server/backup/protocol.js';
 import { attachmentBytes } from '../../snapshots/attachments.js';
-import type { StoredObject } from '../store/object-store.js';
+import type { StoredObject } from '../../object-store/object-store.js';
 
 /** Consecutive log entries. */
 export interface Segment {

@@ -9,8 +9,8 @@ import type {
   UploaderReport,
   UploadSource,
 } from '../../server/backup/protocol.js';
-import { hideCredentials } from '../store/credentials.js';
-import { noRequests } from '../store/object-store.js';
+import { hideCredentials } from '../../object-store/credentials.js';
+import { noRequests } from '../../object-store/object-store.js';
 import { Archive } from './archive.js';
 import { Maintenance } from './maintenance.js';
 import { Uploader } from './uploader.js';

@@ -4,7 +4,7 @@ import { JournalError } from '../../journal/journal-error.js';
 import { disk } from '../../journal/storage.js';
 import type { BackupProgress, LocalSnapshot, UploadSource } from '../../server/backup/protocol.js';
 import { attachmentBytes, readAttachment } from '../../snapshots/attachments.js';
-import { StoreError } from '../store/object-store.js';
+import { StoreError } from '../../object-store/object-store.js';
 import { prefetch, type Archive, type Listed } from './archive.js';
 import { ATTACHMENT_WINDOW, attachmentsIn, type LoggedLines } from './attachments.js';
 import { historyOf, pathsOf, type History } from './history.js';

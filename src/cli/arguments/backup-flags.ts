@@ -1,6 +1,6 @@
 import { resolve, sep } from 'node:path';
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { parseLocation } from '../../backup/store/location.js';
+import { parseLocation } from '../../object-store/location.js';
 import { describeError } from '../../common/errors.js';
 import { OptionError, type AgentOptions } from '../../index.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import type { Command } from 'commander';
 import { formatAddress, OptionError, parseAddress, type AgentOptions, type Log } from '../../index.js';
 import { unescapePattern, whyInvalidPatterns } from '../../keep/program/ignore-flag.js';
-import { removeFence } from '../../keep/files/fence.js';
+import { removeFence } from '../../keep/legacy/fence.js';
 import { classifyKeepPaths } from '../../keep/program/keep-paths.js';
 import { ProgramManager, type ProxyPorts } from '../../keep/program-manager.js';
 import { joinWords } from '../../process/shell-words.js';
@@ -22,7 +22,7 @@ import {
   supervisionFrom,
   type SupervisionFlags,
 } from './supervision-flags.js';
-import { hasReplicated } from '../../keep/program/database-names.js';
+import { hasReplicated } from '../../keep/databases/node/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../cluster/common/descriptors.js';
 

@@ -7,7 +7,7 @@ import { download } from '../../backup/continuous/download.js';
 import { chooseRestorePoint, readCatalog, type RestorePoint } from '../../backup/continuous/restore-point.js';
 import { isComplete } from '../../backup/continuous/succession.js';
 import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
-import type { RetryPolicy } from '../../backup/store/s3-store.js';
+import type { RetryPolicy } from '../../object-store/s3-store.js';
 import { pathExists } from '../../common/file-io.js';
 import { tryRemove } from '../../common/partial-output.js';
 import { OptionError } from '../../index.js';

@@ -8,9 +8,9 @@ import {
 } from '../../backup/continuous/first-use.js';
 import { timelinesOf } from '../../backup/continuous/layout.js';
 import { removeInterruptedRestore } from '../../backup/new-directory.js';
-import { hideCredentials } from '../../backup/store/credentials.js';
-import { openStore } from '../../backup/store/open-store.js';
-import { createStoreDirectory } from '../../backup/store/directory-store.js';
+import { hideCredentials } from '../../object-store/credentials.js';
+import { openStore } from '../../object-store/open-store.js';
+import { createStoreDirectory } from '../../object-store/directory-store.js';
 import { describeError, hasCode } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
 import { OptionError, type Address, type Log } from '../../index.js';

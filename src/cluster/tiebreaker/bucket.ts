@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { describeError } from '../../common/errors.js';
-import type { RequestOptions } from '../../backup/store/object-store.js';
+import type { RequestOptions } from '../../object-store/object-store.js';
 import {
   claimKeys,
   claimRequests,

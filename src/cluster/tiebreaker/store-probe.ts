@@ -1,4 +1,4 @@
-import { StoreError, type ObjectStore, type RequestOptions } from '../../backup/store/object-store.js';
+import { StoreError, type ObjectStore, type RequestOptions } from '../../object-store/object-store.js';
 
 export type TiebreakerStore = Pick<ObjectStore, 'url' | 'put' | 'get' | 'delete'>;
 

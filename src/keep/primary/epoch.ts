@@ -1,9 +1,9 @@
 import type { Log } from '../../common/logging.js';
-import type { DatabaseNames } from '../program/database-names.js';
+import type { DatabaseNames } from '../databases/node/database-names.js';
 import { ProgramHealth, type ProgramHealthOptions } from '../program/health.js';
-import type { StrayDatabases } from '../program/stray-database.js';
+import type { StrayDatabases } from '../databases/node/stray-database.js';
 import type { CommandEnd, Program } from '../program/supervisor.js';
-import { DatabaseMonitor, lastWrite_ms, type PinMode } from './database-monitor.js';
+import { DatabaseMonitor, lastWrite_ms, type PinMode } from '../databases/node/database-monitor.js';
 import { DirectoryCapture, type DirectoryCaptureOptions } from './directory-capture.js';
 
 /**

@@ -1,4 +1,4 @@
-import { WINDOW_BYTES } from '../files/capture.js';
+import { WINDOW_BYTES } from '../capture/capture.js';
 
 /**
  * How long the data of one window may delay other responses. A chunk has up to two windows, and must be accepted

@@ -3,7 +3,7 @@ import { dirname, resolve } from 'node:path';
 import { isAccessible } from '../../common/path-errors.js';
 import { OptionError } from '../../cluster/common/options.js';
 import { MAX_FILES } from '../common/log-entries.js';
-import { isWithin } from '../files/paths.js';
+import { isWithin } from '../fs/paths.js';
 import { mountPoints, resolveLinks } from '../sqlite/paths.js';
 
 /** The `--keep` arguments, as the user wrote them. */

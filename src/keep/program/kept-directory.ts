@@ -10,9 +10,9 @@ import type {
   ReplicationReport,
 } from '../../cluster/members/program-status.js';
 import { hasDirectory, type Epochs } from '../common/log-entries.js';
-import { setAsideDirectories } from '../files/displaced.js';
-import { IgnoreRules, journalPatterns, loggedPattern, plainPattern } from '../files/ignore.js';
-import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../files/paths.js';
+import { setAsideDirectories } from '../checkout/displaced.js';
+import { IgnoreRules, journalPatterns, loggedPattern, plainPattern } from '../fs/ignore.js';
+import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../fs/paths.js';
 import {
   extendDirectoryMarker,
   INNER_STATE,
@@ -21,8 +21,8 @@ import {
   NODE_LOCK,
   readDirectoryMarker,
   statePathOf,
-} from '../files/state-directory.js';
-import { MAX_WATCH_SHARE } from '../files/watches.js';
+} from '../fs/state-directory.js';
+import { MAX_WATCH_SHARE } from '../fs/watches.js';
 import {
   ReplicaUnavailableError,
   type ControlClient,
@@ -42,7 +42,7 @@ import {
   rolePath,
   type EpochState,
 } from './marker.js';
-import { discardedPath, MAX_SET_ASIDE } from '../files/set-aside.js';
+import { discardedPath, MAX_SET_ASIDE } from '../databases/set-aside.js';
 import { CopyMonitor } from './copy-monitor.js';
 import { forStatus } from './for-status.js';
 import type { Volume } from './volume-monitor.js';

@@ -3,8 +3,8 @@ import { lstat, readdir, readlink } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { allProcesses, linkTarget, openFilesOf } from '../../process/processes.js';
-import { isDatabase } from '../files/ignore.js';
-import { isWithin, toBytePath } from '../files/paths.js';
+import { isDatabase } from '../fs/ignore.js';
+import { isWithin, toBytePath } from '../fs/paths.js';
 import { tryResolveLinks } from '../sqlite/paths.js';
 
 /** Descriptors below this are the standard streams, which the program has inherited. */

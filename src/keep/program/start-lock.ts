@@ -2,7 +2,7 @@ import { closeSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isListening } from '../proxy/dial.js';
 import { listenerOn } from './health.js';
-import type { KeptDatabases } from './kept-databases.js';
+import type { KeptDatabases } from '../databases/node/kept-databases.js';
 import type { Program } from './supervisor.js';
 
 /** The interval between checks of the program's files and ports. */

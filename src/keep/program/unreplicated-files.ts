@@ -4,7 +4,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import { isAccessible } from '../../common/path-errors.js';
 import type { Log } from '../../common/logging.js';
-import { isWithin } from '../files/paths.js';
+import { isWithin } from '../fs/paths.js';
 import { tryResolveLinks } from '../sqlite/paths.js';
 import {
   filesOpenForWriting,

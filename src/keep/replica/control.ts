@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import type { CopyProgress } from '../../cluster/members/program-status.js';
 import { describeError } from '../../common/errors.js';
 import type { Log, LogLevel } from '../../common/logging.js';
-import type { Cut, CutRequest } from '../files/capture.js';
-import type { DatabaseState, FilterSettings } from '../files/database-filter.js';
+import type { Cut, CutRequest } from '../capture/capture.js';
+import type { DatabaseState, FilterSettings } from '../databases/database-filter.js';
 import type { DatabaseFiles } from '../sqlite/committed-state.js';
 
 /**

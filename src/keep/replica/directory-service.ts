@@ -8,18 +8,18 @@ import type { Log } from '../../common/logging.js';
 import { assertInvariant } from '../../core/state/invariants.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced, type Work } from '../common/work.js';
-import { Capture, type Cut, type CutRequest } from '../files/capture.js';
-import { Checkout } from '../files/checkout.js';
-import { DatabaseCheckout } from '../files/database-checkout.js';
-import { DatabaseFilter, type DatabaseState } from '../files/database-filter.js';
-import { DatabaseTree } from '../files/database-tree.js';
-import { Displaced } from '../files/displaced.js';
-import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '../files/file-system.js';
-import { Follower } from '../files/follower.js';
-import { IgnoreRules } from '../files/ignore.js';
-import { shown, stampOf, toBytePath } from '../files/paths.js';
-import { ProgramProcesses } from '../files/program-processes.js';
-import { reclaimSpace } from '../files/reclaim-space.js';
+import { Capture, type Cut, type CutRequest } from '../capture/capture.js';
+import { Checkout } from '../checkout/checkout.js';
+import { DatabaseCheckout } from '../databases/database-checkout.js';
+import { DatabaseFilter, type DatabaseState } from '../databases/database-filter.js';
+import { DatabaseTree } from '../databases/database-tree.js';
+import { Displaced } from '../checkout/displaced.js';
+import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '../fs/file-system.js';
+import { Follower } from '../checkout/follower.js';
+import { IgnoreRules } from '../fs/ignore.js';
+import { shown, stampOf, toBytePath } from '../fs/paths.js';
+import { ProgramProcesses } from '../capture/program-processes.js';
+import { reclaimSpace } from './reclaim-space.js';
 import {
   addKnownFiles,
   isLegacyMarker,
@@ -31,15 +31,15 @@ import {
   saveKnownFiles,
   type DirectoryMarker,
   type KnownFiles,
-} from '../files/state-directory.js';
-import { Tree, type Node } from '../files/tree.js';
-import { whyNotIntact } from '../files/upgrade.js';
+} from '../fs/state-directory.js';
+import { Tree, type Node } from '../fs/tree.js';
+import { whyNotIntact } from '../legacy/missed-writes.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import { databaseCount, storedFiles } from '../store/database-layout.js';
 import type { Commit, Store } from '../store/store.js';
 import type { DirectorySettings, DirectoryStatus, Methods, Notice } from './control.js';
 import type { Replica, ReplicaListener } from './replica.js';
-import { MIXED } from '../files/compare.js';
+import { MIXED } from '../fs/compare.js';
 
 export interface DirectoryServiceOptions {
   readonly replica: Replica;

@@ -5,8 +5,8 @@ import { pathExists } from '../../common/file-io.js';
 import { removePartialOutput } from '../../common/partial-output.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced } from '../common/work.js';
-import { writeTree, type ExtractOptions } from '../files/extract.js';
-import { list, lstat, raw, shown, toBytePath } from '../files/paths.js';
+import { writeTree, type ExtractOptions } from '../checkout/extract.js';
+import { list, lstat, raw, shown, toBytePath } from '../fs/paths.js';
 import { flushEach, flushFile, flushFileSystem } from '../store/flush.js';
 import type { Replica } from './replica.js';
 

@@ -1,8 +1,8 @@
 import { rm } from 'node:fs/promises';
 import { isAbsolute, join, resolve } from 'node:path';
-import { createStoreDirectory } from '../../backup/store/directory-store.js';
-import { noRequests, type Operation } from '../../backup/store/object-store.js';
-import { openStore } from '../../backup/store/open-store.js';
+import { createStoreDirectory } from '../../object-store/directory-store.js';
+import { noRequests, type Operation } from '../../object-store/object-store.js';
+import { openStore } from '../../object-store/open-store.js';
 import { describeError } from '../../common/errors.js';
 import { printable, type Log } from '../../common/logging.js';
 import { servesReads } from '../../core/clients/reads.js';

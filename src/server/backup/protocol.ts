@@ -1,5 +1,5 @@
 /** The interface between a node and its uploader process (docs/design/replication.md). */
-import type { RequestCounts } from '../../backup/store/object-store.js';
+import type { RequestCounts } from '../../object-store/object-store.js';
 import type { Predecessor } from '../../journal/identity.js';
 import type { BackupOptions } from '../../cluster/common/backup-options.js';
 import type { BackupNote } from './note.js';

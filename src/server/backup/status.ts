@@ -1,4 +1,4 @@
-import type { RequestCounts } from '../../backup/store/object-store.js';
+import type { RequestCounts } from '../../object-store/object-store.js';
 
 /** The state of the continuous backup, as one node sees it. Times ending in `_at_ms` are Unix times. */
 export interface BackupStatus {

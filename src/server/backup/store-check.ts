@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
-import type { ObjectStore } from '../../backup/store/object-store.js';
+import type { ObjectStore } from '../../object-store/object-store.js';
 import { describeError } from '../../common/errors.js';
 
 const INTERVAL_MS = 3_600_000;

@@ -1,6 +1,6 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
-import { storeEnvironment } from '../../backup/store/credentials.js';
+import { storeEnvironment } from '../../object-store/credentials.js';
 import { describeError } from '../../common/errors.js';
 import { packageDirectory } from '../../cluster/common/version.js';
 import type {

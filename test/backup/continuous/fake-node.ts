@@ -20,7 +20,7 @@ import {
   type Listing,
   type ObjectStore,
   type Operation,
-} from '../../../src/backup/store/object-store.js';
+} from '../../../src/object-store/object-store.js';
 import { checksumOfBlocks } from '../../../src/common/block-checksum.js';
 import { ATTACHMENTS_FORMAT, decreeOfConfiguration } from '../../../src/core/types/configuration.js';
 import { decreeOf, type Decree } from '../../../src/core/types/decree.js';

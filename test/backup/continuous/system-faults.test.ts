@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 import { Archive } from '../../../src/backup/continuous/archive.js';
-import { DirectoryStore } from '../../../src/backup/store/directory-store.js';
+import { DirectoryStore } from '../../../src/object-store/directory-store.js';
 import { describeError } from '../../../src/common/errors.js';
 import { libc } from '../../../src/common/linux.js';
 import { NOTE_FILE, readBackupNote, writeBackupNote } from '../../../src/server/backup/note.js';
 import { DAY_MS } from '../../../src/server/backup/status.js';
-import { itSlow } from '../../faults/support/mode.js';
+import { itSlow } from '../../support/depth.js';
 import { useSystemFaults } from '../../support/system-faults.js';
 import { SWEEP_TIMEOUT_MS, sweepFaults } from '../fault-sweep.js';
 import { FakeNode, MemoryStore } from './fake-node.js';

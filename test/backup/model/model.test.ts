@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { deep, itSlow } from '../../faults/support/mode.js';
+import { deep, itSlow } from '../../support/depth.js';
 import { SeededRandom } from '../../support/random.js';
 import { describeWithReleases } from '../../support/releases.js';
 import { report, runSeed } from './run-seed.js';

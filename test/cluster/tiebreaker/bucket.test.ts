@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect } from 'chai';
-import { StoreError } from '../../../src/backup/store/object-store.js';
+import { StoreError } from '../../../src/object-store/object-store.js';
 import { Bucket } from '../../../src/cluster/tiebreaker/bucket.js';
 import { openTiebreakerStore } from '../../../src/cluster/tiebreaker/open-store.js';
 import { probeStore, type TiebreakerStore } from '../../../src/cluster/tiebreaker/store-probe.js';

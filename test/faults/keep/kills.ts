@@ -3,7 +3,7 @@ import { eventually } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
 import { SEED } from '../support/random.js';
 import type { Load } from '../support/load.js';
-import { slowRows, deep } from '../support/mode.js';
+import { slowRows, deep } from '../../support/depth.js';
 import type { Network } from '../support/namespaces.js';
 import { HttpClient, ProgramCluster, type RegistersMachine } from '../support/program-cluster.js';
 import type { Rows, World } from '../support/rows.js';

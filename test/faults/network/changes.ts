@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expectConsistent, load } from '../support/load.js';
 import { runCommand, memberList, initFromOutput } from '../support/member-commands.js';
-import { slowRows, deep } from '../support/mode.js';
+import { slowRows, deep } from '../../support/depth.js';
 import type { Rows } from '../support/rows.js';
 import { indicesOf, others } from './support.js';
 

@@ -7,7 +7,7 @@ import type { TestNode } from '../../support/cluster.js';
 import { eventually } from '../../support/process.js';
 import { seededRandom } from '../support/random.js';
 import { expectConsistent, load, sameLog } from '../support/load.js';
-import { slowRows, deep } from '../support/mode.js';
+import { slowRows, deep } from '../../support/depth.js';
 import type { Rows } from '../support/rows.js';
 import { indicesOf, others, STABLE_LEADER_FLAGS } from './support.js';
 

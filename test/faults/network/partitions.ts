@@ -4,7 +4,7 @@ import { encodeKvRequest } from '../../../clients/typescript/index.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { errorCode, type Raw } from '../../support/process-wire.js';
 import { executedIn, expectConsistent, load } from '../support/load.js';
-import { slowRows, deep } from '../support/mode.js';
+import { slowRows, deep } from '../../support/depth.js';
 import type { Network } from '../support/namespaces.js';
 import type { Rows, World } from '../support/rows.js';
 import { expectStableLeader, expectSameTerm, indicesOf, others, STABLE_LEADER_FLAGS } from './support.js';

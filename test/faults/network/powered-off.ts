@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { preloadEnvironment } from '../support/preload-environment.js';
 import { expectConsistent, load, SHORT_TIMEOUTS, type Load } from '../support/load.js';
-import { slowRows, deep } from '../support/mode.js';
+import { slowRows, deep } from '../../support/depth.js';
 import type { Rows } from '../support/rows.js';
 import { indicesOf, others, STABLE_LEADER_FLAGS } from './support.js';
 

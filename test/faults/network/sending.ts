@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { expectConsistent, load } from '../support/load.js';
-import { slowRows, deep } from '../support/mode.js';
+import { slowRows, deep } from '../../support/depth.js';
 import type { Rows } from '../support/rows.js';
 import { residentBytes } from '../support/watch.js';
 import { expectStableLeader, indicesOf, others } from './support.js';

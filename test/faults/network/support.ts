@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually } from '../../support/process.js';
 import type { Load } from '../support/load.js';
-import { deep } from '../support/mode.js';
+import { deep } from '../../support/depth.js';
 
 /** Timeouts that prevent spurious elections on a busy machine. */
 export const STABLE_LEADER_FLAGS = ['--heartbeat-ms', '100', '--leader-timeout-ms', '800'];

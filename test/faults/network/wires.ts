@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { expectConsistent, load } from '../support/load.js';
-import { slowRows, deep } from '../support/mode.js';
+import { slowRows, deep } from '../../support/depth.js';
 import type { WireFaults } from '../support/namespaces.js';
 import type { Rows, World } from '../support/rows.js';
 import { expectStableLeader, expectSameTerm, STABLE_LEADER_FLAGS } from './support.js';

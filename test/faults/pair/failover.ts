@@ -15,7 +15,7 @@ import { SEED } from '../support/random.js';
 import { expectLinearizable } from '../support/history.js';
 import { ProgramCluster } from '../support/program-cluster.js';
 import { load, type Load } from '../support/load.js';
-import { slowRows, deep } from '../support/mode.js';
+import { slowRows, deep } from '../../support/depth.js';
 import type { Network } from '../support/namespaces.js';
 import type { Rows, World } from '../support/rows.js';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Cluster, type ClusterOptions } from '../../support/cluster.js';
 import { checkedTitle, porcupineEnvironment } from './porcupine.js';
-import { DEEP, FAULTS_TIMEOUT_MS } from './mode.js';
+import { DEEP, FAULTS_TIMEOUT_MS } from '../../support/depth.js';
 import { unshareCommand, Network, whyNoNamespaces } from './namespaces.js';
 
 /** The context of a row: it starts clusters whose nodes each have a network namespace. */

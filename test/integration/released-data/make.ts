@@ -16,7 +16,7 @@ import {
 } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
-import { openStore } from '../../../src/backup/store/open-store.js';
+import { openStore } from '../../../src/object-store/open-store.js';
 import { unshareCommand } from '../../faults/support/namespaces.js';
 import { Cluster, type TestNode } from '../../support/cluster.js';
 import { FilesMachine } from '../../support/files-service.js';

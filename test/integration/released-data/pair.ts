@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { openStore } from '../../../src/backup/store/open-store.js';
+import { openStore } from '../../../src/object-store/open-store.js';
 import type { PairStatus } from '../../../src/cluster/members/member-list.js';
 import type { Rows } from '../../faults/support/rows.js';
 import { LOOPBACK } from '../../support/cluster-ports.js';

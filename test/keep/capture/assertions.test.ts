@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
-import { Patches } from '../../../src/keep/files/patches.js';
+import { Patches } from '../../../src/keep/capture/patches.js';
 import type { DataRecord } from '../../../src/keep/store/records.js';
 import { describeTree, usePair } from '../directory/support.js';
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
-import { EVERY, itSlow } from '../../faults/support/mode.js';
+import { EVERY, itSlow } from '../../support/depth.js';
 import { expectInTable } from '../../support/build-mutant.js';
 import { runToEnd } from '../../support/process.js';
 import { PROJECT } from '../../support/project.js';

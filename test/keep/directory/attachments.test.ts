@@ -4,7 +4,7 @@ import * as fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { JournalError } from '../../../src/journal/journal-error.js';
 import { formatChunk } from '../../../src/keep/common/log-entries.js';
-import { WINDOW_BYTES, type CutRequest } from '../../../src/keep/files/capture.js';
+import { WINDOW_BYTES, type CutRequest } from '../../../src/keep/capture/capture.js';
 import { DirectoryCapture } from '../../../src/keep/primary/directory-capture.js';
 import { TransferWindow } from '../../../src/keep/primary/transfer-window.js';
 import type { ControlClient } from '../../../src/keep/replica/control.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { runSliced } from '../../../src/keep/common/work.js';
-import { writeFlat, writeTree, type ExtractOptions } from '../../../src/keep/files/extract.js';
+import { writeFlat, writeTree, type ExtractOptions } from '../../../src/keep/checkout/extract.js';
 import { usePair } from './support.js';
 
 describe('keep, directory: extraction', () => {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { IgnoreRules, journalPatterns, loggedPattern } from '../../../src/keep/files/ignore.js';
+import { IgnoreRules, journalPatterns, loggedPattern } from '../../../src/keep/fs/ignore.js';
 import { KeptDirectory, type KeptDirectoryOptions } from '../../../src/keep/program/kept-directory.js';
 import { describeWithReleases, releaseDirectory } from '../../support/releases.js';
 import { usePair } from './support.js';

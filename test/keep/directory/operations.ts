@@ -1,5 +1,5 @@
 import * as fs from 'node:fs';
-import { raw } from '../../../src/keep/files/paths.js';
+import { raw } from '../../../src/keep/fs/paths.js';
 
 /** A small seeded generator, so that a writer process can repeat a sequence. */
 export function generator(seed: number): (below: number) => number {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { writeFileSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
-import { FileWriter } from '../../../src/keep/files/file-writer.js';
+import { FileWriter } from '../../../src/keep/checkout/file-writer.js';
 import { usePair } from './support.js';
 
 describe('keep, directory: a replica that reports that it is ready', () => {

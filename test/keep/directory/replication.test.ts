@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { libc } from '../../../src/common/linux.js';
-import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
+import { readDirectoryMarker } from '../../../src/keep/fs/state-directory.js';
 import { changeSomething, generator, linkSomething } from './operations.js';
 import { describeTree, itDetecting, usePair, type Machine } from './support.js';
 import { loadMutantTests } from '../../support/mutants.js';

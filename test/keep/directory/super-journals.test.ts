@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { runSliced } from '../../../src/keep/common/work.js';
-import { writeFlat } from '../../../src/keep/files/extract.js';
+import { writeFlat } from '../../../src/keep/checkout/extract.js';
 import { ROOT } from '../../../src/keep/store/inode-table.js';
 import { needsPython } from '../../support/python.js';
 import { crashInCommit, useSqlite } from '../support.js';

@@ -6,7 +6,7 @@ import { libc } from '../../../src/common/linux.js';
 import { formatChunk } from '../../../src/keep/common/log-entries.js';
 import { encodeRecords, type ChangeRecord } from '../../../src/keep/store/records.js';
 import { linkTarget } from '../../../src/process/processes.js';
-import { EVERY } from '../../faults/support/mode.js';
+import { EVERY } from '../../support/depth.js';
 import { needsPython } from '../../support/python.js';
 import { useSystemFaults } from '../../support/system-faults.js';
 import { listStore } from '../capture/listing.js';

@@ -3,9 +3,9 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { libc } from '../../../src/common/linux.js';
-import { MAX_SET_ASIDE_DIRECTORIES } from '../../../src/keep/files/displaced.js';
+import { MAX_SET_ASIDE_DIRECTORIES } from '../../../src/keep/checkout/displaced.js';
 import { MAX_FILE_BYTES } from '../../../src/keep/store/records.js';
-import { isTrusted, testFileSystem } from '../../../src/keep/files/file-system.js';
+import { isTrusted, testFileSystem } from '../../../src/keep/fs/file-system.js';
 import { describeTree, usePair, type Pair } from './support.js';
 
 const UNPRIVILEGED_UID = 65_534;

@@ -15,7 +15,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { runSliced } from '../../../src/keep/common/work.js';
 import { filesAt, haveEqualCommits } from '../../../src/keep/sqlite/committed-state.js';
 import { backUpDatabase } from '../../../src/keep/sqlite/online-backup.js';
-import { itSlow } from '../../faults/support/mode.js';
+import { itSlow } from '../../support/depth.js';
 import { itWith } from '../../support/it-with.js';
 import { runToEnd } from '../../support/process.js';
 import { needsPython } from '../../support/python.js';

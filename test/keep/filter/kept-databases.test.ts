@@ -10,9 +10,9 @@ import {
 } from 'node:fs';
 import { useSystemFaults } from '../../support/system-faults.js';
 import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
-import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
+import { readDirectoryMarker } from '../../../src/keep/fs/state-directory.js';
 import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
-import { KeptDatabases } from '../../../src/keep/program/kept-databases.js';
+import { KeptDatabases } from '../../../src/keep/databases/node/kept-databases.js';
 import { freshnessOf } from '../../../src/keep/program/freshness.js';
 import { markerPath, writeMarker } from '../../../src/keep/program/marker.js';
 import type { ControlClient, Methods } from '../../../src/keep/replica/control.js';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { isListening } from '../../../src/keep/proxy/dial.js';
-import { EVERY } from '../../faults/support/mode.js';
+import { EVERY } from '../../support/depth.js';
 import { browserTitle, describePages, startBrowser } from '../../support/browser.js';
 import { freePorts } from '../../support/cluster-ports.js';
 import { eventually, isOnPath, Program } from '../../support/process.js';

@@ -1,6 +1,6 @@
 import { existsSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { readDirectoryMarker, statePathOf, TICK_MS } from '../../../src/keep/files/state-directory.js';
+import { readDirectoryMarker, statePathOf, TICK_MS } from '../../../src/keep/fs/state-directory.js';
 import { resolveLinks } from '../../../src/keep/sqlite/paths.js';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 import type { SeededRandom } from '../../support/random.js';

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { homedir, tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { expect } from 'chai';
-import { EVERY } from '../../faults/support/mode.js';
+import { EVERY } from '../../support/depth.js';
 import { registryEnvironment } from '../../support/environment.js';
 import { eventually, isOnPath, Program, PROJECT, runToEnd } from '../../support/process.js';
 

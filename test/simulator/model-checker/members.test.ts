@@ -8,7 +8,7 @@ import type { Bounds } from './bounds.js';
 import { ModelChecker } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED } from './protocol.js';
-import { EVERY } from '../../faults/support/mode.js';
+import { EVERY } from '../../support/depth.js';
 import { exploreAfter, leads, preset, type Waypoint } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 

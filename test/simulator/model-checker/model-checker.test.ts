@@ -6,7 +6,7 @@ import { decreeKey } from './items.js';
 import { ModelChecker, type Result } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED, type Protocol } from './protocol.js';
-import { EVERY, some } from '../../faults/support/mode.js';
+import { EVERY, some } from '../../support/depth.js';
 import { preset } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 

@@ -6,7 +6,7 @@ import { SHIPPED } from './protocol.js';
 import { ScenarioWriter } from './scenario-writer.js';
 import { showDecree } from '../../../tools/lab/scenario-text.js';
 import { Scenario } from '../../../tools/lab/scenario.js';
-import { some } from '../../faults/support/mode.js';
+import { some } from '../../support/depth.js';
 
 function kindOf(checker: ModelChecker, action: Action): string {
   return action.kind === 'deliver' ? checker.items.get(action.item).kind : action.kind;

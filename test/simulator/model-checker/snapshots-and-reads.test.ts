@@ -5,7 +5,7 @@ import type { Bounds } from './bounds.js';
 import { ModelChecker } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED, type Protocol } from './protocol.js';
-import { some } from '../../faults/support/mode.js';
+import { some } from '../../support/depth.js';
 import { exploreAfter, knows, leads, preset, type Waypoint } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 

@@ -1,4 +1,4 @@
-import type { PutResult } from '../../../src/backup/store/object-store.js';
+import type { PutResult } from '../../../src/object-store/object-store.js';
 import type { TiebreakerStore } from '../../../src/cluster/tiebreaker/store-probe.js';
 import type { BucketPlan } from './plan.js';
 import { Random } from './random.js';

@@ -1,0 +1,23 @@
+import type { Location } from './location.js';
+import type { Scanner, ScannerOptions } from './scanner.js';
+import type { Node } from '../fs/tree.js';
+
+/**
+ * Restricts a capture to some files instead of a whole directory. `--keep FILE` uses the same capture as
+ * `--keep DIR`, and `DatabaseFilter` supplies the parts that differ. A method that throws ends the epoch.
+ */
+export interface CaptureFilter {
+  /** Whether the first commit must include `fenceRecords`. */
+  readonly needs_fence: boolean;
+  /** Returns the check that the configured paths still lead to the watched files. */
+  newLocation(): Location;
+  /** Returns a scanner that finds only the selected files. */
+  newScanner(options: ScannerOptions): Scanner;
+  /** Called before the first attempt of each cut. */
+  beginCut(): void;
+  /** Called when a cut is valid, before its commit. Throws if the changes must not be replicated. */
+  endCut(isChanged: (node: Node) => boolean): void;
+  /** Throws if the program may be committing to a WAL that the capture does not see. */
+  verifyWals(): void;
+  close(): void;
+}

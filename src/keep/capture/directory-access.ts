@@ -1,0 +1,76 @@
+import { chmodSync } from 'node:fs';
+import { hasCode } from '../../common/errors.js';
+import { PERMISSION_BITS, type Attributes } from '../store/records.js';
+import { identityOf, isGone, lstat, raw } from '../fs/paths.js';
+import type { Node, Tree } from '../fs/tree.js';
+
+const OWNER_READ_SEARCH = 0o500;
+const MODE_BITS = 0o7777;
+
+interface Grant {
+  readonly path: string;
+  readonly identity: string;
+  /** The mode that the program has set. */
+  readonly mode: number;
+}
+
+/** Lets a cut enter the node's own directories whose mode denies that, while the program is stopped. */
+export class DirectoryAccess {
+  readonly #tree: Tree;
+  /** Parents precede their children. */
+  readonly #grants: Grant[] = [];
+
+  constructor(tree: Tree) {
+    this.#tree = tree;
+  }
+
+  /** Returns the first directory on the way to `target`, or `target` itself, that needs and can get a grant. */
+  missingGrant(target: string): Grant | undefined {
+    let path = this.#tree.path;
+    for (const name of [...target.slice(path.length + 1).split('/'), '']) {
+      const stats = lstat(path);
+      if (stats?.isDirectory() !== true) return undefined;
+      const mode = Number(stats.mode) & MODE_BITS;
+      if (Number(stats.uid) === process.geteuid?.() && (mode & OWNER_READ_SEARCH) !== OWNER_READ_SEARCH)
+        return { path, identity: identityOf(stats), mode };
+      path += `/${name}`;
+    }
+    return undefined;
+  }
+
+  grant(grant: Grant): void {
+    chmodSync(raw(grant.path), grant.mode | OWNER_READ_SEARCH);
+    this.#grants.push(grant);
+  }
+
+  /** Restores the modes, in the directory and in the `attributes` that a scan has collected. Returns the nodes. */
+  revoke(attributes: Map<Node, Attributes>): Node[] {
+    const nodes: Node[] = [];
+    for (let grant; (grant = this.#grants.pop()) !== undefined;) {
+      const { path, identity, mode } = grant;
+      try {
+        const stats = lstat(path);
+        if (stats === undefined || identityOf(stats) !== identity) continue;
+        if ((Number(stats.mode) & MODE_BITS) !== (mode | OWNER_READ_SEARCH)) continue;
+        chmodSync(raw(path), mode);
+        const node = this.#tree.byStats(stats);
+        const scanned = node && attributes.get(node);
+        if (node === undefined || scanned === undefined) continue;
+        attributes.set(node, { ...scanned, mode: mode & PERMISSION_BITS });
+        nodes.push(node);
+      } catch (error) {
+        // If another process has changed a parent, the event for that causes another scan.
+        if (!isGone(error) && !hasCode(error, 'EACCES')) throw error;
+      }
+    }
+    return nodes;
+  }
+
+  /** Like `revoke`, after a valid round. The events of the restored modes must not cause another cut. */
+  revokeUnnoticed(attributes: Map<Node, Attributes>): void {
+    const tree = this.#tree;
+    const nodes = this.revoke(attributes);
+    if (nodes.length > 0) tree.watches.drain();
+    if (!tree.has_overflowed) for (const node of nodes) tree.unlisted.delete(node);
+  }
+}

@@ -1,0 +1,219 @@
+import { closeSync, constants, fstatSync, opendirSync, readlinkSync, type BigIntStats } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { hasCode } from '../../common/errors.js';
+import { KeepError } from '../common/errors.js';
+import type { Work } from '../common/work.js';
+import { MAX_MTIME_MS, PERMISSION_BITS, type Attributes, type FileType } from '../store/records.js';
+import { isSharedMemory } from '../fs/ignore.js';
+import {
+  accessing,
+  identityOf,
+  isGone,
+  isRealDirectory,
+  isWithin,
+  list,
+  lstat,
+  nameTooLong,
+  openFile,
+  PATH_MAX,
+  raw,
+  shown,
+  stampOf,
+  typeOf,
+  unlessGone,
+} from '../fs/paths.js';
+import type { Link, Node, Tree } from '../fs/tree.js';
+
+export interface ScannerOptions {
+  readonly tree: Tree;
+  /** Returns the inode number for a new file, directory or link. */
+  readonly newId: (link: Link, path: string, type: FileType) => number;
+  readonly onNewFile: (stats: BigIntStats) => void;
+  readonly onOutsideLink: (path: string, target: string) => void;
+}
+
+export function attributesOf(type: FileType, stats: BigIntStats, target = ''): Attributes {
+  const mode = type === 'symlink' ? PERMISSION_BITS : Number(stats.mode) & PERMISSION_BITS;
+  if (type !== 'file') return { type, mode, size: 0, mtime_ms: 0, target };
+  const mtime_ms = Math.min(Math.max(Number(stats.mtimeNs / 1_000n) / 1_000, 0), MAX_MTIME_MS);
+  return { type, mode, size: Number(stats.size), mtime_ms, target };
+}
+
+/** Updates the primary's tree from the names that have changed, and collects those changes for the log. */
+export class Scanner {
+  readonly #options: ScannerOptions;
+  /** The changes since the last commit: names by directory, attributes, and nodes that have lost a name. */
+  readonly names = new Map<Node, Set<string>>();
+  readonly attributes = new Map<Node, Attributes>();
+  readonly unlinked = new Set<Node>();
+  /** The directories that need `awaitRenames`, even if the round that found this is interrupted. */
+  protected readonly has_lost_names = new WeakSet<Node>();
+
+  constructor(options: ScannerOptions) {
+    this.#options = options;
+  }
+
+  /** Examines the changed names. A directory that has moved is examined once its new name is known. */
+  *scan(): Work {
+    const { tree } = this.#options;
+    // A program that keeps changing names must not prevent the end of the round.
+    const visited = new Set<Node>();
+    for (let has_progress = true; has_progress;) {
+      has_progress = false;
+      for (const directory of new Set([...tree.unlisted, ...tree.dirty_names.keys()])) {
+        if (visited.has(directory) || !(yield* this.#visit(directory))) continue;
+        visited.add(directory);
+        has_progress = true;
+      }
+    }
+    for (const directory of [...tree.unlisted, ...tree.dirty_names.keys()])
+      if (!visited.has(directory)) tree.markLinks(directory);
+  }
+
+  /**
+   * Returns false if the directory is not at its path. D3: its names are examined through a descriptor, so a
+   * concurrent rename of an ancestor cannot make them appear deleted.
+   */
+  *#visit(directory: Node): Work<boolean> {
+    const { tree } = this.#options;
+    const path = tree.pathOf(directory);
+    if (path === undefined) return false;
+    const fd = accessing(path, () => openFile(path, constants.O_RDONLY | constants.O_DIRECTORY));
+    if (fd === undefined) return false;
+    try {
+      const stats = fstatSync(fd, { bigint: true });
+      if (identityOf(stats) !== directory.identity || stats.dev !== tree.device) return false;
+      if (tree.unlisted.has(directory)) accessing(path, () => this.#list(directory, fd));
+      yield* this.#examineAll(directory, fd);
+      return true;
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  /** D3: the watch precedes the listing, so that no new name is missed. */
+  #list(directory: Node, fd: number): void {
+    const { tree } = this.#options;
+    tree.watches.add(directory, fd);
+    const names = list(`/proc/self/fd/${fd}`);
+    tree.unlisted.delete(directory);
+    this.attributes.set(directory, attributesOf('directory', fstatSync(fd, { bigint: true })));
+    for (const name of [...names, ...(directory.entries?.keys() ?? [])]) tree.markName(directory, name);
+  }
+
+  *#examineAll(directory: Node, fd: number): Work {
+    const { tree } = this.#options;
+    const names = tree.dirty_names.get(directory) ?? new Map<string, boolean>();
+    for (const name of Array.from(names.keys())) {
+      const parent = tree.pathOf(directory);
+      if (parent === undefined) break;
+      const [path, handle] = [`${parent}/${name}`, `/proc/self/fd/${fd}/${name}`];
+      accessing(path, () => this.#examine({ directory, name }, path, handle, names.get(name) === true));
+      names.delete(name);
+      yield;
+    }
+    if (this.has_lost_names.has(directory))
+      accessing(tree.pathOf(directory) ?? tree.path, () => awaitRenames(fd));
+    this.has_lost_names.delete(directory);
+    if (names.size === 0) tree.dirty_names.delete(directory);
+  }
+
+  /** `handle` is the path through the directory's descriptor. */
+  #examine(link: Link, path: string, handle: string, has_event: boolean): void {
+    const { tree, newId } = this.#options;
+    const { directory, name } = link;
+    const is_ignored = tree.ignore.matches(path.slice(tree.path.length + 1), () => isRealDirectory(handle));
+    const stats = is_ignored ? undefined : lstat(handle);
+    const type = stats && typeOf(stats);
+    if (stats === undefined || type === undefined || (type === 'file' && isSharedMemory(handle))) {
+      if (directory.entries?.has(name) === true) this.#markLeftoverIndex(link, handle);
+      this.setName(directory, name, undefined);
+      return;
+    }
+    // The program can reach such a path relative to a directory, but no replica could create it.
+    if (path.length >= PATH_MAX) throw nameTooLong();
+    if (type === 'directory' && stats.dev !== tree.device) {
+      const text = `${shown(path)} is on another file system. Unmount it, or add it to --keep-ignore`;
+      throw new KeepError('unsupported', text);
+    }
+    if (type === 'file') return this.noteFile(link, path, stats, has_event);
+    const known = tree.byStats(stats);
+    // Only a bind mount can show the root below itself.
+    if (known === tree.root)
+      throw new KeepError('unsupported', `${shown(path)} is a mount point. Unmount it`);
+    const node = known ?? tree.add(newId(link, path, type), stats);
+    const is_moved = known !== undefined && directory.entries?.get(name) !== node;
+    this.setName(directory, name, node);
+    if (type === 'symlink') this.#readLink(node, path, handle, stats);
+    else if (is_moved && tree.ignore.is_anchored) tree.markSubtree(node);
+    else if (is_moved) this.#markLongPaths(node, path.length);
+  }
+
+  /** A wal-index has no watch. If it outlives its WAL, it becomes an ordinary file that the program may overwrite. */
+  #markLeftoverIndex({ directory, name }: Link, handle: string): void {
+    const indexOf = (wal: string): string => `${wal.slice(0, -'-wal'.length)}-shm`;
+    if (name.endsWith('-wal') && lstat(indexOf(handle)) !== undefined)
+      this.#options.tree.markName(directory, indexOf(name));
+  }
+
+  protected noteFile(link: Link, path: string, stats: BigIntStats, has_event: boolean): void {
+    const { tree, newId, onNewFile } = this.#options;
+    const known = tree.byStats(stats);
+    const node = known ?? tree.add(newId(link, path, 'file'), stats);
+    this.setName(link.directory, link.name, node);
+    if (known === undefined || has_event || node.stamp !== stampOf(stats)) tree.dirty_files.add(node);
+    if (known === undefined) onNewFile(stats);
+  }
+
+  /** Marks the names below a directory that its move has put beyond PATH_MAX. */
+  #markLongPaths(top: Node, top_length: number): void {
+    const lengths = new Map([[top, top_length]]);
+    for (const [directory, parent_length] of lengths) {
+      for (const [name, child] of directory.entries ?? []) {
+        const length = parent_length + 1 + name.length;
+        if (length >= PATH_MAX) this.#options.tree.markName(directory, name);
+        else if (child.entries !== undefined) lengths.set(child, length);
+      }
+    }
+  }
+
+  #readLink(node: Node, path: string, handle: string, stats: BigIntStats): void {
+    const { tree, onOutsideLink } = this.#options;
+    try {
+      const target = readlinkSync(raw(handle), 'latin1');
+      this.attributes.set(node, attributesOf('symlink', stats, target));
+      node.stamp = stampOf(stats);
+      if (!isWithin(resolve(dirname(path), target), tree.path)) onOutsideLink(path, target);
+    } catch (error) {
+      // If the link was removed or replaced, the event for that invalidates this round.
+      if (!isGone(error) && !hasCode(error, 'EINVAL')) throw error;
+    }
+  }
+
+  protected setName(directory: Node, name: string, node: Node | undefined): void {
+    const { tree } = this.#options;
+    if (directory.entries?.get(name) === node) return;
+    for (const link of node?.type === 'directory' ? node.links : []) {
+      this.setName(link.directory, link.name, undefined);
+      tree.markName(link.directory, link.name);
+    }
+    const before = tree.setName(directory, name, node);
+    this.names.set(directory, (this.names.get(directory) ?? new Set<string>()).add(name));
+    if (before === undefined) return;
+    this.unlinked.add(before);
+    this.has_lost_names.add(directory);
+  }
+}
+
+/**
+ * A rename is visible before its events are queued, but holds the locks of both directories until they are.
+ * Reading a directory takes its lock, so the round learns where a file has moved before it counts as deleted.
+ */
+export function awaitRenames(fd: number): void {
+  const entries = unlessGone(() => opendirSync(`/proc/self/fd/${fd}`, { bufferSize: 1 }));
+  try {
+    entries?.readSync();
+  } finally {
+    entries?.closeSync();
+  }
+}

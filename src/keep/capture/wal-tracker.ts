@@ -1,0 +1,296 @@
+import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
+import type { Work } from '../common/work.js';
+import { FrameChain } from '../sqlite/frame-chain.js';
+import { FRAME, FRAME_HEADER_BYTES, frameOffset, WAL_HEADER_BYTES } from '../sqlite/wal-frames.js';
+import { WalIndex, type Sums } from '../sqlite/wal-index.js';
+import { awaitTick, coarseClock, isTrusted, type Abilities } from '../fs/file-system.js';
+import { openFile, readAt, stampOf } from '../fs/paths.js';
+
+/** Offsets in the WAL header. The first salt is incremented at each reset. */
+const HEADER = { magic: 0, page_size: 8, salts: 16 } as const;
+const LITTLE_ENDIAN_MAGIC = 0x377f0682;
+
+const FRAMES_PER_STEP = 128;
+
+/** A writer may be paused or killed during a reset, so a scan waits at most this many clock ticks for it. */
+const MAX_RESET_TICKS = 25;
+
+export type Range = readonly [start: number, end: number];
+
+/** Some ranges of a file, and everything after `from`. */
+export interface Extent {
+  readonly ranges: readonly Range[];
+  readonly from: number;
+}
+
+/** Compares a range of a file of `size` bytes, and passes on the bytes that the store will hold. */
+export type Compare = (range: Range, size: number, onBytes: (bytes: Buffer, offset: number) => void) => Work;
+
+/** The fields of the wal-index at one instant. */
+interface Sample {
+  readonly salts: bigint;
+  /** The number of committed frames, the checksums of the last one, and SQLite's commit counter. */
+  readonly frames: number;
+  readonly sums: Sums;
+  readonly changes: number;
+  /** The number of frames that a checkpoint has begun to copy, and that it has copied. */
+  readonly attempted: number;
+  readonly copied: number;
+  /**
+   * The stamp of the wal-index file before and after these fields were read. The first is undefined if SQLite
+   * could rebuild the wal-index without changing it.
+   */
+  readonly stamp_before: string | undefined;
+  readonly stamp_after: string;
+  /** How often a writer had closed the database. */
+  readonly closes: number;
+}
+
+/** The pages that checkpoints of some frames write, and the smallest size to which they truncate the database. */
+class Pages {
+  readonly numbers = new Set<number>();
+  smallest = Infinity;
+
+  /** `size` is 0 except in a commit frame. */
+  add(page: number, size: number): void {
+    this.numbers.add(page);
+    if (size !== 0) this.smallest = Math.min(this.smallest, size);
+  }
+}
+
+/**
+ * D7: narrows the comparison of a SQLite database in WAL mode, whose two files are replicated like any others.
+ * Committed frames do not change until the WAL is reset, and a checkpoint writes only pages that have frames.
+ * The tracker takes no lock, so it can miss frames. It then has the database compared in full.
+ *
+ * A reset may truncate frames that the tracker has not seen. To rule that out, it compares the commit frames
+ * that it has found with the increase of SQLite's commit counter. The counter restarts at 0 when SQLite rebuilds
+ * the wal-index, so it is evidence only if neither cause of a rebuild lies between the two samples:
+ *
+ * - A first connection has opened the database. It truncates the wal-index, which changes that file's stamp.
+ * - A writer was killed while it updated the header. Then the first sample has a torn header, or the tracker
+ *   receives `noteClose` after it.
+ */
+export class WalTracker {
+  readonly #index_path: () => string;
+  readonly #abilities: Abilities;
+  readonly #header = Buffer.alloc(WAL_HEADER_BYTES);
+  readonly #frame = Buffer.alloc(FRAME_HEADER_BYTES);
+  /** The wal-index before the last scan. The store will hold its committed frames, with valid checksums. */
+  #verified: Sample | undefined;
+  /** The last sample, and the last one before the last valid cut. */
+  #latest: Sample | undefined;
+  #baseline: Sample | undefined;
+  #page_size = 0;
+  /** The pages with frames since the last reset, and those before it, until the next valid cut. */
+  #pages = new Pages();
+  #earlier: Pages[] = [];
+  /** Whether every frame since the last valid cut was seen. */
+  #is_complete = false;
+  /** Whether each commit frame is one commit. Without powersafe overwrite, SQLite repeats it as padding. */
+  #is_counting = true;
+  /** The calls of `noteClose`, and their number at the sample before the first reset since the last valid cut. */
+  #closes = 0;
+  #closes_before_reset: number | undefined;
+  /**
+   * Whether the last reading of the WAL was a successful scan. The reader clears this otherwise. An abandoned scan
+   * does not count: the WAL stays marked, so another reading precedes the next cut.
+   */
+  is_current = false;
+
+  constructor(index_path: () => string, abilities: Abilities) {
+    this.#index_path = index_path;
+    // Unlike a store through a mapping, a truncation sets ctime on every file system.
+    this.#abilities = abilities.timestamps === 'exact' ? abilities : { ...abilities, timestamps: 'coarse' };
+  }
+
+  /** A writer has closed the database. */
+  noteClose(): void {
+    this.#closes++;
+  }
+
+  /** The number of resets since the last valid cut. After each, the database must be read. */
+  get resets(): number {
+    return this.#earlier.length;
+  }
+
+  /** Compares the frames that may have changed. Returns undefined if the WAL must be compared in full. */
+  *scan(fd: number, compare: Compare): Work<BigIntStats | undefined> {
+    const [before, first] = [this.#verified, yield* this.#sampleAfterReset(fd)];
+    const stats = first && (yield* this.#scanBetween(before, first, fd, compare));
+    if (stats !== undefined) return stats;
+    // After a reset during the scan, the frames that follow `before` are usually still in the file.
+    const is_reset = this.#sample()?.salts !== first?.salts;
+    const second = is_reset ? yield* this.#sampleAfterReset(fd) : undefined;
+    if (second === undefined || second.salts === first?.salts) return undefined;
+    return yield* this.#scanBetween(before, second, fd, compare);
+  }
+
+  /** A reset changes the wal-index first. This waits briefly for the WAL's header to follow. */
+  *#sampleAfterReset(fd: number): Work<Sample | undefined> {
+    for (let ticks = 0; ; ticks++) {
+      const sample = this.#sample();
+      if (sample?.salts === this.#verified?.salts || sample === undefined) return sample;
+      const salts = readAt(fd, this.#header, 0).readBigUInt64LE(HEADER.salts);
+      if (ticks === MAX_RESET_TICKS || salts === 0n || !follows(salts, sample.salts)) return sample;
+      awaitTick();
+      yield;
+    }
+  }
+
+  *#scanBetween(
+    before: Sample | undefined,
+    sample: Sample,
+    fd: number,
+    compare: Compare,
+  ): Work<BigIntStats | undefined> {
+    // The size must include every frame that the sample counts.
+    const stats = fstatSync(fd, { bigint: true });
+    const size = Number(stats.size);
+    const page_size = this.#pageSizeIf(fd, sample);
+    if (page_size === undefined) return undefined;
+    const is_same = before?.salts === sample.salts && before.frames <= sample.frames;
+    const is_next =
+      before !== undefined && page_size === this.#page_size && follows(before.salts, sample.salts);
+    const rest = is_next ? yield* this.#readHeaders(fd, size, before, this.#pages) : undefined;
+    this.#page_size = page_size;
+    const pages = is_same ? this.#pages : new Pages();
+    let commits = 0;
+    const chain = new FrameChain({
+      ...(is_same ? { first: before.frames, sums: before.sums } : { first: 0, sums: [0, 0] }),
+      page_size,
+      salts: sample.salts,
+      last: sample.frames,
+      onFrame: (page, size) => (pages.add(page, size), (commits += Number(size !== 0))),
+    });
+    // A commit is published in the wal-index after its last event, so later frames are replicated too.
+    const { last } = yield* this.#readHeaders(fd, size, sample, pages);
+    yield* compare([chain.start, frameOffset(last + 1, page_size)], size, (bytes, at) =>
+      chain.add(bytes, at),
+    );
+    // A reset rewrites the header before any frame.
+    if (this.#pageSizeIf(fd, sample) === undefined || !chain.endsIn(sample.sums))
+      return (this.#verified = undefined);
+    const counted = (sample.changes - (before?.changes ?? 0)) >>> 0;
+    if (is_same) this.#is_counting &&= commits <= counted;
+    else {
+      const is_same_counter = before?.stamp_before === sample.stamp_after;
+      const has_all_commits = is_same_counter && rest?.commits === counted - commits;
+      this.#closes_before_reset ??= before?.closes;
+      this.#begin(pages, rest?.next_salts !== sample.salts && has_all_commits);
+    }
+    this.#verified = sample;
+    this.is_current = true;
+    return stats;
+  }
+
+  /** Starts a generation. `is_gapless`: the last frames of the previous one were still there. */
+  #begin(pages: Pages, is_gapless: boolean): void {
+    if (this.#baseline !== undefined) this.#earlier.push(this.#pages);
+    this.#pages = pages;
+    if (!is_gapless || !this.#is_counting) this.#is_complete = false;
+  }
+
+  /** Returns the page size if the WAL's header belongs to the generation of `sample`. */
+  #pageSizeIf(fd: number, { salts }: Sample): number | undefined {
+    const header = readAt(fd, this.#header, 0);
+    const page_size = header.readUInt32BE(HEADER.page_size);
+    const is_valid = header.readUInt32BE(HEADER.magic) === LITTLE_ENDIAN_MAGIC && isPageSize(page_size);
+    return is_valid && header.readBigUInt64LE(HEADER.salts) === salts ? page_size : undefined;
+  }
+
+  /** Notes the pages of the frames that follow those of a sample and have its salts. */
+  *#readHeaders(
+    fd: number,
+    size: number,
+    { salts, frames }: Sample,
+    pages: Pages,
+  ): Work<{ last: number; commits: number; next_salts?: bigint }> {
+    for (let last = frames, commits = 0; ; last++) {
+      const offset = frameOffset(last + 1, this.#page_size);
+      if (offset + FRAME_HEADER_BYTES > size) return { last, commits };
+      const frame = readAt(fd, this.#frame, offset);
+      const next_salts = frame.readBigUInt64LE(FRAME.salts);
+      if (next_salts !== salts) return { last, commits, next_salts };
+      pages.add(frame.readUInt32BE(FRAME.page), frame.readUInt32BE(FRAME.size));
+      if (frame.readUInt32BE(FRAME.size) !== 0) commits++;
+      if (last % FRAMES_PER_STEP === FRAMES_PER_STEP - 1) yield;
+    }
+  }
+
+  /**
+   * Returns the ranges of the database that checkpoints may have changed, or undefined if it must be compared
+   * in full. A write without a checkpoint did not come from SQLite.
+   */
+  checkpointed(): Extent | undefined {
+    const [before, now] = [this.#baseline, this.#sample()];
+    const has_checkpoint =
+      before !== undefined &&
+      now !== undefined &&
+      (before.salts !== now.salts || before.copied < now.attempted || this.resets > 0);
+    // The event of a close may be processed after the scan that found the reset, so it is checked here.
+    const was_closed = (this.#closes_before_reset ?? this.#closes) !== this.#closes;
+    this.#is_complete &&= this.is_current && has_checkpoint && !was_closed;
+    if (!this.#is_complete) return undefined;
+    const generations = [...this.#earlier, this.#pages];
+    const pages = [...new Set(generations.flatMap(({ numbers }) => [...numbers]))].sort((a, b) => a - b);
+    return {
+      ranges: pages.map((page) => [(page - 1) * this.#page_size, page * this.#page_size]),
+      from: Math.min(...generations.map(({ smallest }) => smallest)) * this.#page_size,
+    };
+  }
+
+  /** A valid cut has the database as it is, so later checkpoints copy only frames that a scan sees. */
+  committed(): void {
+    this.#is_complete = this.is_current;
+    // Until the WAL has had frames, the database is checked like any file, so its first commit is no reset.
+    this.#baseline = this.#page_size === 0 ? undefined : this.#latest;
+    this.#earlier = [];
+    this.#closes_before_reset = undefined;
+  }
+
+  #sample(): Sample | undefined {
+    let fd: number | undefined;
+    try {
+      fd = openFile(this.#index_path());
+      if (fd === undefined) return undefined;
+      const now_ns = coarseClock();
+      const stats = fstatSync(fd, { bigint: true });
+      const index = new WalIndex(fd);
+      if (!index.refresh()) return undefined;
+      const { salts, frames, sums, changes, attempted, copied } = index;
+      const reveals_rebuild = !index.is_torn && isTrusted(this.#abilities, stats.ctimeNs, now_ns);
+      this.#latest = {
+        salts,
+        frames,
+        sums,
+        changes,
+        attempted,
+        copied,
+        stamp_before: reveals_rebuild ? stampOf(stats) : undefined,
+        stamp_after: stampOf(fstatSync(fd, { bigint: true })),
+        closes: this.#closes,
+      };
+      return this.#latest;
+    } catch {
+      // Without a sample, the caller compares both files in full, which is correct whatever the cause.
+      return undefined;
+    } finally {
+      if (fd !== undefined) closeSync(fd);
+    }
+  }
+}
+
+function isPageSize(bytes: number): boolean {
+  return bytes >= 512 && bytes <= 65_536 && (bytes & (bytes - 1)) === 0;
+}
+
+/** Whether exactly one reset lies between two pairs of salts. */
+function follows(before: bigint, after: bigint): boolean {
+  const counterOf = (salts: bigint): number => {
+    const bytes = Buffer.alloc(8);
+    bytes.writeBigUInt64LE(salts);
+    return bytes.readUInt32BE();
+  };
+  return (counterOf(before) + 1) >>> 0 === counterOf(after);
+}

@@ -1,0 +1,618 @@
+import {
+  accessSync,
+  chmodSync,
+  closeSync,
+  constants,
+  lchownSync,
+  linkSync,
+  mkdirSync,
+  openSync,
+  readlinkSync,
+  renameSync,
+  rmdirSync,
+  symlinkSync,
+  unlinkSync,
+  type BigIntStats,
+} from 'node:fs';
+import { dirname } from 'node:path';
+import { errorCode, hasCode, isDiskError } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
+import type { Work } from '../common/work.js';
+import { WAL_VERSION } from '../sqlite/wal-index.js';
+import type { Inode } from '../store/inode-table.js';
+import { MAX_NAME_BYTES, PERMISSION_BITS } from '../store/records.js';
+import type { Commit, Store } from '../store/store.js';
+import { MIXED, needsReplacement } from '../fs/compare.js';
+import type { Displaced } from './displaced.js';
+import { FileWriter } from './file-writer.js';
+import { isLmdbLock } from '../fs/ignore.js';
+import {
+  headOf,
+  identityOf,
+  equalsIgnoringCtime,
+  list,
+  lstat,
+  nameTooLong,
+  PATH_MAX,
+  raw,
+  shown,
+  stampOf,
+  typeOf,
+} from '../fs/paths.js';
+import type { KnownFiles } from '../fs/state-directory.js';
+import { dropSuperJournal, interruptedJournals } from './super-journals.js';
+import type { Node, Tree } from '../fs/tree.js';
+import { isEntryError, Unmovable, UnmovableError } from './unmovable.js';
+
+export interface CheckoutOptions {
+  readonly tree: Tree;
+  readonly store: Store;
+  readonly known: KnownFiles;
+  readonly displaced: Displaced;
+  /** The byte path of a private directory on the same file system. */
+  readonly work_path: string;
+  readonly log: Log;
+}
+
+/** Where something was before its removal. If `is_foreign`, it is set aside unless it is proven redundant. */
+interface Origin {
+  readonly relative: string;
+  readonly is_foreign: boolean;
+}
+
+/** On a replica the node needs these permissions on every directory. */
+const OWNER_ACCESS = 0o700;
+
+/** A file with a longer name cannot have a journal. */
+const MAX_DATABASE_NAME_BYTES = MAX_NAME_BYTES - '-journal'.length;
+
+/**
+ * Keeps a replica's directory equal to its store. Commits and inotify events both only mark names and files;
+ * `update` then makes each of them equal to the store, whatever it finds there. The same steps therefore
+ * create a new directory, follow the log, roll back a former primary and undo foreign writes (D8).
+ *
+ * Paths consist only of validated names below directories whose identity was just checked, and links are never
+ * followed, so nothing outside the directory is written (D9).
+ */
+export class Checkout {
+  readonly #options: CheckoutOptions;
+  readonly #tree: Tree;
+  readonly #store: Store;
+  readonly #writer: FileWriter;
+  readonly #unmovable: Unmovable;
+  /** What was moved to the work directory because its name is gone, by its path there. */
+  readonly #parked = new Map<string, Origin>();
+  /** The directories that changed while the node was not watching. They may have come from elsewhere. */
+  readonly #foreign = new WeakSet<Node>();
+  readonly #judged = new WeakSet<Node>();
+  readonly #parked_at = new Map<Node, string>();
+  /** The nodes that have lost a name. */
+  readonly #unlinked = new Set<Node>();
+  /** Advances only when a name is used, so that a repeated failure has the same message. */
+  #serial = Date.now() * 1_000;
+  /** The first entry that this pass could not update. The pass continues with the others. */
+  #failure: Error | undefined;
+
+  constructor(options: CheckoutOptions) {
+    const { tree, store, work_path } = options;
+    this.#options = options;
+    this.#tree = tree;
+    this.#store = store;
+    this.#writer = new FileWriter(tree, store);
+    this.#unmovable = new Unmovable(tree, options.log);
+    mkdirSync(raw(work_path), { recursive: true, mode: OWNER_ACCESS });
+    for (const name of list(work_path))
+      this.#parked.set(`${work_path}/${name}`, { relative: `/${name}`, is_foreign: true });
+    const top = lstat(tree.path);
+    if (top === undefined || !options.displaced.wasWatched(top)) this.#foreign.add(tree.root);
+  }
+
+  get is_current(): boolean {
+    const { dirty_names, dirty_files, unlisted } = this.#tree;
+    return dirty_names.size + dirty_files.size + unlisted.size + this.#parked.size === 0;
+  }
+
+  /** Whether every file in the directory has been checked, although later commits may be pending. */
+  get has_all_names(): boolean {
+    const { dirty_names, unlisted } = this.#tree;
+    for (const names of dirty_names.values())
+      for (const has_event of names.values()) if (!has_event) return false;
+    return unlisted.size === 0;
+  }
+
+  onCommit(commit: Commit): void {
+    const tree = this.#tree;
+    for (const { parent, name } of commit.names) {
+      const directory = tree.byId(parent);
+      if (directory !== undefined) tree.markName(directory, name, true);
+    }
+    for (const [id, before] of commit.inodes) {
+      const node = tree.byId(id);
+      if (node?.type === 'file' && before !== undefined) this.#writer.changed(node, before, commit);
+      else if (node?.type === 'directory') tree.unlisted.add(node);
+      else if (node !== undefined) tree.markLinks(node);
+    }
+    if (commit.has_settings) tree.markSubtree(tree.root);
+  }
+
+  /** One pass over everything that is marked. Repeat it until `is_current`. */
+  *update(): Work {
+    const tree = this.#tree;
+    this.#failure = undefined;
+    for (const directory of new Set([...tree.unlisted, ...tree.dirty_names.keys()]))
+      yield* this.#updateBelow(directory);
+    for (const [path, origin] of this.#parked) {
+      yield* this.#disposeParked(path, origin);
+      this.#parked.delete(path);
+    }
+    this.#parked_at.clear();
+    for (const node of this.#unlinked) if (node.links.length === 0) tree.forget(node);
+    this.#unlinked.clear();
+    for (const node of Array.from(tree.dirty_files)) {
+      try {
+        yield* this.#updateFile(node);
+      } catch (error) {
+        this.#recover(node.links[0]?.directory ?? tree.root, error);
+      }
+      yield;
+    }
+    this.#throwFailure();
+  }
+
+  #throwFailure(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  /** Removing the immutable attribute causes no event. */
+  retryUnmovable(): void {
+    this.#unmovable.markAll();
+  }
+
+  /** Handles an error inside `directory`, by regaining access to it or by replacing it for the next pass. */
+  #recover(directory: Node, error: unknown): void {
+    if (!isEntryError(error)) throw error;
+    const found = error instanceof UnmovableError ? undefined : this.#unmovable.nearestReachable(directory);
+    if (found === undefined) {
+      this.#failure ??= error;
+      return;
+    }
+    const { node, path, stats } = found;
+    // A replacement would have this owner, which on some file systems is not the node's user.
+    const user = lstat(this.#options.work_path)?.uid ?? 0n;
+    if (user !== 0n && user !== stats.uid) {
+      if (node !== this.#tree.root && this.#unmovable.rename(path)) return this.#replace(node);
+    } else if ((Number(stats.mode) & OWNER_ACCESS) !== OWNER_ACCESS && tryGrantAccess(path, stats))
+      return void this.#tree.unlisted.add(node);
+    this.#failure ??= new UnmovableError(path, error);
+  }
+
+  /** Updates the marked names of a directory, and then the directories that it has gained. */
+  *#updateBelow(top: Node): Work {
+    const tree = this.#tree;
+    for (const pending = [top]; pending.length > 0;) {
+      const directory = pending.pop() as Node;
+      try {
+        if (tree.unlisted.has(directory)) this.#list(directory);
+      } catch (error) {
+        this.#recover(directory, error);
+        continue;
+      }
+      const names = tree.dirty_names.get(directory) ?? new Map<string, boolean>();
+      for (const name of Array.from(names.keys())) {
+        try {
+          const path = this.#pathIfInPlace(directory);
+          if (path === undefined) break;
+          if (path.length + 1 + name.length < PATH_MAX) this.#updateName(directory, name, `${path}/${name}`);
+          else this.#updateLongName(directory, name, path);
+          names.delete(name);
+        } catch (error) {
+          this.#recover(directory, error);
+        }
+        const child = directory.entries?.get(name);
+        if (child !== undefined && (tree.unlisted.has(child) || tree.dirty_names.has(child)))
+          pending.push(child);
+        yield;
+      }
+      if (names.size === 0) tree.dirty_names.delete(directory);
+    }
+  }
+
+  /** Returns the path of a directory that is where the store has it. Any other is moved or removed first. */
+  #pathIfInPlace(directory: Node): string | undefined {
+    for (let node = directory; node !== this.#tree.root;) {
+      const [link] = node.links;
+      if (link === undefined) return undefined;
+      if (this.#store.table.child(link.directory.id, link.name) !== node.id) {
+        this.#tree.markLinks(node);
+        return undefined;
+      }
+      node = link.directory;
+    }
+    const path = this.#tree.locate(directory)?.path;
+    if (path === undefined && directory === this.#tree.root)
+      throw new Error(`${shown(this.#tree.path)} was moved, deleted or replaced`);
+    if (path === undefined) this.#tree.markLinks(directory);
+    return path;
+  }
+
+  #list(directory: Node): void {
+    const tree = this.#tree;
+    const [path, inode] = [this.#pathIfInPlace(directory), this.#store.table.get(directory.id)];
+    if (path === undefined || inode === undefined) return;
+    this.#setMode(directory, inode.mode | OWNER_ACCESS);
+    tree.watches.add(directory, path);
+    const names = [...list(path), ...(directory.entries?.keys() ?? []), ...(inode.entries?.keys() ?? [])];
+    for (const name of names) tree.markName(directory, name);
+    tree.unlisted.delete(directory);
+  }
+
+  #setMode(directory: Node, mode: number): void {
+    const found = this.#tree.locate(directory);
+    if (found === undefined || (Number(found.stats.mode) & PERMISSION_BITS) === mode) return;
+    try {
+      chmodSync(raw(found.path), mode);
+    } catch (error) {
+      // The top of a volume often belongs to root.
+      if (directory !== this.#tree.root || !hasCode(error, 'EPERM')) throw error;
+    }
+  }
+
+  #updateName(directory: Node, name: string, path: string): void {
+    const tree = this.#tree;
+    const id = this.#store.table.child(directory.id, name) ?? 0;
+    const inode = this.#store.table.get(id);
+    const before = tree.setName(directory, name, undefined);
+    if (before !== undefined) this.#unlinked.add(before);
+    if (tree.isIgnored(path, inode?.type)) return;
+    const stats = lstat(path);
+    if (stats !== undefined && inode === undefined && typeOf(stats) === undefined) return;
+    let node = stats && inode && this.#recognize(path, stats, id, inode);
+    // The node's own files are below this name, whatever the log has there.
+    if (node === undefined && stats !== undefined && tree.ignore.protects(path.slice(tree.path.length + 1)))
+      return;
+    // A replicated file may take the name of an ignored directory, whose contents exist only here.
+    const is_foreign =
+      this.#foreign.has(directory) ||
+      (stats !== undefined && (this.#isForeign(stats) || tree.isIgnored(path, typeOf(stats))));
+    if (node === undefined && stats !== undefined) {
+      const cause = this.#tryEvict(path, stats, { relative: path.slice(tree.path.length), is_foreign });
+      if (cause !== undefined) {
+        const identity = identityOf(stats);
+        if (before?.identity === identity || this.#options.known.has(identity))
+          this.#unmovable.noteOutdated(stats);
+        if (!isWritable(dirname(path))) throw cause;
+        if (inode !== undefined) throw new UnmovableError(path, cause);
+        this.#unmovable.leave({ directory, name }, path, stats, cause);
+      }
+    }
+    if (node?.type === 'directory' && !this.#judged.has(node) && is_foreign) this.#foreign.add(node);
+    node ??= inode && (this.#reuse(path, id, inode) ?? this.#create(path, id, inode));
+    for (const link of node?.type === 'directory' ? node.links : [])
+      tree.setName(link.directory, link.name, undefined);
+    tree.setName(directory, name, node);
+    if (node?.type === 'file') {
+      // The capture needs these watches, and adding them at the promotion would delay it.
+      tree.watches.add(node, path);
+      tree.dirty_files.add(node);
+    } else if (node !== undefined) this.#judged.add(node);
+  }
+
+  /** A program can create a name beyond PATH_MAX with a relative path. It is reached through its directory. */
+  #updateLongName(directory: Node, name: string, parent: string): void {
+    const [tree, path] = [this.#tree, `${parent}/${name}`];
+    const inode = this.#store.table.get(this.#store.table.child(directory.id, name) ?? 0);
+    if (inode !== undefined && !tree.isIgnored(path, inode.type))
+      throw new UnmovableError(path, nameTooLong());
+    const fd = openSync(raw(parent), constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+    try {
+      const short = `/proc/self/fd/${fd}/${name}`;
+      const stats = lstat(short);
+      const before = tree.setName(directory, name, undefined);
+      if (before !== undefined) this.#unlinked.add(before);
+      if (stats === undefined || tree.isIgnored(path, typeOf(stats) ?? 'file')) return;
+      const cause = this.#tryEvict(short, stats, {
+        relative: path.slice(tree.path.length),
+        is_foreign: true,
+      });
+      if (cause !== undefined) throw new UnmovableError(path, cause);
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  /** The checkout's own changes also move a directory's ctime, so a known one retains its first verdict. */
+  #isForeign(stats: BigIntStats): boolean {
+    const node = stats.isDirectory() ? this.#tree.byStats(stats) : undefined;
+    if (node !== undefined && this.#judged.has(node)) return this.#foreign.has(node);
+    return !this.#options.displaced.wasWatched(stats);
+  }
+
+  /** Returns the node for what is at `path`, if that can serve as inode `id`. */
+  #recognize(path: string, stats: BigIntStats, id: number, inode: Inode): Node | undefined {
+    const tree = this.#tree;
+    if (typeOf(stats) !== inode.type || !hasTarget(path, inode)) return undefined;
+    const present = tree.byStats(stats);
+    if (present !== undefined) return present.id === id ? present : undefined;
+    const other = tree.byId(id);
+    if (other !== undefined && this.#whereIs(other) !== undefined) return undefined;
+    if (other !== undefined) this.#replace(other);
+    const content = inode.type === 'symlink' ? MIXED : this.#contentAt(stats);
+    return Object.assign(tree.add(id, stats), { content });
+  }
+
+  /** Returns the replicated contents that a file is proven to have. */
+  #contentAt(stats: BigIntStats): string | undefined {
+    const node = this.#tree.byStats(stats);
+    const [stamp, content] = node
+      ? [node.stamp, node.content]
+      : (this.#options.known.get(identityOf(stats))?.split(' ') ?? []);
+    return stamp === stampOf(stats) ? content : undefined;
+  }
+
+  /** Returns where a node is now: in the directory, or parked. */
+  #whereIs(node: Node): string | undefined {
+    const parents = node.links.map(({ directory, name }) => {
+      const parent = directory === this.#tree.root ? this.#tree.path : this.#whereIs(directory);
+      return parent === undefined ? undefined : `${parent}/${name}`;
+    });
+    return [...parents, this.#parked_at.get(node)].find((path) => {
+      const stats = path === undefined ? undefined : lstat(path);
+      return stats !== undefined && identityOf(stats) === node.identity;
+    });
+  }
+
+  /** Returns the cause if the entry remains at `path`. */
+  #tryEvict(path: string, stats: BigIntStats, origin: Origin): Error | undefined {
+    try {
+      this.#evict(path, stats, origin);
+      return undefined;
+    } catch (error) {
+      if (!isEntryError(error)) throw error;
+      const is_renamed =
+        stats.isDirectory() && this.#unmovable.rename(path, this.#tree.path + origin.relative);
+      return is_renamed ? undefined : error;
+    }
+  }
+
+  /** Empties a path. What the store still has under another name is parked, so that a rename copies nothing. */
+  #evict(path: string, stats: BigIntStats, origin: Origin): void {
+    const node = this.#tree.byStats(stats);
+    const is_wanted = node !== undefined && this.#store.table.get(node.id) !== undefined;
+    if (!stats.isDirectory() && (!is_wanted || this.#contentAt(stats) === undefined)) {
+      try {
+        return this.#remove(path, stats, origin);
+      } catch (error) {
+        // Its path below `before-N` would be too long, so `#disposeParked` chooses another.
+        if (!hasCode(error, 'ENAMETOOLONG')) throw error;
+      }
+    }
+    const to = `${this.#options.work_path}/${this.#serial}`;
+    if (stats.isDirectory()) this.#enter(path, stats);
+    this.#changeName(stats, () => renameSync(raw(path), raw(to)), to);
+    this.#serial++;
+    this.#parked.set(to, origin);
+    if (node !== undefined) this.#parked_at.set(node, to);
+  }
+
+  /** Deletes a file only if it is proven to have replicated contents, or holds no data. */
+  #remove(path: string, stats: BigIntStats, { relative, is_foreign }: Origin): void {
+    const is_redundant =
+      typeOf(stats) === undefined || this.#contentAt(stats) !== undefined || isLeftoverMemory(path, stats);
+    if (is_redundant) this.#changeName(stats, () => unlinkSync(raw(path)));
+    else this.#options.displaced.move(path, stats, this.#tree.path + relative, relative, !is_foreign);
+  }
+
+  /** Adding or removing a name changes a file's stamp, which must not count as a write. */
+  #changeName(stats: BigIntStats, change: () => void, to?: string): void {
+    const node = this.#tree.byStats(stats);
+    const is_proven = node?.type !== 'directory' && node?.stamp === stampOf(stats);
+    if (node?.content === undefined) this.#options.displaced.noteRenamed(stats);
+    change();
+    const path = node !== undefined && is_proven ? (to ?? this.#whereIs(node)) : undefined;
+    const after = path === undefined ? undefined : lstat(path);
+    if (node !== undefined && after !== undefined && equalsIgnoringCtime(stampOf(after), node.stamp))
+      node.stamp = stampOf(after);
+  }
+
+  /** Moves or links the existing node of an inode to `path`. */
+  #reuse(path: string, id: number, inode: Inode): Node | undefined {
+    const node = this.#tree.byId(id);
+    if (node === undefined) return undefined;
+    const from = this.#whereIs(node);
+    const stats = from === undefined || !hasTarget(from, inode) ? undefined : lstat(from);
+    if (from === undefined || stats === undefined) {
+      this.#replace(node);
+      return undefined;
+    }
+    try {
+      if (node.type === 'directory') renameSync(raw(from), raw(path));
+      else this.#changeName(stats, () => linkSync(raw(from), raw(path)), path);
+    } catch (error) {
+      if (!isEntryError(error)) throw error;
+      this.#replace(node);
+      return undefined;
+    }
+    if (node.type === 'directory' && this.#tree.ignore.is_anchored) this.#tree.markSubtree(node);
+    return node;
+  }
+
+  #create(path: string, id: number, { type, target }: Inode): Node {
+    if (type === 'directory') mkdirSync(raw(path), OWNER_ACCESS);
+    else if (type === 'symlink') symlinkSync(raw(target), raw(path));
+    else closeSync(openSync(raw(path), 'wx', 0o600));
+    // A program that root starts may switch to the user who owns the directory.
+    const owner = process.getuid?.() === 0 ? lstat(this.#tree.path) : undefined;
+    if (owner !== undefined && owner.uid + owner.gid > 0n)
+      lchownSync(raw(path), Number(owner.uid), Number(owner.gid));
+    const stats = lstat(path);
+    if (stats === undefined) throw new Error(`${shown(path)} was removed by another process`);
+    // The file system may have reused the number of an inode that was deleted within the same clock tick.
+    const stale = this.#tree.byStats(stats);
+    if (stale !== undefined) this.#drop(stale);
+    const node = this.#tree.add(id, stats);
+    if (type === 'file') this.#writer.created(node);
+    else if (type === 'symlink') node.content = MIXED;
+    return node;
+  }
+
+  #drop(node: Node): void {
+    this.#tree.markLinks(node);
+    this.#tree.forget(node);
+  }
+
+  /** Makes the next pass remove a node and create its inode again. */
+  #replace(node: Node): void {
+    this.#tree.unbind(node);
+    this.#tree.markLinks(node);
+    this.#unlinked.add(node);
+  }
+
+  /** Gives the node access to a directory that it is about to remove. A mounted volume is never touched. */
+  #enter(path: string, stats: BigIntStats): void {
+    if (stats.dev !== this.#tree.device) throw Object.assign(new Error('mount point'), { code: 'EBUSY' });
+    grantAccess(path, stats);
+  }
+
+  /** Removes what was parked and not reused. If that fails for a part of it, the rest is set aside whole. */
+  *#disposeParked(path: string, origin: Origin): Work {
+    const { displaced, log } = this.#options;
+    try {
+      return yield* this.#dispose(path, origin);
+    } catch (error) {
+      if (!isEntryError(error)) throw error;
+    }
+    try {
+      displaced.moveWhole(path, this.#tree.path + origin.relative);
+    } catch (error) {
+      if (!isEntryError(error)) throw error;
+      const text = `cannot move ${shown(path)} aside (${errorCode(error)}). It is not replicated; review it, and remove it as root`;
+      log('warn', 'keep-unmovable', text);
+    }
+  }
+
+  *#dispose(path: string, origin: Origin): Work {
+    const stats = lstat(path);
+    if (stats?.isDirectory() === true) {
+      this.#enter(path, stats);
+      for (const name of list(path)) {
+        const [child, relative] = [lstat(`${path}/${name}`), `${origin.relative}/${name}`];
+        const is_watched = child !== undefined && !this.#isForeign(child);
+        const is_ignored = this.#tree.ignore.matches(relative.slice(1), () => child?.isDirectory() === true);
+        const is_foreign = origin.is_foreign || !is_watched || is_ignored;
+        yield* this.#dispose(`${path}/${name}`, { relative, is_foreign });
+      }
+      rmdirSync(raw(path));
+    } else if (stats !== undefined) this.#remove(path, stats, origin);
+    yield;
+  }
+
+  *#updateFile(node: Node): Work {
+    const { dirty_files } = this.#tree;
+    if (!dirty_files.delete(node) || node.id === 0) return;
+    let is_done = false;
+    try {
+      // A file whose directory is about to move is updated afterwards.
+      const has_moved = node.links.some(({ directory }) => this.#tree.dirty_names.has(directory));
+      if (has_moved && this.#tree.locate(node) === undefined) return;
+      const { content } = node;
+      if (!(yield* this.#writer.update(node))) this.#replace(node);
+      else if (content !== undefined && content !== node.content) this.#removeIgnoredJournals(node);
+      is_done = true;
+    } finally {
+      if (!is_done) dirty_files.add(node);
+    }
+  }
+
+  /** A primary of 0.4.0 may ignore the journals of a database. Local ones would corrupt its new contents. */
+  #removeIgnoredJournals(node: Node): void {
+    const tree = this.#tree;
+    const database = tree.ignore.splits_databases ? tree.pathOf(node) : undefined;
+    if (database === undefined || database.length - database.lastIndexOf('/') > MAX_DATABASE_NAME_BYTES)
+      return;
+    for (const path of [`${database}-wal`, `${database}-journal`]) {
+      const stats = tree.isIgnored(path, 'file') ? lstat(path) : undefined;
+      if (stats?.isFile() === true)
+        this.#remove(path, stats, { relative: path.slice(tree.path.length), is_foreign: true });
+    }
+  }
+
+  /** D10: compares one file with the store, whose contents were just verified, and replaces it if it differs. */
+  *audit(id: number): Work {
+    const node = this.#tree.byId(id);
+    const path = node && this.#tree.pathOf(node);
+    if (node === undefined || path === undefined) return;
+    if (!(yield* needsReplacement(path, this.#store, id, () => this.#writer.isCurrent(node)))) return;
+    if (this.#tree.locate(node) === undefined) return;
+    this.#options.log(
+      'warn',
+      'keep-damaged',
+      `${shown(path)} is unreadable or differs from the replica; replacing it`,
+    );
+    node.content = undefined;
+    this.#replace(node);
+  }
+
+  /** Prepares the journals, the modes of the directories and the unmovable entries for the program and the capture. */
+  restrict(): void {
+    this.#unmovable.markAll();
+    for (const id of interruptedJournals(this.#store)) {
+      const node = this.#tree.byId(id);
+      const found = node && this.#tree.locate(node);
+      if (found !== undefined) dropSuperJournal(found.path);
+    }
+    const restricted: [Node, number][] = [];
+    for (const [id, { type, mode }] of this.#store.table.all()) {
+      const node = type === 'directory' && (mode & OWNER_ACCESS) !== OWNER_ACCESS && this.#tree.byId(id);
+      if (node) restricted.push([node, mode]);
+    }
+    // A parent's mode can make its children unreachable.
+    const lengthOf = ([node]: [Node, number]): number => this.#tree.pathOf(node)?.length ?? 0;
+    for (const [node, mode] of restricted.sort((a, b) => lengthOf(b) - lengthOf(a)))
+      this.#setMode(node, mode);
+  }
+}
+
+function hasTarget(path: string, { type, target }: Inode): boolean {
+  return type !== 'symlink' || readlinkSync(raw(path), 'latin1') === target;
+}
+
+function grantAccess(path: string, { mode }: BigIntStats): void {
+  if ((Number(mode) & OWNER_ACCESS) !== OWNER_ACCESS) chmodSync(raw(path), OWNER_ACCESS);
+}
+
+function tryGrantAccess(path: string, stats: BigIntStats): boolean {
+  try {
+    grantAccess(path, stats);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function isWritable(directory: string): boolean {
+  try {
+    accessSync(raw(directory), constants.W_OK | constants.X_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** A wal-index that SQLite has truncated has at most this size. */
+const EMPTY_INDEX_BYTES = 3;
+
+/** SQLite and LMDB rebuild their shared memory. A leftover one may describe writes that were rolled back. */
+function isLeftoverMemory(path: string, stats: BigIntStats): boolean {
+  if (!stats.isFile()) return false;
+  if (isLmdbLock(path)) return true;
+  if (!path.endsWith('-shm')) return false;
+  try {
+    const version = headOf(path, 4).readUInt32LE();
+    // The fourth byte of the version is 0, so a truncated wal-index still has all of it.
+    return version === WAL_VERSION || (version === 0 && stats.size <= EMPTY_INDEX_BYTES);
+  } catch (error) {
+    // The caller retains the file.
+    if (hasCode(error, 'EACCES') || isDiskError(error)) return false;
+    throw error;
+  }
+}

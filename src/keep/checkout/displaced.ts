@@ -1,0 +1,151 @@
+import { mkdirSync, readdirSync, renameSync, rmdirSync, type BigIntStats } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { pathExists } from '../../common/file-io.js';
+import type { Log } from '../../common/logging.js';
+import { KeepError } from '../common/errors.js';
+import { identityOf, list, lstat, raw, shown, toBytePath } from '../fs/paths.js';
+import type { DirectoryMarker } from '../fs/state-directory.js';
+import type { Tree } from '../fs/tree.js';
+
+/** Further directories are created inside the last one, so that the status lists few. None is ever deleted. */
+export const MAX_SET_ASIDE_DIRECTORIES = 10;
+
+/** See `Displaced.countSetAside`. */
+const MAX_REPEATED_SET_ASIDES = 10;
+
+/** Leaves room for a suffix within the limit on names. */
+const MAX_KEPT_NAME_BYTES = 200;
+
+/** Returns the `before-N` directories. */
+export function setAsideDirectories(state_path: string): string[] {
+  const names = pathExists(state_path) ? readdirSync(state_path) : [];
+  return names.filter((name) => /^before-\d+$/.test(name)).map((name) => join(state_path, name));
+}
+
+/**
+ * D8: retains the files that the checkout removes but cannot prove redundant. Those written while this node
+ * maintained the directory were never acknowledged, or are outdated; they go to `discarded`, which holds one
+ * generation. All others are the user's and go to `before-N`.
+ */
+export class Displaced {
+  readonly #state_path: string;
+  readonly #tree: Tree;
+  readonly #marker: DirectoryMarker | undefined;
+  readonly #log: Log;
+  /** The watched files whose ctime the checkout has changed, by adding or removing one of their names. */
+  readonly #renamed = new Set<string>();
+  #discarded: string | undefined;
+  #set_aside: string | undefined;
+  /** How often files were set aside since this node became a replica. */
+  #set_aside_count = 0;
+  /** Whether the service is waiting for this checkout. */
+  is_promoting = false;
+
+  /** `marker` is undefined unless it belongs to this cluster. */
+  constructor(state_path: string, tree: Tree, marker: DirectoryMarker | undefined, log: Log) {
+    this.#state_path = state_path;
+    this.#tree = tree;
+    this.#marker = marker;
+    this.#log = log;
+  }
+
+  /** Whether a file or directory last changed while this node watched the directory. */
+  wasWatched(stats: BigIntStats): boolean {
+    const { ctimeMs } = stats;
+    if (this.#renamed.has(identityOf(stats))) return true;
+    return (
+      this.#marker?.ignore === this.#tree.ignore.key &&
+      this.#marker.periods.some(([since_ms, until_ms]) => ctimeMs >= since_ms && ctimeMs <= until_ms)
+    );
+  }
+
+  /**
+   * Call before files are set aside in a new place, with the number of such places that exist. A process that keeps
+   * writing on a replica would fill the disk with copies, so after several this throws, and the checkout waits. A
+   * promotion is never refused.
+   */
+  countSetAside(origin: string, present: number): void {
+    this.#set_aside_count = Math.min(this.#set_aside_count, present);
+    if (this.#set_aside_count >= MAX_REPEATED_SET_ASIDES && !this.is_promoting) {
+      const text = `cannot update ${shown(origin)}: another process has changed files on this replica ${this.#set_aside_count} times. Stop that process, review the before-N copies, and move them elsewhere`;
+      throw new KeepError('in-use', text);
+    }
+    this.#set_aside_count++;
+  }
+
+  noteRenamed(stats: BigIntStats): void {
+    if (this.wasWatched(stats)) this.#renamed.add(identityOf(stats));
+  }
+
+  /** `origin` is the file's absolute path in the replicated directory, and `relative` its path below it. */
+  move(path: string, stats: BigIntStats, origin: string, relative: string, is_discarded: boolean): void {
+    if (is_discarded) {
+      this.noteRenamed(stats);
+      this.#discarded ??= this.#newDiscarded();
+      if (moveInto(this.#discarded, relative, path)) return;
+    }
+    this.#setAside(path, origin, relative);
+  }
+
+  /** Moves an entry as a whole, to a short path, because its contents cannot be moved one by one. */
+  moveWhole(path: string, origin: string): void {
+    const name = basename(origin).slice(0, MAX_KEPT_NAME_BYTES);
+    this.#setAside(path, origin, `/${name}.${basename(path)}`);
+  }
+
+  #setAside(path: string, origin: string, relative: string): void {
+    const is_empty = this.#set_aside === undefined || !pathExists(this.#set_aside);
+    if (!is_empty && moveInto(this.#set_aside ?? '', relative, path)) return;
+    this.#set_aside = this.#newSetAside(origin);
+    moveInto(this.#set_aside, relative, path);
+    const text = `moving files that the cluster does not have to ${this.#set_aside}, starting with ${shown(origin)}. Copy them to the primary if they are needed`;
+    this.#log('warn', 'keep-aside', text);
+  }
+
+  #newDiscarded(): string {
+    const path = join(this.#state_path, 'discarded');
+    const previous = lstat(toBytePath(path));
+    if (previous !== undefined) renameSync(path, `${path}.${previous.ino}`);
+    // A removal that fails is repeated by the next call.
+    for (const name of readdirSync(this.#state_path).filter((one) => /^discarded\.\d+$/.test(one)))
+      void rm(join(this.#state_path, name), { recursive: true, force: true }).catch(() => undefined);
+    const text = `moving outdated files, which may have unacknowledged writes, to ${path}. The next such files replace them`;
+    this.#log('info', 'keep-aside', text);
+    return path;
+  }
+
+  #newSetAside(origin: string): string {
+    const present = setAsideDirectories(this.#state_path);
+    this.countSetAside(origin, present.length);
+    const last = join(this.#state_path, `before-${MAX_SET_ASIDE_DIRECTORIES}`);
+    const parent = present.length < MAX_SET_ASIDE_DIRECTORIES ? this.#state_path : last;
+    for (let i = 1; ; i++) {
+      const path = join(parent, `before-${i}`);
+      if (!pathExists(path)) return path;
+    }
+  }
+}
+
+/** Returns false if the name is taken. No parent may be a link, which could lead anywhere. */
+function moveInto(directory: string, relative: string, path: string): boolean {
+  const top = toBytePath(directory);
+  const to = top + relative;
+  for (let parent = dirname(to); parent.length > top.length; parent = dirname(parent))
+    if (lstat(parent)?.isDirectory() === false) return false;
+  if (lstat(to) !== undefined) return false;
+  mkdirSync(raw(dirname(to)), { recursive: true, mode: 0o700 });
+  try {
+    renameSync(raw(path), raw(to));
+  } catch (error) {
+    removeEmpty(dirname(to), top);
+    throw error;
+  }
+  return true;
+}
+
+/** An empty `before-N` would be listed in the status. */
+function removeEmpty(from: string, top: string): void {
+  for (let path = from; path.length >= top.length && list(path).length === 0; path = dirname(path))
+    rmdirSync(raw(path));
+}

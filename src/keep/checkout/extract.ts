@@ -1,0 +1,122 @@
+import { closeSync, linkSync, mkdirSync, openSync, statSync, symlinkSync } from 'node:fs';
+import { pathExists } from '../../common/file-io.js';
+import type { Work } from '../common/work.js';
+import { tryLink } from '../store/copy.js';
+import { ROOT } from '../store/inode-table.js';
+import type { Store } from '../store/store.js';
+import { copyFromStore, setAttributes } from './file-writer.js';
+import { raw, shown, toBytePath } from '../fs/paths.js';
+import { dropSuperJournal, interruptedJournals } from './super-journals.js';
+
+export interface ExtractOptions {
+  /** Set if the store is deleted afterwards. Its files are then linked instead of copied. */
+  readonly is_store_temporary?: boolean;
+  /** Set if the snapshot from which it was loaded is deleted too. */
+  readonly is_snapshot_temporary?: boolean;
+  readonly onProgress?: (done_bytes: number, total_bytes: number) => void;
+}
+
+/**
+ * Writes the committed tree into the empty directory at the byte path `top`, verifying each file. Returns the
+ * modes that the directories still need, by their path below `top` and with children first. Until then the
+ * tree can be moved and deleted.
+ */
+export function* writeTree(
+  store: Store,
+  top: string,
+  options: ExtractOptions = {},
+): Work<[path: string, mode: number][]> {
+  let done_bytes = 0;
+  const interrupted = interruptedJournals(store);
+  const directories = new Map([[ROOT, top]]);
+  /** The first name of each file that has several. */
+  const linked = new Map<number, string>();
+  for (const [parent, parent_path] of directories) {
+    for (const [name, id] of store.table.get(parent)?.entries ?? []) {
+      const [inode, path, first] = [store.table.get(id), `${parent_path}/${name}`, linked.get(id)];
+      if (inode === undefined) continue;
+      if (inode.links > 1) linked.set(id, path);
+      if (first !== undefined) linkSync(raw(first), raw(path));
+      else if (inode.type === 'symlink') symlinkSync(raw(inode.target), raw(path));
+      else if (inode.type === 'directory') {
+        mkdirSync(raw(path), 0o700);
+        directories.set(id, path);
+      } else {
+        const fd = yield* extractFile(store, id, raw(path), options);
+        try {
+          if (interrupted.has(id)) dropSuperJournal(path);
+          setAttributes(fd, inode);
+        } finally {
+          closeSync(fd);
+        }
+        done_bytes += inode.size;
+        options.onProgress?.(done_bytes, store.bytes);
+      }
+      yield;
+    }
+  }
+  return [...directories]
+    .reverse()
+    .map(([id, path]) => [path.slice(top.length), store.table.get(id)?.mode ?? 0o700]);
+}
+
+/**
+ * Writes each committed file into the empty directory `top`, verifying it. The files are named by inode and
+ * accessible to this user, whatever their paths and modes in the tree, and SQLite finds their journals.
+ * Returns the path in the tree of each file, by its path in `top`.
+ */
+export function* writeFlat(
+  store: Store,
+  top: string,
+  options: ExtractOptions = {},
+): Work<Map<string, string>> {
+  const files = new Map<string, string>();
+  const interrupted = interruptedJournals(store);
+  const directories = new Map([[ROOT, '']]);
+  for (const [parent, parent_path] of directories) {
+    for (const [name, id] of store.table.get(parent)?.entries ?? []) {
+      const [type, path] = [store.table.get(id)?.type, `${top}/${id}`];
+      if (type === 'directory') directories.set(id, `${parent_path}${name}/`);
+      if (type !== 'file' || files.has(path)) continue;
+      files.set(path, shown(parent_path + name));
+      const [, database = '', suffix] = /^(.+)(-wal|-journal)$/s.exec(name) ?? [];
+      const owner = store.table.child(parent, database);
+      closeSync(yield* extractFile(store, id, path, options));
+      if (interrupted.has(id)) dropSuperJournal(toBytePath(path));
+      // A database with several names may have a journal under each.
+      const journal = `${top}/${owner}${suffix}`;
+      if (owner !== undefined && !pathExists(journal)) linkSync(path, journal);
+      yield;
+    }
+  }
+  return files;
+}
+
+/** Creates `path` with the verified, committed contents of a file. Returns a descriptor of it. */
+export function* extractFile(
+  store: Store,
+  id: number,
+  path: string | Buffer,
+  options: ExtractOptions,
+): Work<number> {
+  if (mayLink(store, id, options)) {
+    yield* store.contents.verify(id);
+    if (tryLink(store.contents.path(id), path)) return openSync(path, 'r');
+  }
+  const fd = openSync(path, 'wx', 0o600);
+  try {
+    yield* copyFromStore(store, id, fd, 0);
+    return fd;
+  } catch (error) {
+    closeSync(fd);
+    throw error;
+  }
+}
+
+/** A write to the extracted file must not change a snapshot that remains. Staged bytes make a file too long. */
+function mayLink({ contents, table }: Store, id: number, options: ExtractOptions): boolean {
+  const size = contents.sizeOf(id);
+  if (options.is_store_temporary !== true || size === 0 || size !== table.get(id)?.size) return false;
+  const stats = statSync(contents.path(id));
+  return stats.size === size && (options.is_snapshot_temporary === true || stats.nlink === 1);
+}

@@ -1,0 +1,203 @@
+import {
+  closeSync,
+  constants,
+  fchmodSync,
+  fstatSync,
+  ftruncateSync,
+  futimesSync,
+  type BigIntStats,
+} from 'node:fs';
+import { checksumOfBlocks } from '../../common/block-checksum.js';
+import { hasCode } from '../../common/errors.js';
+import { writeFullySync } from '../../common/file-io.js';
+import { changedRuns, nextRead } from '../../common/holes.js';
+import type { Work } from '../common/work.js';
+import { PIECE_BYTES } from '../store/contents.js';
+import type { Inode } from '../store/inode-table.js';
+import { PERMISSION_BITS } from '../store/records.js';
+import type { Commit, Store } from '../store/store.js';
+import { contentOf, MIXED, needsReplacement } from '../fs/compare.js';
+import { openFile, readAt, stampOf } from '../fs/paths.js';
+import type { Node, Tree } from '../fs/tree.js';
+
+/** How a local file differs from the store: the pieces in `offsets`, and everything from `from` on. */
+interface Delta {
+  from: number;
+  readonly offsets: Set<number>;
+  is_empty: boolean;
+}
+
+/** The unit in which overwritten data is copied. */
+const PATCH_BYTES = 16 * 1024;
+
+/** Setting a time loses digits below a microsecond. */
+const MTIME_TOLERANCE_MS = 0.01;
+
+const piece = Buffer.allocUnsafeSlow(PIECE_BYTES);
+const present = Buffer.allocUnsafeSlow(PATCH_BYTES);
+
+/** Brings the contents and attributes of a replica's files up to date with the store. */
+export class FileWriter {
+  readonly #tree: Tree;
+  readonly #store: Store;
+  readonly #deltas = new WeakMap<Node, Delta>();
+  /** The files whose attributes the file system has rounded. Setting them again would never end. */
+  readonly #rounded = new WeakSet<Node>();
+
+  constructor(tree: Tree, store: Store) {
+    this.#tree = tree;
+    this.#store = store;
+  }
+
+  /** The checkout has created this file, which is empty. */
+  created(node: Node): void {
+    node.content = MIXED;
+    this.#deltas.set(node, { from: 0, offsets: new Set(), is_empty: false });
+    this.#tree.dirty_files.add(node);
+  }
+
+  /** A commit has changed a file that was `before`. */
+  changed(node: Node, before: Inode, commit: Commit): void {
+    this.#tree.dirty_files.add(node);
+    this.#rounded.delete(node);
+    if (node.content !== contentOf(node.id, before) && !this.#deltas.has(node)) return;
+    const delta = this.#deltas.get(node) ?? { from: Infinity, offsets: new Set<number>(), is_empty: false };
+    delta.from = Math.min(delta.from, before.size, this.#store.table.get(node.id)?.size ?? 0);
+    delta.is_empty = false;
+    for (const [start, end] of commit.overwrites.get(node.id) ?? [])
+      for (let at = start - (start % PATCH_BYTES); at < end; at += PATCH_BYTES) delta.offsets.add(at);
+    this.#deltas.set(node, delta);
+  }
+
+  /** Whether the file is known to equal the store. */
+  isCurrent(node: Node): boolean {
+    const inode = this.#store.table.get(node.id);
+    return inode !== undefined && !this.#deltas.has(node) && node.content === contentOf(node.id, inode);
+  }
+
+  /** Returns false if the file must be replaced instead. */
+  *update(node: Node): Work<boolean> {
+    const found = this.#tree.locate(node);
+    const inode = this.#store.table.get(node.id);
+    if (found === undefined || inode === undefined) return false;
+    const { path, stats } = found;
+    if (stampOf(stats) !== node.stamp) {
+      node.stamp = stampOf(stats);
+      node.content = undefined;
+      this.#deltas.delete(node);
+      this.#rounded.delete(node);
+    }
+    if (node.content === undefined && !(yield* this.#compare(node, path, stats, inode))) return false;
+    // D9: a write would also change a hard link outside the directory.
+    if (stats.nlink > node.links.length) return false;
+    if (this.#deltas.has(node)) return yield* this.#write(node, path, constants.O_RDWR);
+    if (!this.isCurrent(node)) return false;
+    return (
+      hasAttributes(stats, inode) ||
+      this.#rounded.has(node) ||
+      (yield* this.#write(node, path, constants.O_RDONLY))
+    );
+  }
+
+  /** D8: a file with an unknown history is reused only if it compares equal. */
+  *#compare(node: Node, path: string, stats: BigIntStats, inode: Inode): Work<boolean> {
+    const content = contentOf(node.id, inode);
+    try {
+      if (Number(stats.size) !== inode.size || (yield* needsReplacement(path, this.#store, node.id)))
+        return false;
+    } catch (error) {
+      if (hasCode(error, 'EACCES')) return false;
+      throw error;
+    }
+    const after = this.#tree.locate(node);
+    if (after === undefined || stampOf(after.stats) !== node.stamp) return false;
+    node.content = content;
+    return true;
+  }
+
+  *#write(node: Node, path: string, flags: number): Work<boolean> {
+    const fd = unlessDenied(() => openFile(path, flags));
+    if (fd === undefined) return false;
+    try {
+      return node.is(fstatSync(fd, { bigint: true })) && (yield* this.#writeOpen(node, fd));
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  /** After an error the file is MIXED and has no delta, so the next pass replaces it. */
+  *#writeOpen(node: Node, fd: number): Work<boolean> {
+    const delta = this.#deltas.get(node);
+    // The store may change during the copy. Those changes are collected for the next update.
+    const next: Delta = { from: Infinity, offsets: new Set(), is_empty: true };
+    let is_written = false;
+    try {
+      this.#deltas.set(node, next);
+      node.content = MIXED;
+      if (delta !== undefined) yield* this.#copy(node.id, fd, delta);
+      const inode = this.#store.table.get(node.id);
+      if (inode === undefined) return false;
+      if (next.is_empty) node.content = contentOf(node.id, inode);
+      is_written = !next.is_empty || unlessDenied(() => setAttributes(fd, inode)) === true;
+      if (next.is_empty && !hasAttributes(fstatSync(fd, { bigint: true }), inode)) this.#rounded.add(node);
+      return is_written;
+    } finally {
+      if (next.is_empty || !is_written) this.#deltas.delete(node);
+      node.stamp = stampOf(fstatSync(fd, { bigint: true }));
+    }
+  }
+
+  *#copy(id: number, fd: number, delta: Delta): Work {
+    const { table, contents } = this.#store;
+    const from = Math.min(delta.from, table.get(id)?.size ?? 0);
+    if (fstatSync(fd).size > from) ftruncateSync(fd, from);
+    for (const offset of delta.offsets) {
+      if (offset >= from) continue;
+      const bytes = contents.read(id, piece.subarray(0, Math.min(PATCH_BYTES, from - offset)), offset);
+      for (const [position, run] of changedRuns(bytes, offset, readAt(fd, present, offset)))
+        writeFullySync(fd, run, position);
+      yield;
+    }
+    yield* copyFromStore(this.#store, id, fd, from);
+  }
+}
+
+/** Appends the committed contents of an inode to a file that has its first `from` bytes. */
+export function* copyFromStore({ table, contents }: Store, id: number, fd: number, from: number): Work {
+  const size = table.get(id)?.size ?? 0;
+  const before = { ...contents.get(id) };
+  let checksum = 0n;
+  for (let offset = from; offset < size;) {
+    const bytes = contents.read(id, piece.subarray(0, Math.min(PIECE_BYTES, size - offset)), offset);
+    if (from === 0) checksum ^= checksumOfBlocks(bytes, offset);
+    for (const [position, run] of changedRuns(bytes, offset)) writeFullySync(fd, run, position);
+    offset = nextRead(bytes, offset, size, (at) => contents.nextData(id, at));
+    yield;
+  }
+  ftruncateSync(fd, size);
+  // D10: damage in the store must not reach the directory.
+  const is_checkable = from === 0 && before.size === size && contents.get(id)?.version === before.version;
+  if (is_checkable && before.is_unverified !== true && checksum !== before.checksum)
+    throw contents.damaged(id, 'its checksum is wrong');
+}
+
+function hasAttributes({ mode, mtimeNs }: BigIntStats, inode: Inode): boolean {
+  const is_time_equal = Math.abs(Number(mtimeNs / 1_000n) / 1_000 - inode.mtime_ms) < MTIME_TOLERANCE_MS;
+  return (Number(mode) & PERMISSION_BITS) === inode.mode && is_time_equal;
+}
+
+export function setAttributes(fd: number, { mode, mtime_ms }: Inode): true {
+  fchmodSync(fd, mode);
+  futimesSync(fd, mtime_ms / 1_000, mtime_ms / 1_000);
+  return true;
+}
+
+/** A read-only file, or one of another user, cannot be changed, but it can be replaced. */
+function unlessDenied<T>(act: () => T): T | undefined {
+  try {
+    return act();
+  } catch (error) {
+    if (['EACCES', 'EPERM', 'ETXTBSY'].some((code) => hasCode(error, code))) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,130 @@
+import { setImmediate as turn } from 'node:timers/promises';
+import { describeError, hasCode } from '../../common/errors.js';
+import { KeepError } from '../common/errors.js';
+import { runSliced, type Work } from '../common/work.js';
+import { DamagedReplicaError } from '../store/contents.js';
+import type { Commit } from '../store/store.js';
+import type { CheckoutOptions } from './checkout.js';
+import type { MarkerWriter } from '../fs/state-directory.js';
+
+/** Changes are collected for this long, so that a page that changes often is copied once. */
+const DELAY_MS = 100;
+/** While changes continue, passes are this far apart. A promotion does not wait for it. */
+const INTERVAL_MS = 500;
+const RETRY_MS = 1_000;
+
+/** Makes local files equal to the store. See `Checkout`. */
+export interface Updater {
+  readonly is_current: boolean;
+  readonly has_all_names: boolean;
+  onCommit(commit: Commit): void;
+  update(): Work;
+  retryUnmovable(): void;
+  audit(id: number): Work;
+  /** Prepares the files for the program. `modes` apply to the databases of changesets. */
+  restrict(modes?: readonly number[]): void;
+  close?(): void;
+}
+
+export interface FollowerOptions extends Pick<CheckoutOptions, 'tree' | 'known'> {
+  readonly checkout: Updater;
+  readonly marker: MarkerWriter;
+  readonly onFull: () => void;
+  readonly onDamaged: (error: DamagedReplicaError) => void;
+}
+
+/** Runs the checkout of a replica whenever the store or the directory has changed. */
+export class Follower {
+  readonly #options: FollowerOptions;
+  readonly checkout: Updater;
+  readonly #stopped = new AbortController();
+  #timer: NodeJS.Timeout | undefined;
+  #pass: Promise<void> | undefined;
+  #passed_ms = -Infinity;
+  /** Whether the directory has been equal to the store at least once. */
+  #was_complete = false;
+  /** Whether a promotion would examine only the latest changes. */
+  is_ready = false;
+  /** Why the last pass failed. */
+  problem: string | undefined;
+  /** Whether that is another process, which may be gone by the time of a failover. */
+  is_conflict = false;
+
+  constructor(options: FollowerOptions) {
+    this.#options = options;
+    this.checkout = options.checkout;
+    options.tree.onEvent = (is_relevant) => is_relevant && this.schedule();
+    this.schedule(0);
+  }
+
+  onCommit(commit: Commit): void {
+    this.checkout.onCommit(commit);
+    this.schedule();
+  }
+
+  schedule(delay_ms = Math.max(DELAY_MS, this.#passed_ms + INTERVAL_MS - performance.now())): void {
+    if (this.#timer !== undefined || this.#stopped.signal.aborted) return;
+    this.#timer = setTimeout(() => {
+      const next = (next_ms?: number): void => {
+        this.#timer = undefined;
+        this.#passed_ms = performance.now();
+        if (!this.checkout.is_current) this.schedule(next_ms);
+      };
+      this.#runPass().then(
+        () => next(this.is_ready ? undefined : 0),
+        () => next(RETRY_MS),
+      );
+    }, delay_ms).unref();
+  }
+
+  /** Resolves when the directory equals the store, which must not be changing. Rejects if a pass fails. */
+  async settle(): Promise<void> {
+    this.checkout.retryUnmovable();
+    do await this.#runPass();
+    while (!this.checkout.is_current);
+  }
+
+  #runPass(): Promise<void> {
+    return (this.#pass ??= this.#update().finally(() => (this.#pass = undefined)));
+  }
+
+  async #update(): Promise<void> {
+    const { tree, marker, known, onDamaged } = this.#options;
+    const wait = async (): Promise<void> => {
+      await turn();
+      marker.touch();
+    };
+    try {
+      await turn();
+      tree.watches.drain();
+      this.#stopped.signal.throwIfAborted();
+      if (!this.checkout.is_current) marker.touch();
+      await runSliced(this.checkout.update(), this.#stopped.signal, wait);
+    } catch (error) {
+      if (error instanceof DamagedReplicaError) onDamaged(error);
+      if (hasCode(error, 'ENOSPC')) this.#options.onFull();
+      this.problem = describeError(error);
+      this.is_conflict = error instanceof KeepError && error.code === 'in-use';
+      throw error;
+    }
+    if (!this.checkout.has_all_names) return;
+    // Not earlier: after a failed write, a pass succeeds that only schedules the file's replacement.
+    this.problem = undefined;
+    // The first pass causes an event for each file that it writes, so the next one examines them all again.
+    this.is_ready ||= this.#was_complete || this.checkout.is_current;
+    this.#was_complete = true;
+    known.clear();
+    marker.coverAll();
+  }
+
+  get is_stopped(): boolean {
+    return this.#stopped.signal.aborted;
+  }
+
+  /** The tree stays open, for the caller to close or to capture. */
+  stop(): void {
+    this.#stopped.abort();
+    clearTimeout(this.#timer);
+    this.checkout.close?.();
+  }
+}

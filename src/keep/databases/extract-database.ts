@@ -1,0 +1,90 @@
+import { randomUUID } from 'node:crypto';
+import { closeSync, fsyncSync, lstatSync, openSync, renameSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { hasCode } from '../../common/errors.js';
+import { writeFullySync } from '../../common/file-io.js';
+import { KeepError } from '../common/errors.js';
+import type { Work } from '../common/work.js';
+import { committedBlocks } from '../sqlite/committed-state.js';
+import { tryLink } from '../store/copy.js';
+import { inodeOfDatabase, SUFFIXES } from '../store/database-layout.js';
+import { databaseInode } from '../store/inode-table.js';
+import type { Store } from '../store/store.js';
+import { extractFile, type ExtractOptions } from '../checkout/extract.js';
+import { toBytePath } from '../fs/paths.js';
+import { dropSuperJournal } from '../checkout/super-journals.js';
+
+/**
+ * Writes a database of `--keep FILE` to the new file `target`, with its WAL checkpointed. A rollback journal is
+ * written next to it, for SQLite to apply. `scratch` is a directory for temporary files. `target` appears
+ * only when it and its journal are durable. Both names are added to `published`, for the caller to remove after a failure.
+ */
+export function* extractDatabase(
+  store: Store,
+  number: number,
+  target: string,
+  scratch: string,
+  options: ExtractOptions,
+  published: string[] = [],
+): Work {
+  const [main, wal, journal] = SUFFIXES.map((suffix) => inodeOfDatabase(store, number, suffix));
+  const files = { main: join(scratch, `database-${number}`), wal: join(scratch, `database-${number}-wal`) };
+  const draft = join(dirname(target), `.paxosd-restore-${randomUUID()}`);
+  const fd = openSync(draft, 'wx', 0o600);
+  try {
+    // During an epoch for changesets, the table is empty.
+    const is_changeset = store.table.size === 0 && store.contents.sizeOf(databaseInode(number)) > 0;
+    if (is_changeset) yield* store.contents.verify(databaseInode(number));
+    if (main !== undefined) closeSync(yield* extractFile(store, main, files.main, options));
+    if (wal !== undefined) closeSync(yield* extractFile(store, wal, files.wal, options));
+    let offset = 0;
+    for (const block of committedBlocks(
+      is_changeset ? { main: store.contents.path(databaseInode(number)) } : files,
+    )) {
+      writeFullySync(fd, block, offset);
+      offset += block.length;
+      yield;
+    }
+    fsyncSync(fd);
+    if (journal !== undefined && store.table.get(journal)?.size !== 0) {
+      const copy = yield* extractFile(store, journal, `${draft}-journal`, {});
+      dropSuperJournal(toBytePath(`${draft}-journal`));
+      flushAndClose(copy);
+      // SQLite would apply the journal to another database of this name.
+      requireAbsent(target);
+      publish(`${draft}-journal`, `${target}-journal`, published);
+    }
+    publish(draft, target, published);
+  } finally {
+    closeSync(fd);
+    for (const path of [files.main, files.wal, draft, `${draft}-journal`]) rmSync(path, { force: true });
+  }
+}
+
+/** A link never replaces a file, but some file systems have none. */
+function publish(draft: string, target: string, published: string[]): void {
+  if (!tryLink(draft, target)) {
+    requireAbsent(target);
+    renameSync(draft, target);
+  }
+  published.push(target);
+  try {
+    flushAndClose(openSync(dirname(target), 'r'));
+  } catch (error) {
+    // A directory that is writable but not readable cannot be flushed.
+    if (!hasCode(error, 'EACCES')) throw error;
+  }
+}
+
+function requireAbsent(path: string): void {
+  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined)
+    throw new KeepError('exists', `cannot restore: ${path} exists. Choose another name, or move it away`);
+}
+
+function flushAndClose(fd: number): void {
+  try {
+    fsyncSync(fd);
+  } finally {
+    closeSync(fd);
+  }
+}

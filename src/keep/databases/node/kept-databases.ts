@@ -1,0 +1,337 @@
+import { closeSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { describeError } from '../../../common/errors.js';
+import type { CopyProgress, SetAside } from '../../../cluster/members/program-status.js';
+import { runSliced } from '../../common/work.js';
+import type { FilterSettings } from '../database-filter.js';
+import {
+  extendDirectoryMarker,
+  limitDirectoryMarker,
+  readDirectoryMarker,
+} from '../../fs/state-directory.js';
+import { replicaPath } from '../../legacy/changeset-replica.js';
+import { isPlaceholder } from '../../legacy/placeholder.js';
+import {
+  ReplicaUnavailableError,
+  type DirectorySettings,
+  type DirectoryStatus,
+} from '../../replica/control.js';
+import { readReplicaState } from '../../replica/replica.js';
+import { checkpointIfClosed } from '../../sqlite/checkpoint.js';
+import { haveEqualCommits, type DatabaseFiles } from '../../sqlite/committed-state.js';
+import { isAt, isMountPoint, isSameFile, resolveLinks, sizeOf, stampAt } from '../../sqlite/paths.js';
+import { unsupportedFileSystem } from '../../program/keep-paths.js';
+import { unlessUnavailable, type KeptDirectoryOptions } from '../../program/kept-directory.js';
+import {
+  ensureDirectory,
+  markerPath,
+  openLocked,
+  readMarker,
+  SharedLock,
+  writeMarker,
+  type EpochState,
+} from '../../program/marker.js';
+import { bytesWithJournals, discardedPath, setAsidePaths } from '../set-aside.js';
+import { CopyMonitor } from '../../program/copy-monitor.js';
+
+export type KeptDatabasesOptions = Omit<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'>;
+
+/**
+ * The node's view of the databases of `--keep FILE`. The replica process reads and writes them.
+ *
+ * The marker of the first database is also the start lock. On the primary, the program's processes inherit it, so
+ * it is held until the last of them exits. On a replica, the node holds it while it maintains the files.
+ */
+export class KeptDatabases {
+  readonly #options: KeptDatabasesOptions;
+  readonly #copies: CopyMonitor;
+  /** Held by every node that runs with this path. Only a node that has the path to itself maintains a copy there. */
+  #users: SharedLock | undefined;
+  #is_path_shared: boolean;
+  /** The start lock, while this node is a replica. */
+  #lock: number | undefined;
+  /** The fields of the markers that can change during an epoch. */
+  #recorded: string | undefined;
+  /** The state directory at the last checkout. A link may lead elsewhere by the end of the epoch. */
+  #epoch_state_path: string | undefined;
+  #status: DirectoryStatus | undefined;
+  #problem: string | undefined;
+
+  constructor(options: KeptDatabasesOptions) {
+    this.#options = options;
+    this.#is_path_shared = options.is_shared;
+    this.#copies = new CopyMonitor(options.databases.join(', '), options.log);
+  }
+
+  /** Resolved at each use, because a deployment may change a link. */
+  get paths(): string[] {
+    return this.#options.databases.map((path) => resolveLinks(path));
+  }
+
+  get #state_path(): string {
+    return `${this.paths[0] ?? ''}.paxosd`;
+  }
+
+  /** Returns why the node must not start with these files, or undefined. */
+  async check(): Promise<string | undefined> {
+    const { replica_dir, log } = this.#options;
+    const epochs = readReplicaState(replica_dir)?.epochs;
+    for (const [number, path] of this.paths.entries()) {
+      if (isMountPoint(path))
+        return `--keep: ${path} is a mount point, so it cannot be replaced at a failover or restart. Mount its directory instead`;
+      if (epochs?.has_files === true && (await this.#wasEditedOffline(path, number, epochs.epoch)))
+        return (
+          `--keep: ${path} was modified while the node was stopped, and the cluster does not have those changes. ` +
+          `Rename it to ${path}.edited, together with its -wal file if there is one, and start the node. ` +
+          `To replace the cluster's database with it, including any later writes, run on the primary: sqlite3 ${path} ".restore ${path}.edited"`
+        );
+      const type = unsupportedFileSystem(dirname(path));
+      if (type !== undefined)
+        log(
+          'warn',
+          'keep-unprotected',
+          `${path} is on ${type}, where writes from other machines are not replicated. Use a local file system`,
+        );
+    }
+    // A change since this process started is the user's. The primary of a shared path renews the marker.
+    limitDirectoryMarker(this.#state_path, Math.floor(performance.timeOrigin));
+    return undefined;
+  }
+
+  /** Whether a database was edited in place after its node shut down as the primary of `epoch` or a later one. */
+  async #wasEditedOffline(path: string, number: number, epoch: number): Promise<boolean> {
+    const marker = readMarker(path);
+    if (marker?.state !== 'stopped' || (marker.epoch < epoch && !marker.is_only_copy)) return false;
+    if (marker.file === undefined || !isSameFile(stampAt(path), marker.file.stamp)) return false;
+    const changesets = { main: replicaPath(this.#options.replica_dir, number), wal: undefined };
+    // Release 0.4.0 may leave a WAL. Even a reader then changes the main file, by checkpointing unreplicated commits.
+    const { stamp, wal_stamp = walStamp(path), stored = changesets, is_logged = true } = marker.file;
+    if (!is_logged || (stamp === stampAt(path) && wal_stamp === walStamp(path))) return false;
+    return !(await runSliced(haveEqualCommits(path, stored, true)));
+  }
+
+  get lock_path(): string {
+    return markerPath(this.paths[0] ?? '');
+  }
+
+  /** Returns a descriptor with the start lock, or undefined while another process holds it. */
+  lock(): number | undefined {
+    this.#dropStaleLock();
+    const lock = this.#lock;
+    this.#lock = undefined;
+    this.#createDirectories();
+    return lock ?? openLocked(this.lock_path);
+  }
+
+  /** A program that creates its own directory has not done so before its first start on this machine. */
+  #createDirectories(): void {
+    for (const path of this.paths) ensureDirectory(dirname(path));
+    ensureDirectory(this.#state_path, 0o700);
+  }
+
+  #settings(
+    filter: Omit<FilterSettings, 'configured_paths'> = { needs_fence: false, modes: [] },
+  ): DirectorySettings {
+    const { databases: configured_paths, cluster, isOwn } = this.#options;
+    const path = this.#state_path;
+    const marker = readDirectoryMarker(path);
+    return {
+      path,
+      state_path: path,
+      configured_path: path,
+      ignore: [],
+      private_paths: [],
+      databases: this.paths,
+      filter: { ...filter, configured_paths },
+      is_own: marker !== undefined && isOwn(marker),
+      ...cluster(),
+    };
+  }
+
+  /** See `Methods`. Resolves to false if the replica is not in `epoch`. */
+  checkOut(
+    method: 'promote' | 'restore',
+    epoch: number,
+    filter: Omit<FilterSettings, 'configured_paths'>,
+  ): Promise<boolean> {
+    this.#problem = this.#recorded = undefined;
+    this.#epoch_state_path = this.#state_path;
+    this.#createDirectories();
+    return unlessUnavailable(
+      this.#options.control.request(method, { ...this.#settings(filter), epoch }),
+      false,
+    );
+  }
+
+  /** Call before files that are not a copy of the store take the place of the databases. */
+  removePlaceholders(): void {
+    for (const path of this.paths) if (isPlaceholder(path)) rmSync(path);
+  }
+
+  /** Removes the markers, once the databases are replicated as part of a directory. */
+  removeMarkers(): void {
+    for (const path of this.paths) rmSync(markerPath(path), { force: true });
+    this.#unlock();
+  }
+
+  /** Records in the markers whether the files have the cluster's current data. `copies` are those in the store. */
+  record(state: EpochState, copies: readonly (DatabaseFiles | null)[] = []): void {
+    const { cluster, epoch, isAlone, is_shared } = this.#options;
+    const is_only_copy = is_shared || isAlone();
+    if (this.#recorded === `${state} ${is_only_copy}`) return;
+    const marker = {
+      ...cluster(),
+      epoch: epoch(),
+      state,
+      is_only_copy,
+      lock: this.lock_path,
+    };
+    let is_complete = true;
+    for (const [number, path] of this.paths.entries()) {
+      const stored = copies[number];
+      try {
+        writeMarker(path, {
+          ...marker,
+          file: stored ? { stamp: stampAt(path), wal_stamp: walStamp(path), stored } : undefined,
+        });
+      } catch {
+        // `VolumeMonitor` reports a full or failed volume. The next call writes the markers again.
+        is_complete = false;
+      }
+    }
+    this.#recorded = is_complete ? `${state} ${is_only_copy}` : undefined;
+  }
+
+  /** Call on the primary once the program has exited. It may have outlived the replica process. */
+  endEpoch(): void {
+    this.#status &&= { ...this.#status, is_ready: false };
+    if (this.#epoch_state_path !== undefined) extendDirectoryMarker(this.#epoch_state_path);
+    if (this.#is_last_user) this.record('superseded');
+  }
+
+  /** As `endEpoch`, if no other node takes over. Afterwards each database is complete without its WAL. */
+  async shutDown(): Promise<void> {
+    const copies = await unlessUnavailable(this.#options.control.request('storedFiles', {}), []);
+    await unlessUnavailable(this.#options.control.request('release', {}), true);
+    const lock = openLocked(this.lock_path);
+    try {
+      if (!this.#is_last_user) return;
+      for (const path of lock === undefined ? [] : this.paths) await checkpointIfClosed(path);
+      if (this.#epoch_state_path !== undefined) extendDirectoryMarker(this.#epoch_state_path);
+      this.record('stopped', copies);
+    } finally {
+      if (lock !== undefined) closeSync(lock);
+    }
+  }
+
+  /** False if another node on this machine has used the path since this one. */
+  get #is_last_user(): boolean {
+    return readMarker(this.paths[0] ?? '')?.journal === this.#options.cluster().journal;
+  }
+
+  /** Called every second. `is_replica`: the program runs elsewhere, and the local store has its databases. */
+  async poll(is_replica: boolean, pids: readonly number[]): Promise<void> {
+    const { control, is_shared } = this.#options;
+    try {
+      this.#createDirectories();
+      const users = join(this.#state_path, 'users.lock');
+      if (this.#users?.path !== users) {
+        this.#users?.close();
+        this.#users = new SharedLock(users);
+      }
+      this.#is_path_shared = is_shared || !this.#users.isOnlyHolder();
+      if (this.#is_path_shared && this.#lock !== undefined) {
+        await control.request('release', {});
+        this.#unlock();
+      }
+      if (is_replica && !this.#is_path_shared && this.#lockAsReplica())
+        await control.request('follow', this.#settings());
+      await this.#pollStatus(pids);
+      this.#problem = undefined;
+    } catch (error) {
+      if (error instanceof ReplicaUnavailableError) this.#status = undefined;
+      else this.#problem = describeError(error);
+    }
+  }
+
+  /** Returns whether this node has the start lock. */
+  #lockAsReplica(): boolean {
+    this.#dropStaleLock();
+    if (this.#lock !== undefined) return true;
+    this.#lock = openLocked(this.lock_path);
+    this.#recorded = undefined;
+    if (this.#lock !== undefined) this.record('replica');
+    return this.#lock !== undefined;
+  }
+
+  /** A marker may have been deleted, or a link changed. Without one, `paxosd copy` would export a replica's copy. */
+  #dropStaleLock(): void {
+    if (this.#lock === undefined) return;
+    const is_marked = this.paths.every((path) => readMarker(path)?.state === 'replica');
+    if (!is_marked || !isAt(this.lock_path, this.#lock)) this.#unlock();
+  }
+
+  async #pollStatus(pids: readonly number[]): Promise<void> {
+    const { control, cluster } = this.#options;
+    this.#status = await control.request('status', { pids, entry: cluster().entry });
+    this.#copies.note(this.#status);
+  }
+
+  #unlock(): void {
+    if (this.#lock !== undefined) closeSync(this.#lock);
+    this.#lock = undefined;
+  }
+
+  /** Why the databases cannot be brought up to date. */
+  get ineligible(): string | undefined {
+    const problem = this.#problem ?? (this.#status?.is_conflict === true ? undefined : this.#status?.problem);
+    return problem && `cannot update ${this.#options.databases.join(', ')}: ${problem}`;
+  }
+
+  /** Another process has a database open. It may be gone by the time of a failover. */
+  get conflict(): string | undefined {
+    return this.#status?.is_conflict === true ? this.#status.problem : undefined;
+  }
+
+  /** Set until a replica's databases have been equal to its store. */
+  get checkout_wait(): string | undefined {
+    if (this.#is_path_shared || this.#status?.is_ready === true) return undefined;
+    return (
+      this.conflict ?? `it is still writing the replicated database to ${this.#options.databases.join(', ')}`
+    );
+  }
+
+  get copy(): CopyProgress | undefined {
+    return this.#status && this.#copies.progress;
+  }
+
+  /** The size of the databases and their journals in the store. */
+  get bytes(): number {
+    return this.#status?.bytes ?? 0;
+  }
+
+  /** The databases that were moved aside on this machine. */
+  get set_aside(): SetAside | undefined {
+    try {
+      const paths = this.paths.flatMap((path) => [...setAsidePaths(path), discardedPath(path)]);
+      const sizes = paths.map(bytesWithJournals).filter((bytes) => bytes > 0);
+      return sizes.length === 0
+        ? undefined
+        : { files: sizes.length, bytes: sizes.reduce((sum, bytes) => sum + bytes, 0) };
+    } catch {
+      // The directory cannot be read, which `ineligible` reports.
+      return undefined;
+    }
+  }
+
+  close(): void {
+    this.#unlock();
+    this.#users?.close();
+    this.#users = undefined;
+  }
+}
+
+/** A reader may create an empty WAL. */
+function walStamp(path: string): string {
+  return sizeOf(`${path}-wal`) > 0 ? stampAt(`${path}-wal`) : '';
+}

@@ -1,0 +1,205 @@
+import { closeSync, openSync, readdirSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { describeError, hasCode } from '../../../common/errors.js';
+import { isPathError, unlessInaccessible } from '../../../common/path-errors.js';
+import { readFullySync } from '../../../common/file-io.js';
+import { linkTarget, openFilesOf } from '../../../process/processes.js';
+import { isWithin } from '../../fs/paths.js';
+import { MAGIC } from '../../sqlite/database-file.js';
+import { isUsedByOtherNode } from '../../program/marker.js';
+import { lastWriteOf, statOf, withoutParentsOf } from '../../program/outside-files.js';
+import { resolveLinks, tryResolveLinks } from '../../sqlite/paths.js';
+
+/** Bounds on the search, which blocks the event loop. */
+const MAX_FILES_PER_DIRECTORY = 500;
+const SCHEMA_BYTES = 256 * 1024;
+
+/** File timestamps come from a coarser clock than `Date.now`. */
+const CLOCK_TICK_MS = 20;
+
+/** Once the program has opened one of its databases, the list of other databases is refreshed at this interval. */
+const SEARCH_MS = 1_000;
+
+/** These look like regular files, but reading them can fail or block. */
+const KERNEL_FILE = /^\/(proc|sys)\//;
+
+/** Tables that a framework creates in every database. */
+const BOOKKEEPING = /^sqlite_|migrat|schema|version|metadata/i;
+
+export interface StrayDatabasesOptions {
+  /** Returns the resolved `--keep` paths. */
+  readonly paths: () => readonly string[];
+  /** The `--keep` paths with their links unresolved. */
+  readonly files: readonly string[];
+  /** The `--keep-ignore` paths. */
+  readonly ignored: readonly string[];
+  readonly run: string;
+  /** Returns the program's processes, the oldest first. */
+  readonly pids: () => readonly number[];
+}
+
+/** A database that the program writes, and the replicated one that it has not opened. */
+export interface Stray {
+  readonly path: string;
+  readonly instead_of: string;
+}
+
+/**
+ * Finds a database that the program writes in place of a replicated one, as happens with a wrong `--keep` path
+ * or working directory. It searches the program's open files, its working directory, and the directories of
+ * `--keep` and of the paths in `--run`.
+ *
+ * If the replicated database has tables, the other one must have most of them. If it has none yet, the other
+ * one must have been written since clients were first admitted. Both rules exclude most caches.
+ */
+export class StrayDatabases {
+  readonly #options: StrayDatabasesOptions;
+  /** Unix times of the first start and the first client since all databases were last open. They outlive an epoch. */
+  #started_ms: number | undefined;
+  #served_ms: number | undefined;
+  #others: readonly string[] = [];
+  /** The files that the program had open at the last search. */
+  #open: readonly string[] = [];
+  #searched_ms = -Infinity;
+  #commands = 0;
+  /** The files found in place of a missing database. Responses wait for them, so no command excuses them. */
+  readonly #found = new Set<string>();
+  /** The databases that other nodes have used. A node that crashes leaves writes that its marker does not cover. */
+  readonly #other_databases = new Set<string>();
+
+  constructor(options: StrayDatabasesOptions) {
+    this.#options = options;
+  }
+
+  started(): void {
+    this.#started_ms ??= Date.now() - CLOCK_TICK_MS;
+  }
+
+  /** Files that are written while a command runs, such as a backup, count only if the program has them open. */
+  commandStarted(): void {
+    this.#commands++;
+  }
+
+  commandExited(): void {
+    this.#commands--;
+    this.#started_ms = Date.now() + 1;
+  }
+
+  /** Clients are admitted from now on. */
+  served(): void {
+    this.#served_ms ??= Date.now() - CLOCK_TICK_MS;
+    this.#searched_ms = -Infinity;
+  }
+
+  /** The program has opened all of its replicated databases. */
+  reset(): void {
+    this.#started_ms = this.#served_ms = undefined;
+    this.#found.clear();
+    this.#other_databases.clear();
+  }
+
+  /** `unopened` are the resolved paths that the program has not opened. `is_all`: it has opened none. */
+  find(unopened: readonly string[], is_all: boolean): Stray | undefined {
+    if (this.#started_ms === undefined) return undefined;
+    if (is_all || performance.now() - this.#searched_ms >= SEARCH_MS) this.#search(this.#started_ms);
+    for (const path of this.#others) {
+      const written_ms = lastWriteOf(path);
+      const is_of_command = this.#commands > 0 && !this.#open.includes(path);
+      if ((is_of_command || written_ms < this.#started_ms) && !this.#found.has(path)) continue;
+      const instead_of = unopened.find((database) => this.#replaces(path, written_ms, database));
+      if (instead_of === undefined) continue;
+      if (isMissing(instead_of)) this.#found.add(path);
+      return { path, instead_of };
+    }
+    return undefined;
+  }
+
+  #replaces(path: string, written_ms: number, database: string): boolean {
+    if (isMissing(database)) return written_ms >= (this.#served_ms ?? Infinity);
+    // A backup that a start script has made.
+    if (basename(path).startsWith(`${basename(database)}.`)) return false;
+    const [tables, others] = [tablesIn(database), tablesIn(path)];
+    return 2 * [...tables].filter((table) => others.has(table)).length > tables.size;
+  }
+
+  #search(started_ms: number): void {
+    const { paths, files, ignored, run, pids } = this.#options;
+    // A wrong path is most often next to the right one.
+    const excluded = withoutParentsOf(files, ignored).map(tryResolveLinks);
+    const [processes, own] = [pids(), paths()];
+    this.#open = processes.flatMap((pid) => openFilesOf(pid) ?? []).filter((path) => path.startsWith('/'));
+    const databases = [...new Set([...this.#open, ...candidates(own, run, processes[0])])].filter(
+      (path) =>
+        !KERNEL_FILE.test(path) &&
+        statOf(path)?.isFile() === true &&
+        !excluded.some((one) => isWithin(resolveLinks(path), one)) &&
+        isDatabase(path, started_ms) &&
+        !own.includes(resolveLinks(path)),
+    );
+    for (const path of databases)
+      if (isUsedByOtherNode(resolveLinks(path), started_ms, own)) this.#other_databases.add(path);
+    this.#others = databases.filter((path) => !this.#other_databases.has(path));
+    this.#searched_ms = performance.now();
+  }
+}
+
+/**
+ * Throws if a file that was written since `started_ms` cannot be read, because it may be the program's database. An
+ * older one, such as a damaged database that was set aside, must not stop the program.
+ */
+function isDatabase(path: string, started_ms: number): boolean {
+  try {
+    return headOf(path, MAGIC.length) === MAGIC;
+  } catch (error) {
+    if (lastWriteOf(path) < started_ms) return false;
+    throw error;
+  }
+}
+
+function candidates(databases: readonly string[], run: string, pid: number | undefined): string[] {
+  const cwd = (pid !== undefined && linkTarget(`/proc/${pid}/cwd`)) || process.cwd();
+  const named = run.split(/[\s='":?]+/).map((word) => resolve(cwd, word));
+  const directories = new Set([
+    cwd,
+    ...databases.map((path) => dirname(path)),
+    ...named
+      .filter((path) => statOf(path) !== undefined)
+      .map((path) => (statOf(path)?.isFile() === true ? dirname(path) : path)),
+  ]);
+  return [...named, ...[...directories].flatMap(filesIn)];
+}
+
+function filesIn(directory: string): string[] {
+  const names = unlessInaccessible(() => readdirSync(directory), []);
+  return names.slice(0, MAX_FILES_PER_DIRECTORY).map((name) => join(directory, name));
+}
+
+/**
+ * Returns the table names near the start of a database and its WAL, where SQLite stores the schema as text.
+ */
+function tablesIn(path: string): Set<string> {
+  const text = headOf(path, SCHEMA_BYTES) + headOf(`${path}-wal`, SCHEMA_BYTES);
+  const names = [...text.matchAll(/CREATE TABLE ["'`[]?(\w+)/g)].map(([, name = '']) => name);
+  return new Set(names.filter((name) => !BOOKKEEPING.test(name)));
+}
+
+function headOf(path: string, bytes: number): string {
+  let fd: number | undefined;
+  try {
+    fd = openSync(path, 'r');
+    const head = Buffer.alloc(bytes);
+    return head.toString('latin1', 0, readFullySync(fd, head, 0));
+  } catch (error) {
+    // A `--keep` path that did not exist at the start may turn out to be a directory.
+    if (isPathError(error) || hasCode(error, 'EISDIR')) return '';
+    throw new Error(`cannot check whether the program writes to ${path}: ${describeError(error)}`, {
+      cause: error,
+    });
+  } finally {
+    if (fd !== undefined) closeSync(fd);
+  }
+}
+
+function isMissing(database: string): boolean {
+  return (statOf(database)?.size ?? 0) === 0;
+}
