@@ -25,7 +25,7 @@ import type { Log } from '../journal/log.js';
 import { AttachmentGate, type AttachmentGateOptions } from './attachment-gate.js';
 import { Staleness } from './staleness.js';
 import { BatchTimers, MAX_BATCH_DELAY_MS } from './batching.js';
-import { Gate } from './durability-gate.js';
+import { DurabilityGate } from './durability-gate.js';
 import { installSnapshot } from './install-snapshot.js';
 import { LeaderProbe } from './leader-probe.js';
 import type {
@@ -128,7 +128,7 @@ export interface DriverOptions {
  */
 export class Driver {
   readonly #options: DriverOptions;
-  readonly #gate: Gate;
+  readonly #gate: DurabilityGate;
   readonly #attachments: AttachmentGate | undefined;
   readonly #timers: Timers;
   readonly #staleness: Staleness;
@@ -156,7 +156,7 @@ export class Driver {
     const { after } = ports;
     const { now_ms } = ports.clock;
     this.#step = step;
-    this.#gate = new Gate(({ to, message, alone }) => ports.send(to, message, alone), now_ms);
+    this.#gate = new DurabilityGate(({ to, message, alone }) => ports.send(to, message, alone), now_ms);
     this.#attachments =
       options.attachments &&
       new AttachmentGate({

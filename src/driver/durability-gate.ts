@@ -22,7 +22,7 @@ type Send = Effect & { readonly type: 'send' };
  * on each follower and are acknowledged in one datagram. An idle leader adds no delay, because its group
  * starts in the same tick.
  */
-export class Gate {
+export class DurabilityGate {
   readonly #send: (effect: Send) => void;
   readonly #now_ms: () => number;
   readonly #batching = new Batching();

@@ -589,7 +589,7 @@ export class ProgramManager {
     this.#generation++;
     this.#gate.drop();
     this.#program.endEpoch();
-    this.#proxy.cut();
+    this.#proxy.resetConnections();
     this.#exec.abort();
     this.#epoch?.capture.stop();
     // Releases the start lock once any preparation has ended.

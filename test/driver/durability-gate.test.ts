@@ -12,7 +12,7 @@ import {
 } from '../../src/core/types/ids.js';
 import { newAgent } from '../../src/core/agent.js';
 import { MessageType } from '../../src/core/types/message.js';
-import { Gate } from '../../src/driver/durability-gate.js';
+import { DurabilityGate } from '../../src/driver/durability-gate.js';
 import { MAX_GATHER_MS, MAX_BATCH_DELAY_MS } from '../../src/driver/batching.js';
 import { config } from '../support/make.js';
 
@@ -40,7 +40,7 @@ function send(after: number, entry: number): Send {
 describe('driver, durability gate (spec.md, "Durability")', () => {
   it('sends a message immediately if it depends on no record or on a durable one', () => {
     const released: Send[] = [];
-    const gate = new Gate((effect) => released.push(effect), frozenClock);
+    const gate = new DurabilityGate((effect) => released.push(effect), frozenClock);
     gate.pass(send(0, 0));
     gate.open(position(3));
     gate.pass(send(3, 1));
@@ -50,7 +50,7 @@ describe('driver, durability gate (spec.md, "Durability")', () => {
 
   it('holds other messages and releases them in order as their positions become durable', () => {
     const released: number[] = [];
-    const gate = new Gate(({ after }) => released.push(after), frozenClock);
+    const gate = new DurabilityGate(({ after }) => released.push(after), frozenClock);
     for (const after of [1, 2, 2, 5]) gate.pass(send(after, after));
     expect(released).to.eql([]);
     gate.open(position(1));
@@ -65,7 +65,7 @@ describe('driver, durability gate (spec.md, "Durability")', () => {
 
   it('holds at most 65,536 messages while the disk is stalled, and recovers afterwards', () => {
     const released: number[] = [];
-    const gate = new Gate(({ after }) => released.push(after), frozenClock);
+    const gate = new DurabilityGate(({ after }) => released.push(after), frozenClock);
     for (let i = 0; i < 100_000; i++) gate.pass(send(1, i));
     expect(gate.waiting).to.equal(65_536);
     gate.open(position(1));
@@ -86,7 +86,7 @@ describe('driver, durability gate (spec.md, "Durability")', () => {
         let durable = 0;
         let handed_in = 0;
         const positions: number[] = [];
-        const gate = new Gate(({ after, message }) => {
+        const gate = new DurabilityGate(({ after, message }) => {
           expect(after).to.be.at.most(durable);
           released.push('entry' in message ? message.entry : -1);
         }, frozenClock);
@@ -113,7 +113,10 @@ describe('driver, durability gate (spec.md, "Durability")', () => {
 
   it('batches only first-time proposals with the next journal write', () => {
     const released: number[] = [];
-    const gate = new Gate(({ message }) => released.push((message as { entry: number }).entry), frozenClock);
+    const gate = new DurabilityGate(
+      ({ message }) => released.push((message as { entry: number }).entry),
+      frozenClock,
+    );
     const proposal = (entry: number, alone = false): Send => ({
       ...send(0, entry),
       alone,
@@ -157,7 +160,7 @@ describe('driver, durability gate (spec.md, "Durability")', () => {
   });
 
   it('delays journal writes during catch-up unless a message or a campaign depends on them', () => {
-    const gate = new Gate(() => undefined, frozenClock);
+    const gate = new DurabilityGate(() => undefined, frozenClock);
     const state = newAgent(config(0));
     state.catchup.source = 1 as AgentIndex;
     expect(gate.wait_ms(state)).to.equal(MAX_BATCH_DELAY_MS);
@@ -174,7 +177,7 @@ describe('driver, durability gate (spec.md, "Durability")', () => {
 
   it('delays the next batch for returning clients only while it is leader', () => {
     let now_ms = 0;
-    const gate = new Gate(
+    const gate = new DurabilityGate(
       () => undefined,
       () => now_ms,
     );

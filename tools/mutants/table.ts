@@ -620,7 +620,7 @@ export const DIRECTORY_MUTANTS = {
     ['keep/store/store', 'begin(databases: number): void {', '$& if (!$on)'],
   ],
   cut_unvalidated: [
-    'D2: a round counts as a cut although files changed while it was read.',
+    'D2: an attempt counts as a cut although files changed while it was read.',
     ['keep/capture/attempt', 'return findChanged(', 'if ($on) return undefined; $&'],
   ],
   overflow_unnoticed: [
@@ -633,7 +633,7 @@ export const DIRECTORY_MUTANTS = {
   ],
   mappings_ignored: [
     'D12: files with a writable shared mapping are compared only after an event.',
-    ['keep/capture/attempt', '!open.mayHaveWriter(node)) continue', '$on || $&'],
+    ['keep/capture/attempt', '!open.mayHaveWriter(file)) continue', '$on || $&'],
   ],
   missed_frames_unnoticed: [
     'D7: checkpointed pages are taken from the frames that were seen, although some were missed.',
@@ -644,7 +644,7 @@ export const DIRECTORY_MUTANTS = {
     [
       'keep/checkout/file-writer',
       'if (stats.nlink >',
-      'if ($on && !this.#deltas.has(node)) node.content = contentOf(node.id, inode); $&',
+      'if ($on && !this.#deltas.has(file)) file.content = contentOf(file.id, inode); $&',
     ],
   ],
   snapshot_object_overwritten: [

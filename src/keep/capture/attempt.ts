@@ -9,7 +9,7 @@ import type { Patches } from './patches.js';
 import { accessing, identityOf, openFile } from '../fs/paths.js';
 import type { Mappings } from './program-files.js';
 import type { Scanner } from './scanner.js';
-import type { Node, Tree } from '../fs/tree.js';
+import type { LocalFile, Tree } from '../fs/tree.js';
 import type { Compare, Extent } from './wal-tracker.js';
 
 /** One comparison of a file with the store. */
@@ -20,7 +20,7 @@ export interface Reading {
   readonly bytes: number;
 }
 
-/** The state of a program that was stopped before a round. */
+/** The state of a program that was stopped before an attempt. */
 export interface Stop {
   /** Whether a thread is still in an uninterruptible system call. */
   readonly has_blocked_thread: boolean;
@@ -28,8 +28,8 @@ export interface Stop {
   readonly isUnbroken: () => boolean;
 }
 
-/** The state that the rounds of an epoch share. */
-export interface RoundContext {
+/** The state that the attempts of an epoch share. */
+export interface AttemptContext {
   readonly tree: Tree;
   readonly abilities: Abilities;
   readonly scanner: Scanner;
@@ -38,32 +38,32 @@ export interface RoundContext {
   readonly reader: FileReader;
   readonly patches: Patches;
   /** D12: the files that can change without an event or a new stamp, each with the cause. */
-  readonly silent: Map<Node, string>;
+  readonly silent: Map<LocalFile, string>;
   /** Lists the program's processes, and then reads their mappings. */
   readonly readMappings: () => Mappings;
-  readonly onRead: (node: Node, reading: Reading) => void;
+  readonly onRead: (file: LocalFile, reading: Reading) => void;
 }
 
 /**
  * One attempt to read everything that has changed (docs/design/replication.md). The order of
  * its steps matters: names, leases and stamps, mappings, contents, and the WALs last.
  */
-export class Round {
-  readonly #context: RoundContext;
-  /** Whether the program was stopped before the round began. */
+export class CaptureAttempt {
+  readonly #context: AttemptContext;
+  /** Whether the program was stopped before the attempt began. */
   readonly is_stopped: boolean;
   readonly #stop: Stop | undefined;
   #mappings: Mappings | undefined;
   /** The files that were compared in full, and those with a racy stamp that were equal a second time. */
-  readonly #compared = new Set<Node>();
-  readonly #confirmed = new Set<Node>();
+  readonly #compared = new Set<LocalFile>();
+  readonly #confirmed = new Set<LocalFile>();
   /** The last file that was read, if it is a WAL whose checksums were verified. */
-  #last_wal: Node | undefined;
+  #last_wal: LocalFile | undefined;
   /** The file that is being compared. */
-  current: Node | undefined;
+  current: LocalFile | undefined;
 
   /** `stop` is defined if the program is stopped. */
-  constructor(context: RoundContext, stop: Stop | undefined) {
+  constructor(context: AttemptContext, stop: Stop | undefined) {
     this.#context = context;
     this.#stop = stop;
     this.is_stopped = stop !== undefined;
@@ -73,11 +73,11 @@ export class Round {
   *run(has_output: boolean): Work<boolean> {
     const { tree, scanner, open, databases, silent } = this.#context;
     const had_changes = findMarked(tree, undefined) !== undefined;
-    for (const node of [...tree.dirty_files, ...silent.keys()])
-      if (node.links.some(({ name }) => mayBecomeSharedMemory(name))) tree.markLinks(node);
+    for (const file of [...tree.dirty_files, ...silent.keys()])
+      if (file.links.some(({ name }) => mayBecomeSharedMemory(name))) tree.markLinks(file);
     yield* scanner.scan();
     const checked = yield* open.check();
-    if (this.is_stopped) open.closeUnmapped(checked, (node) => this.#mayBeMapped(node));
+    if (this.is_stopped) open.closeUnmapped(checked, (file) => this.#mayBeMapped(file));
     else if (open.has_many_leased) throw new PauseNeeded();
     // The scan has consumed its marks, including those that were added after `had_changes`.
     const has_changes =
@@ -87,37 +87,37 @@ export class Round {
     const is_due = has_changes || (has_output && silent.size > 0);
     if (!is_due) return false;
     if (silent.size > 0 && !this.is_stopped) throw new PauseNeeded();
-    for (const node of silent.keys()) tree.dirty_files.add(node);
-    const changed = checked.filter((node) => tree.dirty_files.has(node));
-    const narrowed = new Set<Node>();
-    for (const node of changed) if (yield* this.#readCheckpoint(node)) narrowed.add(node);
+    for (const file of silent.keys()) tree.dirty_files.add(file);
+    const changed = checked.filter((file) => tree.dirty_files.has(file));
+    const narrowed = new Set<LocalFile>();
+    for (const file of changed) if (yield* this.#readCheckpoint(file)) narrowed.add(file);
     const wals = new Set(
-      changed.flatMap((node) => {
-        const database = databases.of(node);
-        return database !== undefined && (database.wal === node || narrowed.has(node)) ? database : [];
+      changed.flatMap((file) => {
+        const database = databases.of(file);
+        return database !== undefined && (database.wal === file || narrowed.has(file)) ? database : [];
       }),
     );
-    const others = changed.filter((node) => !narrowed.has(node) && !this.#isTrackedWal(node));
+    const others = changed.filter((file) => !narrowed.has(file) && !this.#isTrackedWal(file));
     this.#findSilent(changed, others);
-    for (const node of others)
-      if (databases.of(node)?.wal !== node)
-        yield* this.#read(node, (source) => this.#compareAll(node, source));
+    for (const file of others)
+      if (databases.of(file)?.wal !== file)
+        yield* this.#read(file, (source) => this.#compareAll(file, source));
     for (const database of wals) yield* this.#readWal(database, others.includes(database.wal));
-    if (!this.is_stopped) for (const node of others) if (open.isRacy(node)) yield* this.#confirm(node);
+    if (!this.is_stopped) for (const file of others) if (open.isRacy(file)) yield* this.#confirm(file);
     return true;
   }
 
   /** Whether the program has a shared mapping of the file that is writable; undefined if it has none at all. */
-  #mappingOf(node: Node): boolean | undefined {
+  #mappingOf(file: LocalFile): boolean | undefined {
     const { shared } = this.#readMappings();
-    const found = [node.identity.split('/')[0], this.#context.tree.pathOf(node)].map((key) =>
+    const found = [file.identity.split('/')[0], this.#context.tree.pathOf(file)].map((key) =>
       shared.get(key ?? ''),
     );
     return found.includes(true) || (found[0] ?? found[1]);
   }
 
-  #mayBeMapped(node: Node): boolean {
-    return this.#readMappings().is_incomplete || this.#mappingOf(node) !== undefined;
+  #mayBeMapped(file: LocalFile): boolean {
+    return this.#readMappings().is_incomplete || this.#mappingOf(file) !== undefined;
   }
 
   /** Call only after `OpenFiles.check`: a mapping that begins later changes a stamp that has been taken. */
@@ -129,45 +129,45 @@ export class Round {
     return this.#mappings;
   }
 
-  /** D12: a file that stops being silent in this round is still compared in it. */
-  #findSilent(changed: readonly Node[], others: readonly Node[]): void {
+  /** D12: a file that stops being silent in this attempt is still compared in it. */
+  #findSilent(changed: readonly LocalFile[], others: readonly LocalFile[]): void {
     const { open, silent } = this.#context;
-    for (const node of changed) silent.delete(node);
-    for (const node of others) {
-      if (!open.mayHaveWriter(node)) continue;
-      const unseen = open.isTracked(node) ? undefined : this.#readMappings().unseen_writes;
-      const cause = this.#mappingOf(node) === true ? 'it has a writable memory mapping' : unseen;
-      if (cause !== undefined) silent.set(node, cause);
+    for (const file of changed) silent.delete(file);
+    for (const file of others) {
+      if (!open.mayHaveWriter(file)) continue;
+      const unseen = open.isTracked(file) ? undefined : this.#readMappings().unseen_writes;
+      const cause = this.#mappingOf(file) === true ? 'it has a writable memory mapping' : unseen;
+      if (cause !== undefined) silent.set(file, cause);
     }
     if (silent.size > 0 && !this.is_stopped) throw new PauseNeeded();
   }
 
-  #isTrackedWal(node: Node): boolean {
+  #isTrackedWal(file: LocalFile): boolean {
     const { open, databases } = this.#context;
-    return databases.of(node)?.wal === node && open.isTracked(node);
+    return databases.of(file)?.wal === file && open.isTracked(file);
   }
 
   /** Returns false, and leaves the file marked, if it is gone or `compare` returns undefined. */
-  *#read(node: Node, compare: (source: Source) => Work<BigIntStats | undefined>): Work<boolean> {
+  *#read(file: LocalFile, compare: (source: Source) => Work<BigIntStats | undefined>): Work<boolean> {
     const { tree, open, reader, onRead } = this.#context;
     const before = reader.bytes;
     this.#last_wal = undefined;
-    this.current = node;
-    const stats = yield* open.read(node, this.is_stopped, (fd, path) => compare({ id: node.id, fd, path }));
+    this.current = file;
+    const stats = yield* open.read(file, this.is_stopped, (fd, path) => compare({ id: file.id, fd, path }));
     this.current = undefined;
-    if (stats === undefined) tree.dirty_files.add(node);
-    else onRead(node, { stats, is_full: this.#compared.has(node), bytes: reader.bytes - before });
+    if (stats === undefined) tree.dirty_files.add(file);
+    else onRead(file, { stats, is_full: this.#compared.has(file), bytes: reader.bytes - before });
     yield;
     return stats !== undefined;
   }
 
-  *#compareAll(node: Node, source: Source): Work<BigIntStats> {
+  *#compareAll(file: LocalFile, source: Source): Work<BigIntStats> {
     const { abilities, open, reader, silent } = this.#context;
-    if (node.watch === 0 && !silent.has(node)) this.#coverDirectWrites(node, source);
+    if (file.watch === 0 && !silent.has(file)) this.#coverDirectWrites(file, source);
     // A dirty page can be written without a fault: after `mprotect`, or through a mapping that the list lacks.
-    if (this.#mappings !== undefined && open.mayHaveWriter(node) && !silent.has(node))
+    if (this.#mappings !== undefined && open.mayHaveWriter(file) && !silent.has(file))
       accessing(source.path, () => writeProtect(abilities, source.fd));
-    this.#compared.add(node);
+    this.#compared.add(file);
     return yield* reader.compareFile(source);
   }
 
@@ -176,48 +176,48 @@ export class Round {
    * so only its event shows that it has ended. Before a file without a watch is compared, this rules out such a write,
    * or gets a watch, or makes the file silent.
    */
-  #coverDirectWrites(node: Node, { fd, path }: Source): void {
+  #coverDirectWrites(file: LocalFile, { fd, path }: Source): void {
     const { abilities, tree, silent } = this.#context;
     const lease = abilities.leases === 'none' ? 'failed' : tryLease(fd);
     if (lease === 'granted') return;
-    accessing(path, () => tree.watches.addInsteadOfIdle(node, fd));
-    if (node.watch !== 0) return;
+    accessing(path, () => tree.watches.addInsteadOfIdle(file, fd));
+    if (file.watch !== 0) return;
     if (!this.is_stopped) throw new PauseNeeded();
     // No later lease would end the silence of such a file, but a thread that has stopped is in no system call.
     if (lease === 'failed' && this.#stop?.has_blocked_thread === false) return;
-    silent.set(node, 'it may be open for writing, and fs.inotify.max_user_watches is too low to watch it');
+    silent.set(file, 'it may be open for writing, and fs.inotify.max_user_watches is too low to watch it');
   }
 
   /**
-   * D7: compares the pages that checkpoints have written. Returns false unless that suffices for `node`. Its
-   * mark is cleared before the WAL is read and its stamp stays, so a later checkpoint invalidates the round.
+   * D7: compares the pages that checkpoints have written. Returns false unless that suffices for `file`. Its
+   * mark is cleared before the WAL is read and its stamp stays, so a later checkpoint invalidates the attempt.
    */
-  *#readCheckpoint(node: Node): Work<boolean> {
+  *#readCheckpoint(file: LocalFile): Work<boolean> {
     const { tree, open, databases, reader, onRead } = this.#context;
-    const database = databases.of(node);
-    if (database?.main !== node || !open.isTracked(node)) return false;
+    const database = databases.of(file);
+    if (database?.main !== file || !open.isTracked(file)) return false;
     let stats: BigIntStats | undefined;
-    open.beginPartialRead(node);
+    open.beginPartialRead(file);
     try {
       yield* this.#readWal(database, false);
       const [extent, before] = [database.tracker.checkpointed(), reader.bytes];
-      stats = extent && (yield* this.#compareAgain(node, extent));
-      if (stats !== undefined) onRead(node, { stats, is_full: false, bytes: reader.bytes - before });
+      stats = extent && (yield* this.#compareAgain(file, extent));
+      if (stats !== undefined) onRead(file, { stats, is_full: false, bytes: reader.bytes - before });
       return stats !== undefined;
     } finally {
       this.#last_wal = undefined;
-      if (stats === undefined) tree.dirty_files.add(node);
+      if (stats === undefined) tree.dirty_files.add(file);
     }
   }
 
   /** Compares a file without consuming its events or renewing its stamp. Returns undefined if it is gone. */
-  *#compareAgain(node: Node, extent?: Extent): Work<BigIntStats | undefined> {
-    const path = this.#context.tree.pathOf(node) ?? '';
+  *#compareAgain(file: LocalFile, extent?: Extent): Work<BigIntStats | undefined> {
+    const path = this.#context.tree.pathOf(file) ?? '';
     const fd = accessing(path, () => openFile(path));
     if (fd === undefined) return undefined;
     try {
-      if (identityOf(fstatSync(fd, { bigint: true })) !== node.identity) return undefined;
-      return yield* this.#context.reader.compareFile({ id: node.id, fd, path }, extent);
+      if (identityOf(fstatSync(fd, { bigint: true })) !== file.identity) return undefined;
+      return yield* this.#context.reader.compareFile({ id: file.id, fd, path }, extent);
     } finally {
       closeSync(fd);
     }
@@ -234,7 +234,7 @@ export class Round {
     const is_read = yield* this.#read(wal, function* (source) {
       const compare: Compare = (range, size, onBytes) => reader.compare(source, size, range, onBytes);
       const stats = open.mayHaveWriter(main) ? yield* tracker.scan(source.fd, compare) : undefined;
-      // The next round will not see this reset again, so nothing that can fail may precede the mark.
+      // The next attempt will not see this reset again, so nothing that can fail may precede the mark.
       if (tracker.resets > resets) tree.dirty_files.add(main);
       // Without a watch on both files, a scan proves nothing about later writes.
       if (stats !== undefined && open.isTracked(wal)) return stats;
@@ -245,43 +245,43 @@ export class Round {
   }
 
   /** D2: a stamp that is too recent validates nothing, so the file must compare equal a second time. */
-  *#confirm(node: Node): Work {
+  *#confirm(file: LocalFile): Work {
     const { tree, patches } = this.#context;
     const { revision } = patches;
-    const stats = tree.dirty_files.has(node) ? undefined : yield* this.#compareAgain(node);
-    if (stats !== undefined && patches.revision === revision) this.#confirmed.add(node);
+    const stats = tree.dirty_files.has(file) ? undefined : yield* this.#compareAgain(file);
+    if (stats !== undefined && patches.revision === revision) this.#confirmed.add(file);
   }
 
   /**
-   * D2: returns a file or directory that may have changed since it was read; undefined if the round is valid.
-   * Only a round that `is_fresh`, having begun after the last request, may lack later writes: it has the
+   * D2: returns a file or directory that may have changed since it was read; undefined if the attempt is valid.
+   * Only an attempt that `is_fresh`, having begun after the last request, may lack later writes: it has the
    * directory as it was when its last WAL was read.
    */
-  validate(is_fresh: boolean): Node | undefined {
+  validate(is_fresh: boolean): LocalFile | undefined {
     const is_still_stopped = this.#stop?.isUnbroken() === true;
-    const isProven = (node: Node): boolean =>
-      (is_still_stopped && this.#compared.has(node)) || (is_fresh && this.#confirmed.has(node));
+    const isProven = (file: LocalFile): boolean =>
+      (is_still_stopped && this.#compared.has(file)) || (is_fresh && this.#confirmed.has(file));
     return findChanged(this.#context, is_fresh ? this.#last_wal : undefined, isProven);
   }
 }
 
 /** Returns a node other than `except` that is not known to be as it was read. */
 export function findChanged(
-  { tree, open, silent }: RoundContext,
-  except?: Node,
-  isProven: (node: Node) => boolean = () => false,
-): Node | undefined {
+  { tree, open, silent }: AttemptContext,
+  except?: LocalFile,
+  isProven: (file: LocalFile) => boolean = () => false,
+): LocalFile | undefined {
   open.drain();
   return (
     findMarked(tree, except) ??
-    [...silent.keys()].find((node) => !isProven(node) && tree.relativePath(node) !== undefined) ??
+    [...silent.keys()].find((file) => !isProven(file) && tree.relativePath(file) !== undefined) ??
     open.findChanged(except, isProven)
   );
 }
 
 /** Returns a reachable node with unread changes, other than `except`. */
-function findMarked(tree: Tree, except: Node | undefined): Node | undefined {
-  for (const nodes of [tree.dirty_files, tree.dirty_names.keys(), tree.unlisted])
-    for (const node of nodes) if (node !== except && tree.relativePath(node) !== undefined) return node;
+function findMarked(tree: Tree, except: LocalFile | undefined): LocalFile | undefined {
+  for (const files of [tree.dirty_files, tree.dirty_names.keys(), tree.unlisted])
+    for (const file of files) if (file !== except && tree.relativePath(file) !== undefined) return file;
   return undefined;
 }

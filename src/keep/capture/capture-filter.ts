@@ -1,6 +1,6 @@
 import type { Location } from './location.js';
 import type { Scanner, ScannerOptions } from './scanner.js';
-import type { Node } from '../fs/tree.js';
+import type { LocalFile } from '../fs/tree.js';
 
 /**
  * Restricts a capture to some files instead of a whole directory. `--keep FILE` uses the same capture as
@@ -16,7 +16,7 @@ export interface CaptureFilter {
   /** Called before the first attempt of each cut. */
   beginCut(): void;
   /** Called when a cut is valid, before its commit. Throws if the changes must not be replicated. */
-  endCut(isChanged: (node: Node) => boolean): void;
+  endCut(isChanged: (file: LocalFile) => boolean): void;
   /** Throws if the program may be committing to a WAL that the capture does not see. */
   verifyWals(): void;
   close(): void;

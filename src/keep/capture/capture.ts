@@ -40,10 +40,10 @@ import {
   unreadableFile,
 } from '../fs/paths.js';
 import { hasBlockedThread, readMappings, stopStamp } from './program-files.js';
-import { findChanged, Round, type Reading, type RoundContext } from './attempt.js';
+import { findChanged, CaptureAttempt, type Reading, type AttemptContext } from './attempt.js';
 import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
 import { TICK_MS } from '../fs/state-directory.js';
-import type { Link, Node, Tree } from '../fs/tree.js';
+import type { Link, LocalFile, Tree } from '../fs/tree.js';
 import type { CaptureFilter } from './capture-filter.js';
 
 export interface CutRequest {
@@ -108,10 +108,10 @@ const MAX_BACKLOG_FILES = 16;
 /** A request returns after this time, so that the node can confirm its epoch. */
 const REQUEST_MS = 50;
 
-/** The program is paused after this many invalid rounds (D2). */
-const ROUNDS_BEFORE_PAUSE = 2;
-/** The cut is blocked after this many invalid rounds, once they have continued this long without this growth. */
-const UNSTABLE = { rounds: 5, ms: 2_000, growth_bytes: MIB / 4 };
+/** The program is paused after this many invalid attempts (D2). */
+const ATTEMPTS_BEFORE_PAUSE = 2;
+/** The cut is blocked after this many invalid attempts, once they have continued this long without this growth. */
+const UNSTABLE = { attempts: 5, ms: 2_000, growth_bytes: MIB / 4 };
 
 /** A program that has not stopped is resumed after this many requests, and blocks the cut after that many. */
 const REQUESTS_PER_PAUSE = 5;
@@ -126,19 +126,19 @@ type Verdict =
 
 /** The state of a cut that has needed more than one check. */
 interface Progress {
-  /** The invalid rounds. */
-  rounds: number;
+  /** The invalid attempts. */
+  attempts: number;
   /** Since when they have continued with a stopped program, and the size of the changed file at that time. */
   unstable: { readonly since_ms: number; readonly size: number } | undefined;
   has_staged: boolean;
-  /** Whether the rounds need a stopped program, and the number of requests that have waited for that in vain. */
+  /** Whether the attempts need a stopped program, and the number of requests that have waited for that in vain. */
   needs_stop: boolean;
   waits: number;
 }
 
 /**
  * Takes cuts of the directory on the primary (docs/design/replication.md). A cut repeats its
- * `Round` until one is valid. The store must have applied the chunks of one result before the next request.
+ * `CaptureAttempt` until one is valid. The store must have applied the chunks of one result before the next request.
  */
 export class Capture {
   readonly #options: CaptureOptions;
@@ -149,28 +149,28 @@ export class Capture {
   readonly #open: OpenFiles;
   readonly #location: Location;
   readonly #access: DirectoryAccess;
-  readonly #context: RoundContext;
+  readonly #context: AttemptContext;
   readonly costs: Costs;
   #next_id: number;
   /** See `CaptureOptions`. Cleared by the first commit. */
   is_replacing: boolean;
-  #running: { readonly round: Round; readonly work: Work<boolean> } | undefined;
+  #running: { readonly attempt: CaptureAttempt; readonly work: Work<boolean> } | undefined;
   #cut: Progress | undefined;
   /** `paused` of the last request. */
   #paused: readonly number[] | undefined;
   /** `window_bytes` of the last request, if it allows attachments. */
   #window_bytes: number | undefined;
   /** What this cut has compared in each file that is still open for writing. */
-  readonly #recompared = new Map<Node, number>();
+  readonly #recompared = new Map<LocalFile, number>();
   /** The files that this cut has compared in full, and those of the previous cut. */
-  #exact = new Set<Node>();
-  #committed = new Set<Node>();
+  #exact = new Set<LocalFile>();
+  #committed = new Set<LocalFile>();
   /** Whether the store has applied the last cut. */
   #is_applied = true;
   /** The files that were read in this epoch. */
-  readonly #was_read = new WeakSet<Node>();
+  readonly #was_read = new WeakSet<LocalFile>();
   /** The files that may have been open for writing during their last comparison. */
-  readonly #had_writer = new WeakSet<Node>();
+  readonly #had_writer = new WeakSet<LocalFile>();
   /** Whether the program has exited, and a cut has followed. */
   #is_final = false;
   readonly #outside_links = new Set<string>();
@@ -214,7 +214,7 @@ export class Capture {
       patches: this.#patches,
       silent: new Map(),
       readMappings: () => readMappings(processes()),
-      onRead: (node, reading) => this.#note(node, reading),
+      onRead: (file, reading) => this.#note(file, reading),
     };
     if (this.#has_new_settings) tree.markSubtree(tree.root);
   }
@@ -233,7 +233,7 @@ export class Capture {
   /** A database of `--keep FILE` retains its inode, so that a migration does not send it again. */
   #databaseAt(path: string): number | undefined {
     const { store, databases } = this.#options;
-    if (store.has_tree && !this.is_replacing) return undefined;
+    if (store.has_root && !this.is_replacing) return undefined;
     const [id] = databases.flatMap((database, number) =>
       SUFFIXES.flatMap((end) => (path === database + end ? (inodeOfDatabase(store, number, end) ?? []) : [])),
     );
@@ -250,7 +250,7 @@ export class Capture {
   /** The total size of the files that were found. */
   get local_bytes(): number {
     let bytes = 0;
-    for (const { type, stamp } of this.#tree.nodes) if (type === 'file') bytes += Number.parseInt(stamp, 10);
+    for (const { type, stamp } of this.#tree.files) if (type === 'file') bytes += Number.parseInt(stamp, 10);
     return bytes;
   }
 
@@ -261,17 +261,17 @@ export class Capture {
   /** D6: whether the files with unread changes have grown by more than the log should get at once. */
   get has_backlog(): boolean {
     const tree = this.#tree;
-    const growthAt = (path: string | undefined, node: Node | undefined): number =>
+    const growthAt = (path: string | undefined, file: LocalFile | undefined): number =>
       Math.max(
         0,
         Number((path === undefined ? undefined : lstat(path))?.size ?? 0) -
-          Number.parseInt(node?.stamp ?? '0', 10),
+          Number.parseInt(file?.stamp ?? '0', 10),
       );
     const limit = Math.max(this.#backlog_bytes, 2 * GROWTH_PER_CUT * this.costs.recompared_bytes);
     let [bytes, remaining] = [0, MAX_BACKLOG_FILES];
-    for (const node of tree.dirty_files) {
+    for (const file of tree.dirty_files) {
       if (remaining-- <= 0) break;
-      bytes += growthAt(tree.pathOf(node), node);
+      bytes += growthAt(tree.pathOf(file), file);
     }
     for (const [directory, names] of tree.dirty_names) {
       const path = tree.pathOf(directory);
@@ -329,8 +329,8 @@ export class Capture {
 
   /** Decides how a cut continues after an error of its reading phase. Rethrows any that is not known to be harmless. */
   #recover(error: unknown): Verdict {
-    const was_stopped = this.#running?.round.is_stopped === true;
-    const current = this.#running?.round.current ?? this.#tree.root;
+    const was_stopped = this.#running?.attempt.is_stopped === true;
+    const current = this.#running?.attempt.current ?? this.#tree.root;
     this.#abandon();
     if (isDiskError(error)) throw unreadableFile(this.#tree.pathOf(current) ?? this.#tree.path, error);
     if (error instanceof PauseNeeded || this.#gainAccess(error, was_stopped)) {
@@ -372,7 +372,7 @@ export class Capture {
 
   get #progress(): Progress {
     return (this.#cut ??= {
-      rounds: 0,
+      attempts: 0,
       unstable: undefined,
       has_staged: false,
       needs_stop: false,
@@ -385,14 +385,14 @@ export class Capture {
     this.#running = undefined;
   }
 
-  /** Runs rounds until one is valid, or the request must return. */
+  /** Runs attempts until one is valid, or the request must return. */
   async #read(request: CutRequest): Promise<Verdict> {
     const { has_output, paused, is_held } = request;
     const end_ms = performance.now() + REQUEST_MS;
     this.#paused = paused;
-    if (paused === undefined && this.#running?.round.is_stopped === true) this.#abandon();
+    if (paused === undefined && this.#running?.attempt.is_stopped === true) this.#abandon();
     for (;;) {
-      // Only a round that began after the request can have missed no write that preceded it.
+      // Only an attempt that began after the request can have missed no write that preceded it.
       const is_fresh = this.#running === undefined;
       if (this.#running === undefined) {
         let stop = this.#stampStop();
@@ -402,28 +402,28 @@ export class Capture {
           await pause(1);
         }
         this.#open.drain();
-        const round = new Round(
+        const attempt = new CaptureAttempt(
           this.#context,
           stop === undefined
             ? undefined
             : { has_blocked_thread: hasBlockedThread(stop), isUnbroken: () => stop === this.#stampStop() },
         );
-        this.#running = { round, work: round.run(has_output || this.#cut !== undefined) };
+        this.#running = { attempt, work: attempt.run(has_output || this.#cut !== undefined) };
       }
-      const { round, work } = this.#running;
-      const has_changes = await this.#advance(round, work, request, end_ms);
+      const { attempt, work } = this.#running;
+      const has_changes = await this.#advance(attempt, work, request, end_ms);
       if (has_changes === undefined) return { type: 'unfinished' };
       if (!has_changes && this.#cut === undefined) {
         this.#running = undefined;
         return { type: 'unchanged' };
       }
-      const changed = round.validate(is_fresh);
+      const changed = attempt.validate(is_fresh);
       this.#running = undefined;
       if (is_held) return { type: 'blocked', reason: '', needs_pause: false };
       if (changed === undefined) return { type: 'valid' };
-      if (this.#isUnstable(changed, round))
+      if (this.#isUnstable(changed, attempt))
         return { type: 'blocked', reason: unstable(this.#tree.pathOf(changed) ?? ''), needs_pause: true };
-      const needs_pause = this.#progress.rounds >= ROUNDS_BEFORE_PAUSE && paused === undefined;
+      const needs_pause = this.#progress.attempts >= ATTEMPTS_BEFORE_PAUSE && paused === undefined;
       if (needs_pause || performance.now() > end_ms) return { type: 'unfinished' };
     }
   }
@@ -432,15 +432,15 @@ export class Capture {
     return this.#paused && stopStamp(this.#paused);
   }
 
-  /** Counts an invalid round. A file that another process is copying in makes progress, and blocks nothing. */
-  #isUnstable({ stamp }: Node, { is_stopped }: Round): boolean {
+  /** Counts an invalid attempt. A file that another process is copying in makes progress, and blocks nothing. */
+  #isUnstable({ stamp }: LocalFile, { is_stopped }: CaptureAttempt): boolean {
     const cut = this.#progress;
     const [now_ms, size] = [performance.now(), Number.parseInt(stamp, 10)];
-    if (++cut.rounds >= UNSTABLE.rounds) cut.needs_stop = true;
+    if (++cut.attempts >= UNSTABLE.attempts) cut.needs_stop = true;
     if (!is_stopped) return false;
     if (cut.unstable === undefined || size > cut.unstable.size + UNSTABLE.growth_bytes)
       cut.unstable = { since_ms: now_ms, size };
-    return cut.rounds >= UNSTABLE.rounds && now_ms - cut.unstable.since_ms > UNSTABLE.ms;
+    return cut.attempts >= UNSTABLE.attempts && now_ms - cut.unstable.since_ms > UNSTABLE.ms;
   }
 
   /** A parent that waits for its stopped child in `vfork` can keep its other threads from stopping. */
@@ -451,9 +451,9 @@ export class Capture {
     return { ...this.#partial(), needs_pause: waits % REQUESTS_PER_PAUSE !== 0 };
   }
 
-  /** Returns the result of a round, or undefined if the cut must continue in the next request. */
+  /** Returns the result of an attempt, or undefined if the cut must continue in the next request. */
   async #advance(
-    round: Round,
+    attempt: CaptureAttempt,
     work: Work<boolean>,
     { paused, is_held }: CutRequest,
     end_ms: number,
@@ -468,26 +468,26 @@ export class Capture {
       if (isFull() || performance.now() > end_ms) return undefined;
       await turn();
       // A large file that is being written would be compared in vain.
-      const is_futile = round.current !== undefined && this.#tree.dirty_files.has(round.current);
+      const is_futile = attempt.current !== undefined && this.#tree.dirty_files.has(attempt.current);
       if (!is_futile || paused !== undefined || is_held || reader.bytes - before < BATCH_BYTES) continue;
-      cut.rounds += ROUNDS_BEFORE_PAUSE;
+      cut.attempts += ATTEMPTS_BEFORE_PAUSE;
       this.#abandon();
       return undefined;
     }
   }
 
-  #note(node: Node, { stats, is_full, bytes }: Reading): void {
-    const path = this.#tree.pathOf(node) ?? '';
-    const silent = this.#context.silent.get(node);
-    this.#scanner.attributes.set(node, attributesOf('file', stats));
-    this.#was_read.add(node);
+  #note(file: LocalFile, { stats, is_full, bytes }: Reading): void {
+    const path = this.#tree.pathOf(file) ?? '';
+    const silent = this.#context.silent.get(file);
+    this.#scanner.attributes.set(file, attributesOf('file', stats));
+    this.#was_read.add(file);
     this.#is_final = false;
-    if (is_full && silent === undefined) this.#exact.add(node);
-    else this.#exact.delete(node);
-    if (this.#open.mayHaveWriter(node)) {
-      this.#recompared.set(node, bytes);
-      this.#had_writer.add(node);
-    } else if (is_full) this.#had_writer.delete(node);
+    if (is_full && silent === undefined) this.#exact.add(file);
+    else this.#exact.delete(file);
+    if (this.#open.mayHaveWriter(file)) {
+      this.#recompared.set(file, bytes);
+      this.#had_writer.add(file);
+    } else if (is_full) this.#had_writer.delete(file);
     if (is_full && !mayBecomeSharedMemory(basename(path))) this.costs.note(path, bytes, silent);
     else this.costs.clear(path);
   }
@@ -508,10 +508,10 @@ export class Capture {
     cut.has_staged ||= is_backlog;
     const needs_pause =
       cut.has_staged ||
-      cut.rounds >= ROUNDS_BEFORE_PAUSE ||
+      cut.attempts >= ATTEMPTS_BEFORE_PAUSE ||
       cut.needs_stop ||
-      this.#running?.round.is_stopped === true;
-    const path = this.#tree.pathOf(this.#running?.round.current ?? this.#tree.root) ?? '';
+      this.#running?.attempt.is_stopped === true;
+    const path = this.#tree.pathOf(this.#running?.attempt.current ?? this.#tree.root) ?? '';
     return {
       outcome: 'partial',
       chunks,
@@ -535,17 +535,17 @@ export class Capture {
   /** Replaces the writes to each WAL by a delta. */
   #withDeltas(writes: DataRecord[]): ChangeRecord[] {
     const deltas: ChangeRecord[] = [];
-    for (const [node, { size }] of this.#scanner.attributes) {
-      const database = this.#context.databases.of(node);
-      const own = database?.wal === node ? writes.filter(({ id }) => id === node.id) : [];
+    for (const [file, { size }] of this.#scanner.attributes) {
+      const database = this.#context.databases.of(file);
+      const own = database?.wal === file ? writes.filter(({ id }) => id === file.id) : [];
       const delta =
         own.length > 0 &&
         database?.delta.encode(this.#options.store, own, size, database.main.id, (bytes, offset) =>
-          contains(this.#tree.pathOf(node) ?? '', bytes, offset),
+          contains(this.#tree.pathOf(file) ?? '', bytes, offset),
         );
       if (!delta) continue;
       deltas.push(delta);
-      writes = writes.filter(({ id }) => id !== node.id);
+      writes = writes.filter(({ id }) => id !== file.id);
     }
     return deltas.concat(writes);
   }
@@ -565,10 +565,10 @@ export class Capture {
   #commit({ format = 0 }: CutRequest): Cut {
     const [tree, scanner] = [this.#tree, this.#scanner];
     const { filter, store } = this.#options;
-    filter?.endCut((node) => this.#isWritten(node));
+    filter?.endCut((file) => this.#isWritten(file));
     this.#access.revokeUnnoticed(scanner.attributes);
-    for (const node of scanner.unlinked)
-      if (tree.relativePath(node) === undefined) tree.forget(node, (gone) => this.#forget(gone));
+    for (const file of scanner.unlinked)
+      if (tree.relativePath(file) === undefined) tree.forget(file, (gone) => this.#forget(gone));
     const has_staged = this.#cut?.has_staged === true;
     const needs_pause = has_staged || this.#patches.bytes >= this.#backlog_bytes;
     if (this.is_replacing) this.#dropOtherNames();
@@ -576,12 +576,12 @@ export class Capture {
     // A delta is built from the store's bytes, which lack the spooled writes.
     const has_deltas = format >= ATTACHMENTS_FORMAT && !has_staged;
     const records = changes.concat(has_deltas ? this.#withDeltas(this.#takeData()) : this.#takeData());
-    if (filter?.needs_fence === true && !store.has_tree) records.push(...fenceRecords(() => this.#next_id++));
+    if (filter?.needs_fence === true && !store.has_root) records.push(...fenceRecords(() => this.#next_id++));
     // Staged bytes must be resolved by a commit, even if the directory is unchanged after all.
     if (this.#has_new_settings || (has_staged && records.length === 0))
       records.push({ kind: 'settings', ignore: tree.ignore.patterns });
     this.#check.verifyCommit(records);
-    for (const node of scanner.attributes.keys()) if (node.type === 'symlink') this.#exact.add(node);
+    for (const file of scanner.attributes.keys()) if (file.type === 'symlink') this.#exact.add(file);
     for (const changes of [scanner.names, scanner.attributes, scanner.unlinked]) changes.clear();
     this.#patches.committed();
     this.#context.databases.committed();
@@ -600,35 +600,35 @@ export class Capture {
   }
 
   /** Whether this cut changes the contents of a file. */
-  #isWritten(node: Node): boolean {
-    const stored = this.#options.store.table.get(node.id)?.size;
+  #isWritten(file: LocalFile): boolean {
+    const stored = this.#options.store.table.get(file.id)?.size;
     return (
-      this.#patches.hasPending(node.id) || (this.#scanner.attributes.get(node)?.size ?? stored) !== stored
+      this.#patches.hasPending(file.id) || (this.#scanner.attributes.get(file)?.size ?? stored) !== stored
     );
   }
 
   /** Adds the store's names to the changed ones, so that those without a local file are removed. */
   #dropOtherNames(): void {
     const { names } = this.#scanner;
-    for (const node of this.#tree.nodes) {
-      const stored = this.#options.store.table.get(node.id)?.entries;
-      if (stored !== undefined) names.set(node, new Set([...stored.keys(), ...(names.get(node) ?? [])]));
+    for (const file of this.#tree.files) {
+      const stored = this.#options.store.table.get(file.id)?.entries;
+      if (stored !== undefined) names.set(file, new Set([...stored.keys(), ...(names.get(file) ?? [])]));
     }
     this.is_replacing = false;
   }
 
-  #forget(node: Node): void {
-    this.#patches.drop(node.id);
-    this.#check.forget(node.id);
-    this.#open.forget(node);
-    this.#context.silent.delete(node);
+  #forget(file: LocalFile): void {
+    this.#patches.drop(file.id);
+    this.#check.forget(file.id);
+    this.#open.forget(file);
+    this.#context.silent.delete(file);
   }
 
   *#records(): Generator<ChangeRecord> {
     const [tree, { table }] = [this.#tree, this.#options.store];
-    for (const [node, attributes] of this.#scanner.attributes) {
-      const is_changed = this.#patches.hasPending(node.id) || !areEqual(attributes, table.get(node.id));
-      if (tree.has(node) && is_changed) yield { kind: 'inode', id: node.id, ...attributes };
+    for (const [file, attributes] of this.#scanner.attributes) {
+      const is_changed = this.#patches.hasPending(file.id) || !areEqual(attributes, table.get(file.id));
+      if (tree.has(file) && is_changed) yield { kind: 'inode', id: file.id, ...attributes };
     }
     for (const [directory, names] of this.#scanner.names) {
       for (const name of names) {
@@ -642,9 +642,9 @@ export class Capture {
 
   /** Notes which files equal the store, now that it has applied the last cut. */
   #settle(): void {
-    for (const node of this.#committed) {
-      const inode = this.#options.store.table.get(node.id);
-      node.content = inode && contentOf(node.id, inode);
+    for (const file of this.#committed) {
+      const inode = this.#options.store.table.get(file.id);
+      file.content = inode && contentOf(file.id, inode);
     }
     this.#committed.clear();
     this.#is_applied = true;
@@ -653,21 +653,21 @@ export class Capture {
   /** The log has every write of the program, so after a switchover no file needs to be retained (D8). */
   #proveAll(): void {
     this.#is_final = true;
-    for (const node of this.#tree.nodes) if (this.#was_read.has(node)) node.content ??= MIXED;
+    for (const file of this.#tree.files) if (this.#was_read.has(file)) file.content ??= MIXED;
   }
 
-  /** Whether a node's stamp proves that it has `node.content`. */
-  isProven(node: Node): boolean {
-    return (this.#is_final || this.#open.isSettled(node)) && !this.#tree.dirty_files.has(node);
+  /** Whether a node's stamp proves that it has `file.content`. */
+  isProven(file: LocalFile): boolean {
+    return (this.#is_final || this.#open.isSettled(file)) && !this.#tree.dirty_files.has(file);
   }
 
   /** Called every second. */
   poll(): void {
     const tree = this.#tree;
     this.#open.drain();
-    for (const node of this.#cut === undefined ? this.#context.silent.keys() : []) {
+    for (const file of this.#cut === undefined ? this.#context.silent.keys() : []) {
       // Otherwise only output would cause their replication.
-      tree.dirty_files.add(node);
+      tree.dirty_files.add(file);
     }
     this.costs.noteOpenSet(this.#open.lasting_files, tree.watches.has_capacity);
     this.#open.probeAgain();
@@ -680,14 +680,14 @@ export class Capture {
    */
   *audit(id: number): Work {
     const tree = this.#tree;
-    const node = tree.byId(id);
-    const path = node && tree.pathOf(node);
-    if (node === undefined || path === undefined) return;
+    const file = tree.byId(id);
+    const path = file && tree.pathOf(file);
+    if (file === undefined || path === undefined) return;
     // The program may have renamed a directory, so that the path leads to another file or to none.
     const opened = { is_node: false };
     const isComparable = (fd: number): boolean => {
-      opened.is_node ||= node.is(fstatSync(fd, { bigint: true }));
-      return opened.is_node && this.#isQuiet(node);
+      opened.is_node ||= file.is(fstatSync(fd, { bigint: true }));
+      return opened.is_node && this.#isQuiet(file);
     };
     try {
       if (!(yield* differs(path, this.#options.store, id, isComparable))) return;
@@ -696,27 +696,27 @@ export class Capture {
       throw unreadableFile(path, error);
     }
     // Only the frames of a WAL are replicated, not the leftovers behind them.
-    if (this.#context.databases.of(node)?.wal === node) return;
+    if (this.#context.databases.of(file)?.wal === file) return;
     const found =
-      opened.is_node && this.#isQuiet(node) && this.#open.isSettled(node) ? tree.locate(node) : undefined;
-    if (found !== undefined && stampOf(found.stats) === node.stamp) {
+      opened.is_node && this.#isQuiet(file) && this.#open.isSettled(file) ? tree.locate(file) : undefined;
+    if (found !== undefined && stampOf(found.stats) === file.stamp) {
       // Only a writer that was already there at the last comparison can write without changing the stamp (D11).
-      if (!this.#had_writer.has(node)) {
+      if (!this.#had_writer.has(file)) {
         this.has_only_copies = true;
         const text = `${shown(path)} is damaged: it differs from the replica, although it was not written. Check the disk of this node`;
         throw new KeepError('damaged', text);
       }
       this.#options.log('error', 'keep-unprotected', unnoticed(path));
     }
-    this.#context.databases.forget(node);
-    tree.dirty_files.add(node);
+    this.#context.databases.forget(file);
+    tree.dirty_files.add(file);
   }
 
   /** Whether the store should have all changes of a file. */
-  #isQuiet(node: Node): boolean {
+  #isQuiet(file: LocalFile): boolean {
     if (this.#cut !== undefined || !this.#is_applied) return false;
     this.#open.drain();
-    return !this.#tree.dirty_files.has(node) && !this.#context.silent.has(node);
+    return !this.#tree.dirty_files.has(file) && !this.#context.silent.has(file);
   }
 
   close(): void {

@@ -2,7 +2,7 @@ import { chmodSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import { PERMISSION_BITS, type Attributes } from '../store/records.js';
 import { identityOf, isGone, lstat, raw } from '../fs/paths.js';
-import type { Node, Tree } from '../fs/tree.js';
+import type { LocalFile, Tree } from '../fs/tree.js';
 
 const OWNER_READ_SEARCH = 0o500;
 const MODE_BITS = 0o7777;
@@ -44,8 +44,8 @@ export class DirectoryAccess {
   }
 
   /** Restores the modes, in the directory and in the `attributes` that a scan has collected. Returns the nodes. */
-  revoke(attributes: Map<Node, Attributes>): Node[] {
-    const nodes: Node[] = [];
+  revoke(attributes: Map<LocalFile, Attributes>): LocalFile[] {
+    const files: LocalFile[] = [];
     for (let grant; (grant = this.#grants.pop()) !== undefined;) {
       const { path, identity, mode } = grant;
       try {
@@ -53,24 +53,24 @@ export class DirectoryAccess {
         if (stats === undefined || identityOf(stats) !== identity) continue;
         if ((Number(stats.mode) & MODE_BITS) !== (mode | OWNER_READ_SEARCH)) continue;
         chmodSync(raw(path), mode);
-        const node = this.#tree.byStats(stats);
-        const scanned = node && attributes.get(node);
-        if (node === undefined || scanned === undefined) continue;
-        attributes.set(node, { ...scanned, mode: mode & PERMISSION_BITS });
-        nodes.push(node);
+        const file = this.#tree.byStats(stats);
+        const scanned = file && attributes.get(file);
+        if (file === undefined || scanned === undefined) continue;
+        attributes.set(file, { ...scanned, mode: mode & PERMISSION_BITS });
+        files.push(file);
       } catch (error) {
         // If another process has changed a parent, the event for that causes another scan.
         if (!isGone(error) && !hasCode(error, 'EACCES')) throw error;
       }
     }
-    return nodes;
+    return files;
   }
 
-  /** Like `revoke`, after a valid round. The events of the restored modes must not cause another cut. */
-  revokeUnnoticed(attributes: Map<Node, Attributes>): void {
+  /** Like `revoke`, after a valid attempt. The events of the restored modes must not cause another cut. */
+  revokeUnnoticed(attributes: Map<LocalFile, Attributes>): void {
     const tree = this.#tree;
-    const nodes = this.revoke(attributes);
-    if (nodes.length > 0) tree.watches.drain();
-    if (!tree.has_overflowed) for (const node of nodes) tree.unlisted.delete(node);
+    const files = this.revoke(attributes);
+    if (files.length > 0) tree.watches.drain();
+    if (!tree.has_overflowed) for (const file of files) tree.unlisted.delete(file);
   }
 }

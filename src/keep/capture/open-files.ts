@@ -4,7 +4,7 @@ import type { Work } from '../common/work.js';
 import type { Databases } from './wal-databases.js';
 import { awaitTick, coarseClock, hasNoWriter, isTrusted, type Abilities } from '../fs/file-system.js';
 import { accessing, ctimeOf, identityOf, openFile, raw, stampOf } from '../fs/paths.js';
-import type { Node, Tree } from '../fs/tree.js';
+import type { LocalFile, Tree } from '../fs/tree.js';
 
 interface OpenFile {
   /**
@@ -18,7 +18,7 @@ interface OpenFile {
   is_provisional: boolean;
 }
 
-/** The round needs a stopped program. */
+/** The attempt needs a stopped program. */
 export class PauseNeeded extends Error {}
 
 const OWNER_READ = 0o400;
@@ -35,10 +35,10 @@ export class OpenFiles {
   readonly #tree: Tree;
   readonly #abilities: Abilities;
   readonly #databases: Databases;
-  readonly #files = new Map<Node, OpenFile>();
-  readonly #opened = new Map<Node, boolean>();
+  readonly #files = new Map<LocalFile, OpenFile>();
+  readonly #opened = new Map<LocalFile, boolean>();
   /** The files that have become `leased` since the program was last stopped. */
-  readonly #leased = new Set<Node>();
+  readonly #leased = new Set<LocalFile>();
   /** No file outside the set was opened before this time. */
   #drained_ns = coarseClock();
 
@@ -47,8 +47,8 @@ export class OpenFiles {
     this.#abilities = abilities;
     this.#databases = databases;
     tree.opened = this.#opened;
-    tree.watches.isIdle = (node) => !this.#files.has(node) && !tree.dirty_files.has(node);
-    for (const node of tree.unwatchedFiles()) this.#enter(node);
+    tree.watches.isIdle = (file) => !this.#files.has(file) && !tree.dirty_files.has(file);
+    for (const file of tree.unwatchedFiles()) this.#enter(file);
   }
 
   /** The number of files that remain in the set after their probe. */
@@ -67,86 +67,86 @@ export class OpenFiles {
     const now_ns = this.#now_ns;
     tree.watches.drain();
     // The stamp of a tracked file is not trusted to reveal a write whose event was lost.
-    if (tree.has_overflowed) for (const node of this.#files.keys()) tree.dirty_files.add(node);
+    if (tree.has_overflowed) for (const file of this.#files.keys()) tree.dirty_files.add(file);
     tree.has_overflowed = false;
-    for (const [node, was_closed] of this.#opened) {
-      const file = this.#enter(node);
-      if (was_closed || file.state !== 'open') file.state = 'unknown';
-      if (was_closed) this.#databases.noteClose(node);
+    for (const [file, was_closed] of this.#opened) {
+      const entry = this.#enter(file);
+      if (was_closed || entry.state !== 'open') entry.state = 'unknown';
+      if (was_closed) this.#databases.noteClose(file);
       // The end of a direct write that was in progress at the last comparison would no longer cause an event.
-      if (node.watch === 0 && file.is_provisional) this.#markChanged(node);
+      if (file.watch === 0 && entry.is_provisional) this.#markChanged(file);
     }
     this.#opened.clear();
     this.#drained_ns = now_ns;
   }
 
-  #enter(node: Node): OpenFile {
-    let file = this.#files.get(node);
-    if (file === undefined)
+  #enter(file: LocalFile): OpenFile {
+    let entry = this.#files.get(file);
+    if (entry === undefined)
       this.#files.set(
-        node,
-        (file = { state: 'unknown', is_trusted: this.isSettled(node), is_provisional: false }),
+        file,
+        (entry = { state: 'unknown', is_trusted: this.isSettled(file), is_provisional: false }),
       );
-    return file;
+    return entry;
   }
 
   /** Whether any write from now on changes the file's stamp. */
-  isSettled(node: Node): boolean {
+  isSettled(file: LocalFile): boolean {
     return (
-      this.#files.get(node)?.is_trusted ?? isTrusted(this.#abilities, ctimeOf(node.stamp), this.#drained_ns)
+      this.#files.get(file)?.is_trusted ?? isTrusted(this.#abilities, ctimeOf(file.stamp), this.#drained_ns)
     );
   }
 
   /** Whether a write could leave the file's stamp unchanged and cause no event. */
-  isRacy(node: Node): boolean {
-    return this.#files.get(node)?.is_trusted === false && !this.isTracked(node);
+  isRacy(file: LocalFile): boolean {
+    return this.#files.get(file)?.is_trusted === false && !this.isTracked(file);
   }
 
   /** D7: whether the file is part of a database that is open in WAL mode, so that each write causes an event. */
-  isTracked(node: Node): boolean {
-    const database = this.#databases.of(node);
+  isTracked(file: LocalFile): boolean {
+    const database = this.#databases.of(file);
     if (database?.tracker.is_current !== true) return false;
     return database.main.watch !== 0 && database.wal.watch !== 0 && this.#mayBeOpen(database.main);
   }
 
-  #mayBeOpen(node: Node): boolean {
-    const state = this.#files.get(node)?.state;
+  #mayBeOpen(file: LocalFile): boolean {
+    const state = this.#files.get(file)?.state;
     return state === 'open' || state === 'unknown';
   }
 
-  mayHaveWriter(node: Node): boolean {
-    return (this.#files.get(node)?.state ?? 'closed') !== 'closed';
+  mayHaveWriter(file: LocalFile): boolean {
+    return (this.#files.get(file)?.state ?? 'closed') !== 'closed';
   }
 
   /** Marks the files that have changed without an event. Returns all files whose stamp it has taken. */
-  *check(): Work<Node[]> {
+  *check(): Work<LocalFile[]> {
     const tree = this.#tree;
-    const checked: Node[] = [];
-    for (const node of tree.dirty_files) this.#enter(node);
-    for (const [node, file] of Array.from(this.#files)) {
-      const path = tree.pathOf(node);
+    const checked: LocalFile[] = [];
+    for (const file of tree.dirty_files) this.#enter(file);
+    for (const [file, entry] of Array.from(this.#files)) {
+      const path = tree.pathOf(file);
       if (path === undefined) continue;
-      if (accessing(path, () => this.#check(node, file, path))) checked.push(node);
-      else this.#markMissing(node);
+      if (accessing(path, () => this.#check(file, entry, path))) checked.push(file);
+      else this.#markMissing(file);
       yield;
     }
     return checked;
   }
 
   /** Returns false if the file is not at `path`. */
-  #check(node: Node, file: OpenFile, path: string): boolean {
-    const is_racy = this.isRacy(node);
-    const is_probed = file.state !== 'open' && file.state !== 'leased' && this.#mayProbe(node);
+  #check(file: LocalFile, entry: OpenFile, path: string): boolean {
+    const is_racy = this.isRacy(file);
+    const is_probed = entry.state !== 'open' && entry.state !== 'leased' && this.#mayProbe(file);
     const fd = is_probed ? unlessDenied(() => openFile(path)) : undefined;
     try {
       const now_ns = this.#now_ns;
-      const stats = fd === undefined ? this.#tree.locate(node)?.stats : this.#probe(node, file, fd);
+      const stats = fd === undefined ? this.#tree.locate(file)?.stats : this.#probe(file, entry, fd);
       if (stats === undefined) return false;
-      if (fd === undefined && file.state !== 'leased') file.state = 'open';
-      if (is_racy || stampOf(stats) !== node.stamp) this.#markChanged(node);
-      this.#setStamp(node, file, stats, now_ns);
-      if (file.state === 'closed') this.#close(node, file);
-      else if (file.state === 'leased' && file.is_provisional) this.#markChanged(node);
+      if (fd === undefined && entry.state !== 'leased') entry.state = 'open';
+      if (is_racy || stampOf(stats) !== file.stamp) this.#markChanged(file);
+      this.#setStamp(file, entry, stats, now_ns);
+      if (entry.state === 'closed') this.#close(file, entry);
+      else if (entry.state === 'leased' && entry.is_provisional) this.#markChanged(file);
       return true;
     } finally {
       if (fd !== undefined) closeSync(fd);
@@ -154,49 +154,49 @@ export class OpenFiles {
   }
 
   /** A connection to a database that stays open closes the WAL, and the next one must not wait for a lease. */
-  #mayProbe(node: Node): boolean {
-    const database = this.#databases.of(node);
-    if (database === undefined) return node.watch !== 0 || this.#tree.watches.has_capacity;
-    return database.wal !== node || !this.isTracked(node);
+  #mayProbe(file: LocalFile): boolean {
+    const database = this.#databases.of(file);
+    if (database === undefined) return file.watch !== 0 || this.#tree.watches.has_capacity;
+    return database.wal !== file || !this.isTracked(file);
   }
 
   /**
    * Watches an open file and tests it for writers. Returns undefined if `fd` is another file. The status is
    * taken between the last events and the test, so any writer that it misses is still open or causes an event.
    */
-  #probe(node: Node, file: OpenFile, fd: number): BigIntStats | undefined {
-    if (identityOf(fstatSync(fd, { bigint: true })) !== node.identity) return undefined;
+  #probe(file: LocalFile, entry: OpenFile, fd: number): BigIntStats | undefined {
+    if (identityOf(fstatSync(fd, { bigint: true })) !== file.identity) return undefined;
     const { leases } = this.#abilities;
-    this.#tree.watches.add(node, fd, this.#databases.of(node) !== undefined);
+    this.#tree.watches.add(file, fd, this.#databases.of(file) !== undefined);
     // This consumes the event of the capture's own open, and those of any writer that has closed by now.
     this.drain();
     const stats = fstatSync(fd, { bigint: true });
-    const is_leased = node.watch !== 0 && leases !== 'none' && hasNoWriter(fd);
-    file.state = is_leased ? (leases === 'all' ? 'closed' : 'leased') : 'open';
-    if (file.state === 'leased') this.#leased.add(node);
+    const is_leased = file.watch !== 0 && leases !== 'none' && hasNoWriter(fd);
+    entry.state = is_leased ? (leases === 'all' ? 'closed' : 'leased') : 'open';
+    if (entry.state === 'leased') this.#leased.add(file);
     return stats;
   }
 
-  #setStamp(node: Node, file: OpenFile, stats: BigIntStats, now_ns: bigint): void {
-    node.stamp = stampOf(stats);
-    file.is_trusted = isTrusted(this.#abilities, stats.ctimeNs, now_ns);
+  #setStamp(file: LocalFile, entry: OpenFile, stats: BigIntStats, now_ns: bigint): void {
+    file.stamp = stampOf(stats);
+    entry.is_trusted = isTrusted(this.#abilities, stats.ctimeNs, now_ns);
   }
 
-  #markChanged(node: Node): void {
-    node.content = undefined;
-    this.#tree.dirty_files.add(node);
+  #markChanged(file: LocalFile): void {
+    file.content = undefined;
+    this.#tree.dirty_files.add(file);
   }
 
-  #markMissing(node: Node): void {
-    this.#markChanged(node);
-    this.#tree.markLinks(node);
+  #markMissing(file: LocalFile): void {
+    this.#markChanged(file);
+    this.#tree.markLinks(file);
   }
 
   /** A file that was compared while it had a writer is compared once more, because that may be any process. */
-  #close(node: Node, file: OpenFile): void {
-    file.state = 'closed';
-    if (file.is_provisional) this.#markChanged(node);
-    if (!this.#tree.dirty_files.has(node)) this.#files.delete(node);
+  #close(file: LocalFile, entry: OpenFile): void {
+    entry.state = 'closed';
+    if (entry.is_provisional) this.#markChanged(file);
+    if (!this.#tree.dirty_files.has(file)) this.#files.delete(file);
   }
 
   get has_many_leased(): boolean {
@@ -204,65 +204,65 @@ export class OpenFiles {
   }
 
   /** Closes the leased files without a mapping. Call after `check`, and only while the program is stopped. */
-  closeUnmapped(checked: readonly Node[], isMapped: (node: Node) => boolean): void {
-    for (const node of checked) {
-      const file = this.#files.get(node);
-      if (file?.state !== 'leased' || isMapped(node)) continue;
-      if (!file.is_trusted) this.#markChanged(node);
-      this.#close(node, file);
+  closeUnmapped(checked: readonly LocalFile[], isMapped: (file: LocalFile) => boolean): void {
+    for (const file of checked) {
+      const entry = this.#files.get(file);
+      if (entry?.state !== 'leased' || isMapped(file)) continue;
+      if (!entry.is_trusted) this.#markChanged(file);
+      this.#close(file, entry);
     }
     this.#leased.clear();
   }
 
   /** The file is about to be compared in part, so it is compared in full once it has no writer. */
-  beginPartialRead(node: Node): void {
-    this.#enter(node).is_provisional = true;
-    node.content = undefined;
-    this.#tree.dirty_files.delete(node);
+  beginPartialRead(file: LocalFile): void {
+    this.#enter(file).is_provisional = true;
+    file.content = undefined;
+    this.#tree.dirty_files.delete(file);
   }
 
   /** Runs `read` on a file that `check` has returned. Returns undefined if it is no longer at its path. */
   *read<T>(
-    node: Node,
+    file: LocalFile,
     is_stopped: boolean,
     read: (fd: number, path: string) => Work<T>,
   ): Work<T | undefined> {
-    const file = this.#enter(node);
-    const was_open = this.#mayBeOpen(node);
-    const path = this.#tree.pathOf(node) ?? '';
+    const entry = this.#enter(file);
+    const was_open = this.#mayBeOpen(file);
+    const path = this.#tree.pathOf(file) ?? '';
     let fd: number | undefined;
     let is_read = false;
     try {
-      fd = accessing(path, () => this.#open(node, file, path, is_stopped));
+      fd = accessing(path, () => this.#open(file, entry, path, is_stopped));
       const opened = fd;
-      if (opened === undefined || !accessing(path, () => this.#prepare(node, file, opened, is_stopped))) {
-        this.#markMissing(node);
+      if (opened === undefined || !accessing(path, () => this.#prepare(file, entry, opened, is_stopped))) {
+        this.#markMissing(file);
         return undefined;
       }
-      const is_open = this.#mayBeOpen(node);
-      node.content = undefined;
-      this.#tree.dirty_files.delete(node);
+      const is_open = this.#mayBeOpen(file);
+      file.content = undefined;
+      this.#tree.dirty_files.delete(file);
       const result = yield* read(opened, path);
-      file.is_provisional = was_open && is_open;
-      if (file.state === 'closed') this.#files.delete(node);
+      entry.is_provisional = was_open && is_open;
+      if (entry.state === 'closed') this.#files.delete(file);
       is_read = true;
       return result;
     } finally {
-      if (!is_read) this.#markChanged(node);
+      if (!is_read) this.#markChanged(file);
       if (fd !== undefined) closeSync(fd);
     }
   }
 
-  #open(node: Node, file: OpenFile, path: string, is_stopped: boolean): number | undefined {
+  #open(file: LocalFile, entry: OpenFile, path: string, is_stopped: boolean): number | undefined {
     let fd: number | undefined;
     try {
       fd = openFile(path);
     } catch (error) {
-      const stats = hasCode(error, 'EACCES') ? this.#tree.locate(node)?.stats : undefined;
+      const stats = hasCode(error, 'EACCES') ? this.#tree.locate(file)?.stats : undefined;
       if (stats === undefined || Number(stats.uid) !== process.geteuid?.()) throw error;
       if (!is_stopped) throw new PauseNeeded();
-      fd = this.#openDenied(node, path, Number(stats.mode) & MODE_BITS);
-      file.state = 'unknown';
+      fd = this.#openDenied(file, path, Number(stats.mode) & MODE_BITS);
+      entry.state = 'unknown';
       // Otherwise the restored mode would leave a racy stamp, and every cut would read the file again.
       if (this.#abilities.timestamps === 'coarse') awaitTick();
     }
@@ -270,24 +270,24 @@ export class OpenFiles {
   }
 
   /** Probes a file that is about to be compared. Returns false if `fd` is another file. */
-  #prepare(node: Node, file: OpenFile, fd: number, is_stopped: boolean): boolean {
+  #prepare(file: LocalFile, entry: OpenFile, fd: number, is_stopped: boolean): boolean {
     const now_ns = this.#now_ns;
-    const was_closed = file.state === 'closed';
-    const stats = file.state === 'open' ? fstatSync(fd, { bigint: true }) : this.#probe(node, file, fd);
+    const was_closed = entry.state === 'closed';
+    const stats = entry.state === 'open' ? fstatSync(fd, { bigint: true }) : this.#probe(file, entry, fd);
     // The stopped program cannot have mapped the file since `closeUnmapped`.
-    if (was_closed && is_stopped && file.state === 'leased') file.state = 'closed';
-    if (stats === undefined || identityOf(stats) !== node.identity) return false;
+    if (was_closed && is_stopped && entry.state === 'leased') entry.state = 'closed';
+    if (stats === undefined || identityOf(stats) !== file.identity) return false;
     // Otherwise the stamp must remain older than the reading of the mappings.
-    if (file.state === 'closed' || is_stopped) this.#setStamp(node, file, stats, now_ns);
+    if (entry.state === 'closed' || is_stopped) this.#setStamp(file, entry, stats, now_ns);
     return true;
   }
 
   /** Opens the node's own file although its mode denies that. The stopped program cannot see the change. */
-  #openDenied(node: Node, path: string, mode: number): number | undefined {
+  #openDenied(file: LocalFile, path: string, mode: number): number | undefined {
     chmodSync(raw(path), mode | OWNER_READ);
     try {
       const fd = openFile(path);
-      if (fd !== undefined) this.#tree.watches.add(node, fd);
+      if (fd !== undefined) this.#tree.watches.add(file, fd);
       return fd;
     } finally {
       chmodSync(raw(path), mode);
@@ -295,25 +295,25 @@ export class OpenFiles {
   }
 
   /** D2: returns a file that may have changed since its stamp was taken. `isProven` excuses a racy stamp. */
-  findChanged(except: Node | undefined, isProven: (node: Node) => boolean): Node | undefined {
+  findChanged(except: LocalFile | undefined, isProven: (file: LocalFile) => boolean): LocalFile | undefined {
     const tree = this.#tree;
-    for (const node of this.#files.keys()) {
-      const path = node === except ? undefined : tree.pathOf(node);
+    for (const file of this.#files.keys()) {
+      const path = file === except ? undefined : tree.pathOf(file);
       if (path === undefined) continue;
-      const stats = accessing(path, () => tree.locate(node))?.stats;
-      if (stats === undefined || stampOf(stats) !== node.stamp || (this.isRacy(node) && !isProven(node)))
-        return node;
+      const stats = accessing(path, () => tree.locate(file))?.stats;
+      if (stats === undefined || stampOf(stats) !== file.stamp || (this.isRacy(file) && !isProven(file)))
+        return file;
     }
     return undefined;
   }
 
   /** The event of a close precedes the end of the write access, so a failed probe is repeated now and then. */
   probeAgain(): void {
-    for (const file of this.#files.values()) if (file.state === 'open') file.state = 'unknown';
+    for (const entry of this.#files.values()) if (entry.state === 'open') entry.state = 'unknown';
   }
 
-  forget(node: Node): void {
-    this.#files.delete(node);
+  forget(file: LocalFile): void {
+    this.#files.delete(file);
   }
 }
 

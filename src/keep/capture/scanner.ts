@@ -22,7 +22,7 @@ import {
   typeOf,
   unlessGone,
 } from '../fs/paths.js';
-import type { Link, Node, Tree } from '../fs/tree.js';
+import type { Link, LocalFile, Tree } from '../fs/tree.js';
 
 export interface ScannerOptions {
   readonly tree: Tree;
@@ -43,11 +43,11 @@ export function attributesOf(type: FileType, stats: BigIntStats, target = ''): A
 export class Scanner {
   readonly #options: ScannerOptions;
   /** The changes since the last commit: names by directory, attributes, and nodes that have lost a name. */
-  readonly names = new Map<Node, Set<string>>();
-  readonly attributes = new Map<Node, Attributes>();
-  readonly unlinked = new Set<Node>();
-  /** The directories that need `awaitRenames`, even if the round that found this is interrupted. */
-  protected readonly has_lost_names = new WeakSet<Node>();
+  readonly names = new Map<LocalFile, Set<string>>();
+  readonly attributes = new Map<LocalFile, Attributes>();
+  readonly unlinked = new Set<LocalFile>();
+  /** The directories that need `awaitRenames`, even if the attempt that found this is interrupted. */
+  protected readonly has_lost_names = new WeakSet<LocalFile>();
 
   constructor(options: ScannerOptions) {
     this.#options = options;
@@ -56,8 +56,8 @@ export class Scanner {
   /** Examines the changed names. A directory that has moved is examined once its new name is known. */
   *scan(): Work {
     const { tree } = this.#options;
-    // A program that keeps changing names must not prevent the end of the round.
-    const visited = new Set<Node>();
+    // A program that keeps changing names must not prevent the end of the attempt.
+    const visited = new Set<LocalFile>();
     for (let has_progress = true; has_progress;) {
       has_progress = false;
       for (const directory of new Set([...tree.unlisted, ...tree.dirty_names.keys()])) {
@@ -74,7 +74,7 @@ export class Scanner {
    * Returns false if the directory is not at its path. D3: its names are examined through a descriptor, so a
    * concurrent rename of an ancestor cannot make them appear deleted.
    */
-  *#visit(directory: Node): Work<boolean> {
+  *#visit(directory: LocalFile): Work<boolean> {
     const { tree } = this.#options;
     const path = tree.pathOf(directory);
     if (path === undefined) return false;
@@ -92,7 +92,7 @@ export class Scanner {
   }
 
   /** D3: the watch precedes the listing, so that no new name is missed. */
-  #list(directory: Node, fd: number): void {
+  #list(directory: LocalFile, fd: number): void {
     const { tree } = this.#options;
     tree.watches.add(directory, fd);
     const names = list(`/proc/self/fd/${fd}`);
@@ -101,7 +101,7 @@ export class Scanner {
     for (const name of [...names, ...(directory.entries?.keys() ?? [])]) tree.markName(directory, name);
   }
 
-  *#examineAll(directory: Node, fd: number): Work {
+  *#examineAll(directory: LocalFile, fd: number): Work {
     const { tree } = this.#options;
     const names = tree.dirty_names.get(directory) ?? new Map<string, boolean>();
     for (const name of Array.from(names.keys())) {
@@ -141,12 +141,12 @@ export class Scanner {
     // Only a bind mount can show the root below itself.
     if (known === tree.root)
       throw new KeepError('unsupported', `${shown(path)} is a mount point. Unmount it`);
-    const node = known ?? tree.add(newId(link, path, type), stats);
-    const is_moved = known !== undefined && directory.entries?.get(name) !== node;
-    this.setName(directory, name, node);
-    if (type === 'symlink') this.#readLink(node, path, handle, stats);
-    else if (is_moved && tree.ignore.is_anchored) tree.markSubtree(node);
-    else if (is_moved) this.#markLongPaths(node, path.length);
+    const file = known ?? tree.add(newId(link, path, type), stats);
+    const is_moved = known !== undefined && directory.entries?.get(name) !== file;
+    this.setName(directory, name, file);
+    if (type === 'symlink') this.#readLink(file, path, handle, stats);
+    else if (is_moved && tree.ignore.is_anchored) tree.markSubtree(file);
+    else if (is_moved) this.#markLongPaths(file, path.length);
   }
 
   /** A wal-index has no watch. If it outlives its WAL, it becomes an ordinary file that the program may overwrite. */
@@ -159,14 +159,14 @@ export class Scanner {
   protected noteFile(link: Link, path: string, stats: BigIntStats, has_event: boolean): void {
     const { tree, newId, onNewFile } = this.#options;
     const known = tree.byStats(stats);
-    const node = known ?? tree.add(newId(link, path, 'file'), stats);
-    this.setName(link.directory, link.name, node);
-    if (known === undefined || has_event || node.stamp !== stampOf(stats)) tree.dirty_files.add(node);
+    const file = known ?? tree.add(newId(link, path, 'file'), stats);
+    this.setName(link.directory, link.name, file);
+    if (known === undefined || has_event || file.stamp !== stampOf(stats)) tree.dirty_files.add(file);
     if (known === undefined) onNewFile(stats);
   }
 
   /** Marks the names below a directory that its move has put beyond PATH_MAX. */
-  #markLongPaths(top: Node, top_length: number): void {
+  #markLongPaths(top: LocalFile, top_length: number): void {
     const lengths = new Map([[top, top_length]]);
     for (const [directory, parent_length] of lengths) {
       for (const [name, child] of directory.entries ?? []) {
@@ -177,27 +177,27 @@ export class Scanner {
     }
   }
 
-  #readLink(node: Node, path: string, handle: string, stats: BigIntStats): void {
+  #readLink(file: LocalFile, path: string, handle: string, stats: BigIntStats): void {
     const { tree, onOutsideLink } = this.#options;
     try {
       const target = readlinkSync(raw(handle), 'latin1');
-      this.attributes.set(node, attributesOf('symlink', stats, target));
-      node.stamp = stampOf(stats);
+      this.attributes.set(file, attributesOf('symlink', stats, target));
+      file.stamp = stampOf(stats);
       if (!isWithin(resolve(dirname(path), target), tree.path)) onOutsideLink(path, target);
     } catch (error) {
-      // If the link was removed or replaced, the event for that invalidates this round.
+      // If the link was removed or replaced, the event for that invalidates this attempt.
       if (!isGone(error) && !hasCode(error, 'EINVAL')) throw error;
     }
   }
 
-  protected setName(directory: Node, name: string, node: Node | undefined): void {
+  protected setName(directory: LocalFile, name: string, file: LocalFile | undefined): void {
     const { tree } = this.#options;
-    if (directory.entries?.get(name) === node) return;
-    for (const link of node?.type === 'directory' ? node.links : []) {
+    if (directory.entries?.get(name) === file) return;
+    for (const link of file?.type === 'directory' ? file.links : []) {
       this.setName(link.directory, link.name, undefined);
       tree.markName(link.directory, link.name);
     }
-    const before = tree.setName(directory, name, node);
+    const before = tree.setName(directory, name, file);
     this.names.set(directory, (this.names.get(directory) ?? new Set<string>()).add(name));
     if (before === undefined) return;
     this.unlinked.add(before);
@@ -207,7 +207,7 @@ export class Scanner {
 
 /**
  * A rename is visible before its events are queued, but holds the locks of both directories until they are.
- * Reading a directory takes its lock, so the round learns where a file has moved before it counts as deleted.
+ * Reading a directory takes its lock, so the attempt learns where a file has moved before it counts as deleted.
  */
 export function awaitRenames(fd: number): void {
   const entries = unlessGone(() => opendirSync(`/proc/self/fd/${fd}`, { bufferSize: 1 }));

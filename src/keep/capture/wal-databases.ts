@@ -1,12 +1,12 @@
 import type { Abilities } from '../fs/file-system.js';
-import type { Node, Tree } from '../fs/tree.js';
+import type { LocalFile, Tree } from '../fs/tree.js';
 import { WalDelta } from './wal-delta.js';
 import { WalTracker } from './wal-tracker.js';
 
 /** A file and the file next to it whose name has the suffix `-wal`. Each has only one name. */
 export interface Database {
-  readonly main: Node;
-  readonly wal: Node;
+  readonly main: LocalFile;
+  readonly wal: LocalFile;
   readonly tracker: WalTracker;
   readonly delta: WalDelta;
 }
@@ -18,16 +18,16 @@ export class Databases {
   readonly #tree: Tree;
   readonly #abilities: Abilities;
   /** By their WAL. */
-  readonly #known = new Map<Node, Database>();
+  readonly #known = new Map<LocalFile, Database>();
 
   constructor(tree: Tree, abilities: Abilities) {
     this.#tree = tree;
     this.#abilities = abilities;
   }
 
-  /** Returns the database whose main file or WAL `node` is. */
-  of(node: Node): Database | undefined {
-    const [link] = node.links;
+  /** Returns the database whose main file or WAL `file` is. */
+  of(file: LocalFile): Database | undefined {
+    const [link] = file.links;
     if (link === undefined) return undefined;
     const { directory, name } = link;
     const main_name = name.endsWith(SUFFIX) ? name.slice(0, -SUFFIX.length) : name;
@@ -41,15 +41,15 @@ export class Databases {
     return database;
   }
 
-  /** A writer has closed `node`, or events for it may be missing. */
-  noteClose(node: Node): void {
-    const database = this.of(node);
-    if (database?.main === node) database.tracker.noteClose();
+  /** A writer has closed `file`, or events for it may be missing. */
+  noteClose(file: LocalFile): void {
+    const database = this.of(file);
+    if (database?.main === file) database.tracker.noteClose();
   }
 
   /** Makes the next comparisons of a database and its WAL full ones. */
-  forget(node: Node): void {
-    this.#known.delete(this.of(node)?.wal ?? node);
+  forget(file: LocalFile): void {
+    this.#known.delete(this.of(file)?.wal ?? file);
   }
 
   /** Called for each valid cut. */
@@ -61,6 +61,6 @@ export class Databases {
   }
 }
 
-function isSingleFile(node: Node | undefined): node is Node {
-  return node?.type === 'file' && node.links.length === 1;
+function isSingleFile(file: LocalFile | undefined): file is LocalFile {
+  return file?.type === 'file' && file.links.length === 1;
 }

@@ -41,7 +41,7 @@ import {
 } from '../fs/paths.js';
 import type { KnownFiles } from '../fs/state-directory.js';
 import { dropSuperJournal, interruptedJournals } from './super-journals.js';
-import type { Node, Tree } from '../fs/tree.js';
+import type { LocalFile, Tree } from '../fs/tree.js';
 import { isEntryError, Unmovable, UnmovableError } from './unmovable.js';
 
 export interface CheckoutOptions {
@@ -83,11 +83,11 @@ export class Checkout {
   /** What was moved to the work directory because its name is gone, by its path there. */
   readonly #parked = new Map<string, Origin>();
   /** The directories that changed while the node was not watching. They may have come from elsewhere. */
-  readonly #foreign = new WeakSet<Node>();
-  readonly #judged = new WeakSet<Node>();
-  readonly #parked_at = new Map<Node, string>();
+  readonly #foreign = new WeakSet<LocalFile>();
+  readonly #judged = new WeakSet<LocalFile>();
+  readonly #parked_at = new Map<LocalFile, string>();
   /** The nodes that have lost a name. */
-  readonly #unlinked = new Set<Node>();
+  readonly #unlinked = new Set<LocalFile>();
   /** Advances only when a name is used, so that a repeated failure has the same message. */
   #serial = Date.now() * 1_000;
   /** The first entry that this pass could not update. The pass continues with the others. */
@@ -127,10 +127,10 @@ export class Checkout {
       if (directory !== undefined) tree.markName(directory, name, true);
     }
     for (const [id, before] of commit.inodes) {
-      const node = tree.byId(id);
-      if (node?.type === 'file' && before !== undefined) this.#writer.changed(node, before, commit);
-      else if (node?.type === 'directory') tree.unlisted.add(node);
-      else if (node !== undefined) tree.markLinks(node);
+      const file = tree.byId(id);
+      if (file?.type === 'file' && before !== undefined) this.#writer.changed(file, before, commit);
+      else if (file?.type === 'directory') tree.unlisted.add(file);
+      else if (file !== undefined) tree.markLinks(file);
     }
     if (commit.has_settings) tree.markSubtree(tree.root);
   }
@@ -146,13 +146,13 @@ export class Checkout {
       this.#parked.delete(path);
     }
     this.#parked_at.clear();
-    for (const node of this.#unlinked) if (node.links.length === 0) tree.forget(node);
+    for (const file of this.#unlinked) if (file.links.length === 0) tree.forget(file);
     this.#unlinked.clear();
-    for (const node of Array.from(tree.dirty_files)) {
+    for (const file of Array.from(tree.dirty_files)) {
       try {
-        yield* this.#updateFile(node);
+        yield* this.#updateFile(file);
       } catch (error) {
-        this.#recover(node.links[0]?.directory ?? tree.root, error);
+        this.#recover(file.links[0]?.directory ?? tree.root, error);
       }
       yield;
     }
@@ -169,28 +169,28 @@ export class Checkout {
   }
 
   /** Handles an error inside `directory`, by regaining access to it or by replacing it for the next pass. */
-  #recover(directory: Node, error: unknown): void {
+  #recover(directory: LocalFile, error: unknown): void {
     if (!isEntryError(error)) throw error;
     const found = error instanceof UnmovableError ? undefined : this.#unmovable.nearestReachable(directory);
     if (found === undefined) {
       this.#failure ??= error;
       return;
     }
-    const { node, path, stats } = found;
+    const { file, path, stats } = found;
     // A replacement would have this owner, which on some file systems is not the node's user.
     const user = lstat(this.#options.work_path)?.uid ?? 0n;
     if (user !== 0n && user !== stats.uid) {
-      if (node !== this.#tree.root && this.#unmovable.rename(path)) return this.#replace(node);
+      if (file !== this.#tree.root && this.#unmovable.rename(path)) return this.#replace(file);
     } else if ((Number(stats.mode) & OWNER_ACCESS) !== OWNER_ACCESS && tryGrantAccess(path, stats))
-      return void this.#tree.unlisted.add(node);
+      return void this.#tree.unlisted.add(file);
     this.#failure ??= new UnmovableError(path, error);
   }
 
   /** Updates the marked names of a directory, and then the directories that it has gained. */
-  *#updateBelow(top: Node): Work {
+  *#updateBelow(top: LocalFile): Work {
     const tree = this.#tree;
     for (const pending = [top]; pending.length > 0;) {
-      const directory = pending.pop() as Node;
+      const directory = pending.pop() as LocalFile;
       try {
         if (tree.unlisted.has(directory)) this.#list(directory);
       } catch (error) {
@@ -218,15 +218,15 @@ export class Checkout {
   }
 
   /** Returns the path of a directory that is where the store has it. Any other is moved or removed first. */
-  #pathIfInPlace(directory: Node): string | undefined {
-    for (let node = directory; node !== this.#tree.root;) {
-      const [link] = node.links;
+  #pathIfInPlace(directory: LocalFile): string | undefined {
+    for (let file = directory; file !== this.#tree.root;) {
+      const [link] = file.links;
       if (link === undefined) return undefined;
-      if (this.#store.table.child(link.directory.id, link.name) !== node.id) {
-        this.#tree.markLinks(node);
+      if (this.#store.table.child(link.directory.id, link.name) !== file.id) {
+        this.#tree.markLinks(file);
         return undefined;
       }
-      node = link.directory;
+      file = link.directory;
     }
     const path = this.#tree.locate(directory)?.path;
     if (path === undefined && directory === this.#tree.root)
@@ -235,7 +235,7 @@ export class Checkout {
     return path;
   }
 
-  #list(directory: Node): void {
+  #list(directory: LocalFile): void {
     const tree = this.#tree;
     const [path, inode] = [this.#pathIfInPlace(directory), this.#store.table.get(directory.id)];
     if (path === undefined || inode === undefined) return;
@@ -246,7 +246,7 @@ export class Checkout {
     tree.unlisted.delete(directory);
   }
 
-  #setMode(directory: Node, mode: number): void {
+  #setMode(directory: LocalFile, mode: number): void {
     const found = this.#tree.locate(directory);
     if (found === undefined || (Number(found.stats.mode) & PERMISSION_BITS) === mode) return;
     try {
@@ -257,7 +257,7 @@ export class Checkout {
     }
   }
 
-  #updateName(directory: Node, name: string, path: string): void {
+  #updateName(directory: LocalFile, name: string, path: string): void {
     const tree = this.#tree;
     const id = this.#store.table.child(directory.id, name) ?? 0;
     const inode = this.#store.table.get(id);
@@ -266,15 +266,15 @@ export class Checkout {
     if (tree.isIgnored(path, inode?.type)) return;
     const stats = lstat(path);
     if (stats !== undefined && inode === undefined && typeOf(stats) === undefined) return;
-    let node = stats && inode && this.#recognize(path, stats, id, inode);
+    let file = stats && inode && this.#recognize(path, stats, id, inode);
     // The node's own files are below this name, whatever the log has there.
-    if (node === undefined && stats !== undefined && tree.ignore.protects(path.slice(tree.path.length + 1)))
+    if (file === undefined && stats !== undefined && tree.ignore.protects(path.slice(tree.path.length + 1)))
       return;
     // A replicated file may take the name of an ignored directory, whose contents exist only here.
     const is_foreign =
       this.#foreign.has(directory) ||
       (stats !== undefined && (this.#isForeign(stats) || tree.isIgnored(path, typeOf(stats))));
-    if (node === undefined && stats !== undefined) {
+    if (file === undefined && stats !== undefined) {
       const cause = this.#tryEvict(path, stats, { relative: path.slice(tree.path.length), is_foreign });
       if (cause !== undefined) {
         const identity = identityOf(stats);
@@ -285,20 +285,20 @@ export class Checkout {
         this.#unmovable.leave({ directory, name }, path, stats, cause);
       }
     }
-    if (node?.type === 'directory' && !this.#judged.has(node) && is_foreign) this.#foreign.add(node);
-    node ??= inode && (this.#reuse(path, id, inode) ?? this.#create(path, id, inode));
-    for (const link of node?.type === 'directory' ? node.links : [])
+    if (file?.type === 'directory' && !this.#judged.has(file) && is_foreign) this.#foreign.add(file);
+    file ??= inode && (this.#reuse(path, id, inode) ?? this.#create(path, id, inode));
+    for (const link of file?.type === 'directory' ? file.links : [])
       tree.setName(link.directory, link.name, undefined);
-    tree.setName(directory, name, node);
-    if (node?.type === 'file') {
+    tree.setName(directory, name, file);
+    if (file?.type === 'file') {
       // The capture needs these watches, and adding them at the promotion would delay it.
-      tree.watches.add(node, path);
-      tree.dirty_files.add(node);
-    } else if (node !== undefined) this.#judged.add(node);
+      tree.watches.add(file, path);
+      tree.dirty_files.add(file);
+    } else if (file !== undefined) this.#judged.add(file);
   }
 
   /** A program can create a name beyond PATH_MAX with a relative path. It is reached through its directory. */
-  #updateLongName(directory: Node, name: string, parent: string): void {
+  #updateLongName(directory: LocalFile, name: string, parent: string): void {
     const [tree, path] = [this.#tree, `${parent}/${name}`];
     const inode = this.#store.table.get(this.#store.table.child(directory.id, name) ?? 0);
     if (inode !== undefined && !tree.isIgnored(path, inode.type))
@@ -322,13 +322,13 @@ export class Checkout {
 
   /** The checkout's own changes also move a directory's ctime, so a known one retains its first verdict. */
   #isForeign(stats: BigIntStats): boolean {
-    const node = stats.isDirectory() ? this.#tree.byStats(stats) : undefined;
-    if (node !== undefined && this.#judged.has(node)) return this.#foreign.has(node);
+    const file = stats.isDirectory() ? this.#tree.byStats(stats) : undefined;
+    if (file !== undefined && this.#judged.has(file)) return this.#foreign.has(file);
     return !this.#options.displaced.wasWatched(stats);
   }
 
   /** Returns the node for what is at `path`, if that can serve as inode `id`. */
-  #recognize(path: string, stats: BigIntStats, id: number, inode: Inode): Node | undefined {
+  #recognize(path: string, stats: BigIntStats, id: number, inode: Inode): LocalFile | undefined {
     const tree = this.#tree;
     if (typeOf(stats) !== inode.type || !hasTarget(path, inode)) return undefined;
     const present = tree.byStats(stats);
@@ -342,22 +342,22 @@ export class Checkout {
 
   /** Returns the replicated contents that a file is proven to have. */
   #contentAt(stats: BigIntStats): string | undefined {
-    const node = this.#tree.byStats(stats);
-    const [stamp, content] = node
-      ? [node.stamp, node.content]
+    const file = this.#tree.byStats(stats);
+    const [stamp, content] = file
+      ? [file.stamp, file.content]
       : (this.#options.known.get(identityOf(stats))?.split(' ') ?? []);
     return stamp === stampOf(stats) ? content : undefined;
   }
 
   /** Returns where a node is now: in the directory, or parked. */
-  #whereIs(node: Node): string | undefined {
-    const parents = node.links.map(({ directory, name }) => {
+  #whereIs(file: LocalFile): string | undefined {
+    const parents = file.links.map(({ directory, name }) => {
       const parent = directory === this.#tree.root ? this.#tree.path : this.#whereIs(directory);
       return parent === undefined ? undefined : `${parent}/${name}`;
     });
-    return [...parents, this.#parked_at.get(node)].find((path) => {
+    return [...parents, this.#parked_at.get(file)].find((path) => {
       const stats = path === undefined ? undefined : lstat(path);
-      return stats !== undefined && identityOf(stats) === node.identity;
+      return stats !== undefined && identityOf(stats) === file.identity;
     });
   }
 
@@ -376,8 +376,8 @@ export class Checkout {
 
   /** Empties a path. What the store still has under another name is parked, so that a rename copies nothing. */
   #evict(path: string, stats: BigIntStats, origin: Origin): void {
-    const node = this.#tree.byStats(stats);
-    const is_wanted = node !== undefined && this.#store.table.get(node.id) !== undefined;
+    const file = this.#tree.byStats(stats);
+    const is_wanted = file !== undefined && this.#store.table.get(file.id) !== undefined;
     if (!stats.isDirectory() && (!is_wanted || this.#contentAt(stats) === undefined)) {
       try {
         return this.#remove(path, stats, origin);
@@ -391,7 +391,7 @@ export class Checkout {
     this.#changeName(stats, () => renameSync(raw(path), raw(to)), to);
     this.#serial++;
     this.#parked.set(to, origin);
-    if (node !== undefined) this.#parked_at.set(node, to);
+    if (file !== undefined) this.#parked_at.set(file, to);
   }
 
   /** Deletes a file only if it is proven to have replicated contents, or holds no data. */
@@ -404,39 +404,39 @@ export class Checkout {
 
   /** Adding or removing a name changes a file's stamp, which must not count as a write. */
   #changeName(stats: BigIntStats, change: () => void, to?: string): void {
-    const node = this.#tree.byStats(stats);
-    const is_proven = node?.type !== 'directory' && node?.stamp === stampOf(stats);
-    if (node?.content === undefined) this.#options.displaced.noteRenamed(stats);
+    const file = this.#tree.byStats(stats);
+    const is_proven = file?.type !== 'directory' && file?.stamp === stampOf(stats);
+    if (file?.content === undefined) this.#options.displaced.noteRenamed(stats);
     change();
-    const path = node !== undefined && is_proven ? (to ?? this.#whereIs(node)) : undefined;
+    const path = file !== undefined && is_proven ? (to ?? this.#whereIs(file)) : undefined;
     const after = path === undefined ? undefined : lstat(path);
-    if (node !== undefined && after !== undefined && equalsIgnoringCtime(stampOf(after), node.stamp))
-      node.stamp = stampOf(after);
+    if (file !== undefined && after !== undefined && equalsIgnoringCtime(stampOf(after), file.stamp))
+      file.stamp = stampOf(after);
   }
 
   /** Moves or links the existing node of an inode to `path`. */
-  #reuse(path: string, id: number, inode: Inode): Node | undefined {
-    const node = this.#tree.byId(id);
-    if (node === undefined) return undefined;
-    const from = this.#whereIs(node);
+  #reuse(path: string, id: number, inode: Inode): LocalFile | undefined {
+    const file = this.#tree.byId(id);
+    if (file === undefined) return undefined;
+    const from = this.#whereIs(file);
     const stats = from === undefined || !hasTarget(from, inode) ? undefined : lstat(from);
     if (from === undefined || stats === undefined) {
-      this.#replace(node);
+      this.#replace(file);
       return undefined;
     }
     try {
-      if (node.type === 'directory') renameSync(raw(from), raw(path));
+      if (file.type === 'directory') renameSync(raw(from), raw(path));
       else this.#changeName(stats, () => linkSync(raw(from), raw(path)), path);
     } catch (error) {
       if (!isEntryError(error)) throw error;
-      this.#replace(node);
+      this.#replace(file);
       return undefined;
     }
-    if (node.type === 'directory' && this.#tree.ignore.is_anchored) this.#tree.markSubtree(node);
-    return node;
+    if (file.type === 'directory' && this.#tree.ignore.is_anchored) this.#tree.markSubtree(file);
+    return file;
   }
 
-  #create(path: string, id: number, { type, target }: Inode): Node {
+  #create(path: string, id: number, { type, target }: Inode): LocalFile {
     if (type === 'directory') mkdirSync(raw(path), OWNER_ACCESS);
     else if (type === 'symlink') symlinkSync(raw(target), raw(path));
     else closeSync(openSync(raw(path), 'wx', 0o600));
@@ -449,22 +449,22 @@ export class Checkout {
     // The file system may have reused the number of an inode that was deleted within the same clock tick.
     const stale = this.#tree.byStats(stats);
     if (stale !== undefined) this.#drop(stale);
-    const node = this.#tree.add(id, stats);
-    if (type === 'file') this.#writer.created(node);
-    else if (type === 'symlink') node.content = MIXED;
-    return node;
+    const file = this.#tree.add(id, stats);
+    if (type === 'file') this.#writer.created(file);
+    else if (type === 'symlink') file.content = MIXED;
+    return file;
   }
 
-  #drop(node: Node): void {
-    this.#tree.markLinks(node);
-    this.#tree.forget(node);
+  #drop(file: LocalFile): void {
+    this.#tree.markLinks(file);
+    this.#tree.forget(file);
   }
 
   /** Makes the next pass remove a node and create its inode again. */
-  #replace(node: Node): void {
-    this.#tree.unbind(node);
-    this.#tree.markLinks(node);
-    this.#unlinked.add(node);
+  #replace(file: LocalFile): void {
+    this.#tree.unbind(file);
+    this.#tree.markLinks(file);
+    this.#unlinked.add(file);
   }
 
   /** Gives the node access to a directory that it is about to remove. A mounted volume is never touched. */
@@ -506,27 +506,27 @@ export class Checkout {
     yield;
   }
 
-  *#updateFile(node: Node): Work {
+  *#updateFile(file: LocalFile): Work {
     const { dirty_files } = this.#tree;
-    if (!dirty_files.delete(node) || node.id === 0) return;
+    if (!dirty_files.delete(file) || file.id === 0) return;
     let is_done = false;
     try {
       // A file whose directory is about to move is updated afterwards.
-      const has_moved = node.links.some(({ directory }) => this.#tree.dirty_names.has(directory));
-      if (has_moved && this.#tree.locate(node) === undefined) return;
-      const { content } = node;
-      if (!(yield* this.#writer.update(node))) this.#replace(node);
-      else if (content !== undefined && content !== node.content) this.#removeIgnoredJournals(node);
+      const has_moved = file.links.some(({ directory }) => this.#tree.dirty_names.has(directory));
+      if (has_moved && this.#tree.locate(file) === undefined) return;
+      const { content } = file;
+      if (!(yield* this.#writer.update(file))) this.#replace(file);
+      else if (content !== undefined && content !== file.content) this.#removeIgnoredJournals(file);
       is_done = true;
     } finally {
-      if (!is_done) dirty_files.add(node);
+      if (!is_done) dirty_files.add(file);
     }
   }
 
   /** A primary of 0.4.0 may ignore the journals of a database. Local ones would corrupt its new contents. */
-  #removeIgnoredJournals(node: Node): void {
+  #removeIgnoredJournals(file: LocalFile): void {
     const tree = this.#tree;
-    const database = tree.ignore.splits_databases ? tree.pathOf(node) : undefined;
+    const database = tree.ignore.splits_databases ? tree.pathOf(file) : undefined;
     if (database === undefined || database.length - database.lastIndexOf('/') > MAX_DATABASE_NAME_BYTES)
       return;
     for (const path of [`${database}-wal`, `${database}-journal`]) {
@@ -538,37 +538,37 @@ export class Checkout {
 
   /** D10: compares one file with the store, whose contents were just verified, and replaces it if it differs. */
   *audit(id: number): Work {
-    const node = this.#tree.byId(id);
-    const path = node && this.#tree.pathOf(node);
-    if (node === undefined || path === undefined) return;
-    if (!(yield* needsReplacement(path, this.#store, id, () => this.#writer.isCurrent(node)))) return;
-    if (this.#tree.locate(node) === undefined) return;
+    const file = this.#tree.byId(id);
+    const path = file && this.#tree.pathOf(file);
+    if (file === undefined || path === undefined) return;
+    if (!(yield* needsReplacement(path, this.#store, id, () => this.#writer.isCurrent(file)))) return;
+    if (this.#tree.locate(file) === undefined) return;
     this.#options.log(
       'warn',
       'keep-damaged',
       `${shown(path)} is unreadable or differs from the replica; replacing it`,
     );
-    node.content = undefined;
-    this.#replace(node);
+    file.content = undefined;
+    this.#replace(file);
   }
 
   /** Prepares the journals, the modes of the directories and the unmovable entries for the program and the capture. */
   restrict(): void {
     this.#unmovable.markAll();
     for (const id of interruptedJournals(this.#store)) {
-      const node = this.#tree.byId(id);
-      const found = node && this.#tree.locate(node);
+      const file = this.#tree.byId(id);
+      const found = file && this.#tree.locate(file);
       if (found !== undefined) dropSuperJournal(found.path);
     }
-    const restricted: [Node, number][] = [];
+    const restricted: [LocalFile, number][] = [];
     for (const [id, { type, mode }] of this.#store.table.all()) {
-      const node = type === 'directory' && (mode & OWNER_ACCESS) !== OWNER_ACCESS && this.#tree.byId(id);
-      if (node) restricted.push([node, mode]);
+      const file = type === 'directory' && (mode & OWNER_ACCESS) !== OWNER_ACCESS && this.#tree.byId(id);
+      if (file) restricted.push([file, mode]);
     }
     // A parent's mode can make its children unreachable.
-    const lengthOf = ([node]: [Node, number]): number => this.#tree.pathOf(node)?.length ?? 0;
-    for (const [node, mode] of restricted.sort((a, b) => lengthOf(b) - lengthOf(a)))
-      this.#setMode(node, mode);
+    const lengthOf = ([file]: [LocalFile, number]): number => this.#tree.pathOf(file)?.length ?? 0;
+    for (const [file, mode] of restricted.sort((a, b) => lengthOf(b) - lengthOf(a)))
+      this.#setMode(file, mode);
   }
 }
 

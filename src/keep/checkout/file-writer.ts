@@ -18,7 +18,7 @@ import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
 import { contentOf, MIXED, needsReplacement } from '../fs/compare.js';
 import { openFile, readAt, stampOf } from '../fs/paths.js';
-import type { Node, Tree } from '../fs/tree.js';
+import type { LocalFile, Tree } from '../fs/tree.js';
 
 /** How a local file differs from the store: the pieces in `offsets`, and everything from `from` on. */
 interface Delta {
@@ -40,9 +40,9 @@ const present = Buffer.allocUnsafeSlow(PATCH_BYTES);
 export class FileWriter {
   readonly #tree: Tree;
   readonly #store: Store;
-  readonly #deltas = new WeakMap<Node, Delta>();
+  readonly #deltas = new WeakMap<LocalFile, Delta>();
   /** The files whose attributes the file system has rounded. Setting them again would never end. */
-  readonly #rounded = new WeakSet<Node>();
+  readonly #rounded = new WeakSet<LocalFile>();
 
   constructor(tree: Tree, store: Store) {
     this.#tree = tree;
@@ -50,100 +50,100 @@ export class FileWriter {
   }
 
   /** The checkout has created this file, which is empty. */
-  created(node: Node): void {
-    node.content = MIXED;
-    this.#deltas.set(node, { from: 0, offsets: new Set(), is_empty: false });
-    this.#tree.dirty_files.add(node);
+  created(file: LocalFile): void {
+    file.content = MIXED;
+    this.#deltas.set(file, { from: 0, offsets: new Set(), is_empty: false });
+    this.#tree.dirty_files.add(file);
   }
 
   /** A commit has changed a file that was `before`. */
-  changed(node: Node, before: Inode, commit: Commit): void {
-    this.#tree.dirty_files.add(node);
-    this.#rounded.delete(node);
-    if (node.content !== contentOf(node.id, before) && !this.#deltas.has(node)) return;
-    const delta = this.#deltas.get(node) ?? { from: Infinity, offsets: new Set<number>(), is_empty: false };
-    delta.from = Math.min(delta.from, before.size, this.#store.table.get(node.id)?.size ?? 0);
+  changed(file: LocalFile, before: Inode, commit: Commit): void {
+    this.#tree.dirty_files.add(file);
+    this.#rounded.delete(file);
+    if (file.content !== contentOf(file.id, before) && !this.#deltas.has(file)) return;
+    const delta = this.#deltas.get(file) ?? { from: Infinity, offsets: new Set<number>(), is_empty: false };
+    delta.from = Math.min(delta.from, before.size, this.#store.table.get(file.id)?.size ?? 0);
     delta.is_empty = false;
-    for (const [start, end] of commit.overwrites.get(node.id) ?? [])
+    for (const [start, end] of commit.overwrites.get(file.id) ?? [])
       for (let at = start - (start % PATCH_BYTES); at < end; at += PATCH_BYTES) delta.offsets.add(at);
-    this.#deltas.set(node, delta);
+    this.#deltas.set(file, delta);
   }
 
   /** Whether the file is known to equal the store. */
-  isCurrent(node: Node): boolean {
-    const inode = this.#store.table.get(node.id);
-    return inode !== undefined && !this.#deltas.has(node) && node.content === contentOf(node.id, inode);
+  isCurrent(file: LocalFile): boolean {
+    const inode = this.#store.table.get(file.id);
+    return inode !== undefined && !this.#deltas.has(file) && file.content === contentOf(file.id, inode);
   }
 
   /** Returns false if the file must be replaced instead. */
-  *update(node: Node): Work<boolean> {
-    const found = this.#tree.locate(node);
-    const inode = this.#store.table.get(node.id);
+  *update(file: LocalFile): Work<boolean> {
+    const found = this.#tree.locate(file);
+    const inode = this.#store.table.get(file.id);
     if (found === undefined || inode === undefined) return false;
     const { path, stats } = found;
-    if (stampOf(stats) !== node.stamp) {
-      node.stamp = stampOf(stats);
-      node.content = undefined;
-      this.#deltas.delete(node);
-      this.#rounded.delete(node);
+    if (stampOf(stats) !== file.stamp) {
+      file.stamp = stampOf(stats);
+      file.content = undefined;
+      this.#deltas.delete(file);
+      this.#rounded.delete(file);
     }
-    if (node.content === undefined && !(yield* this.#compare(node, path, stats, inode))) return false;
+    if (file.content === undefined && !(yield* this.#compare(file, path, stats, inode))) return false;
     // D9: a write would also change a hard link outside the directory.
-    if (stats.nlink > node.links.length) return false;
-    if (this.#deltas.has(node)) return yield* this.#write(node, path, constants.O_RDWR);
-    if (!this.isCurrent(node)) return false;
+    if (stats.nlink > file.links.length) return false;
+    if (this.#deltas.has(file)) return yield* this.#write(file, path, constants.O_RDWR);
+    if (!this.isCurrent(file)) return false;
     return (
       hasAttributes(stats, inode) ||
-      this.#rounded.has(node) ||
-      (yield* this.#write(node, path, constants.O_RDONLY))
+      this.#rounded.has(file) ||
+      (yield* this.#write(file, path, constants.O_RDONLY))
     );
   }
 
   /** D8: a file with an unknown history is reused only if it compares equal. */
-  *#compare(node: Node, path: string, stats: BigIntStats, inode: Inode): Work<boolean> {
-    const content = contentOf(node.id, inode);
+  *#compare(file: LocalFile, path: string, stats: BigIntStats, inode: Inode): Work<boolean> {
+    const content = contentOf(file.id, inode);
     try {
-      if (Number(stats.size) !== inode.size || (yield* needsReplacement(path, this.#store, node.id)))
+      if (Number(stats.size) !== inode.size || (yield* needsReplacement(path, this.#store, file.id)))
         return false;
     } catch (error) {
       if (hasCode(error, 'EACCES')) return false;
       throw error;
     }
-    const after = this.#tree.locate(node);
-    if (after === undefined || stampOf(after.stats) !== node.stamp) return false;
-    node.content = content;
+    const after = this.#tree.locate(file);
+    if (after === undefined || stampOf(after.stats) !== file.stamp) return false;
+    file.content = content;
     return true;
   }
 
-  *#write(node: Node, path: string, flags: number): Work<boolean> {
+  *#write(file: LocalFile, path: string, flags: number): Work<boolean> {
     const fd = unlessDenied(() => openFile(path, flags));
     if (fd === undefined) return false;
     try {
-      return node.is(fstatSync(fd, { bigint: true })) && (yield* this.#writeOpen(node, fd));
+      return file.is(fstatSync(fd, { bigint: true })) && (yield* this.#writeOpen(file, fd));
     } finally {
       closeSync(fd);
     }
   }
 
   /** After an error the file is MIXED and has no delta, so the next pass replaces it. */
-  *#writeOpen(node: Node, fd: number): Work<boolean> {
-    const delta = this.#deltas.get(node);
+  *#writeOpen(file: LocalFile, fd: number): Work<boolean> {
+    const delta = this.#deltas.get(file);
     // The store may change during the copy. Those changes are collected for the next update.
     const next: Delta = { from: Infinity, offsets: new Set(), is_empty: true };
     let is_written = false;
     try {
-      this.#deltas.set(node, next);
-      node.content = MIXED;
-      if (delta !== undefined) yield* this.#copy(node.id, fd, delta);
-      const inode = this.#store.table.get(node.id);
+      this.#deltas.set(file, next);
+      file.content = MIXED;
+      if (delta !== undefined) yield* this.#copy(file.id, fd, delta);
+      const inode = this.#store.table.get(file.id);
       if (inode === undefined) return false;
-      if (next.is_empty) node.content = contentOf(node.id, inode);
+      if (next.is_empty) file.content = contentOf(file.id, inode);
       is_written = !next.is_empty || unlessDenied(() => setAttributes(fd, inode)) === true;
-      if (next.is_empty && !hasAttributes(fstatSync(fd, { bigint: true }), inode)) this.#rounded.add(node);
+      if (next.is_empty && !hasAttributes(fstatSync(fd, { bigint: true }), inode)) this.#rounded.add(file);
       return is_written;
     } finally {
-      if (next.is_empty || !is_written) this.#deltas.delete(node);
-      node.stamp = stampOf(fstatSync(fd, { bigint: true }));
+      if (next.is_empty || !is_written) this.#deltas.delete(file);
+      file.stamp = stampOf(fstatSync(fd, { bigint: true }));
     }
   }
 

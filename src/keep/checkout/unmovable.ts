@@ -4,7 +4,7 @@ import { errorCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { UNMOVABLE_PREFIX } from '../fs/ignore.js';
 import { identityOf, lstat, openFile, raw, shown } from '../fs/paths.js';
-import type { Link, Node, Tree } from '../fs/tree.js';
+import type { Link, LocalFile, Tree } from '../fs/tree.js';
 
 /** The errors that concern one entry, and not the volume. */
 const ENTRY_ERRORS = new Set(['EACCES', 'EPERM', 'EBUSY', 'EXDEV', 'ENAMETOOLONG']);
@@ -85,12 +85,12 @@ export class Unmovable {
       if (this.#tree.has(directory)) this.#tree.markName(directory, name, true);
   }
 
-  /** Returns the nearest directory at or above `node` whose own path is accessible. */
-  nearestReachable(node: Node): { node: Node; path: string; stats: BigIntStats } | undefined {
-    for (let next: Node | undefined = node; next !== undefined; next = next.links[0]?.directory) {
+  /** Returns the nearest directory at or above `file` whose own path is accessible. */
+  nearestReachable(file: LocalFile): { file: LocalFile; path: string; stats: BigIntStats } | undefined {
+    for (let next: LocalFile | undefined = file; next !== undefined; next = next.links[0]?.directory) {
       try {
         const found = this.#tree.locate(next);
-        return found && { node: next, ...found };
+        return found && { file: next, ...found };
       } catch (error) {
         if (!isEntryError(error)) throw error;
       }

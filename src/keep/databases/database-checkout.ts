@@ -28,7 +28,7 @@ import { FileWriter } from '../checkout/file-writer.js';
 import type { Updater } from '../checkout/follower.js';
 import { equalsIgnoringCtime, identityOf, shown, stampOf, toBytePath } from '../fs/paths.js';
 import type { KnownFiles, MarkerWriter } from '../fs/state-directory.js';
-import type { Node } from '../fs/tree.js';
+import type { LocalFile } from '../fs/tree.js';
 
 export interface DatabaseCheckoutOptions {
   readonly tree: DatabaseTree;
@@ -44,7 +44,7 @@ interface DatabaseFile {
   readonly suffix: Suffix;
   readonly path: string;
   readonly id: number | undefined;
-  readonly local: { readonly node: Node; readonly stats: BigIntStats } | undefined;
+  readonly local: { readonly file: LocalFile; readonly stats: BigIntStats } | undefined;
 }
 
 /**
@@ -60,7 +60,7 @@ export class DatabaseCheckout implements Updater {
   /** The status of the first main file that was found at each path, whose owner the next one gets. */
   readonly #found: (BigIntStats | undefined)[] = [];
   /** The files that were found, and have been neither compared nor written since. */
-  readonly #uncompared = new WeakSet<Node>();
+  readonly #uncompared = new WeakSet<LocalFile>();
   has_all_names = false;
 
   constructor(options: DatabaseCheckoutOptions) {
@@ -85,8 +85,8 @@ export class DatabaseCheckout implements Updater {
   onCommit(commit: Commit): void {
     if (commit.names.length > 0) this.retryUnmovable();
     for (const [id, before] of commit.inodes) {
-      const node = this.#tree.byId(id);
-      if (node?.type === 'file' && before !== undefined) this.#writer.changed(node, before, commit);
+      const file = this.#tree.byId(id);
+      if (file?.type === 'file' && before !== undefined) this.#writer.changed(file, before, commit);
     }
   }
 
@@ -113,12 +113,12 @@ export class DatabaseCheckout implements Updater {
   *#updateDatabase(number: number, lock: DatabaseLock): Work {
     const examineAll = (): DatabaseFile[] => SUFFIXES.map((suffix) => this.#examine(number, suffix));
     try {
-      if (examineAll().every((file) => this.#isCurrent(file))) {
-        for (const { local } of examineAll()) if (local !== undefined) yield* this.#update(local.node);
+      if (examineAll().every((slot) => this.#isCurrent(slot))) {
+        for (const { local } of examineAll()) if (local !== undefined) yield* this.#update(local.file);
         return;
       }
       lock.excludeOthers();
-      for (const file of examineAll()) yield* this.#compare(file);
+      for (const slot of examineAll()) yield* this.#compare(slot);
       const unproven = examineAll().flatMap(({ local }) => (local && !isProven(local) ? local.stats : []));
       if (unproven.length > 0) yield* this.#displace(number, unproven);
       for (const suffix of SUFFIXES) yield* this.#write(number, suffix, lock);
@@ -131,51 +131,51 @@ export class DatabaseCheckout implements Updater {
   #examine(number: number, suffix: Suffix): DatabaseFile {
     const [tree, name] = [this.#tree, nameOf(number, suffix)];
     const [stats, id] = [tree.examine(name), inodeOfDatabase(this.#store, number, suffix)];
-    const file = { suffix, path: (tree.databases[number] ?? '') + suffix, id };
+    const slot = { suffix, path: (tree.databases[number] ?? '') + suffix, id };
     const before = tree.root.entries?.get(name);
     const is_same = before?.is(stats) === true && stats !== undefined;
     // A reader that runs as root gives the WAL the owner that it already has.
     if (is_same && suffix === '-wal' && equalsIgnoringCtime(stampOf(stats), before.stamp))
       before.stamp = stampOf(stats);
     const is_unchanged = is_same && before.stamp === stampOf(stats);
-    if (is_unchanged && before.id === (id ?? 0)) return { ...file, local: { node: before, stats } };
-    for (const node of [before, stats && tree.byStats(stats)]) if (node !== undefined) tree.forget(node);
-    if (stats === undefined) return { ...file, local: undefined };
+    if (is_unchanged && before.id === (id ?? 0)) return { ...slot, local: { file: before, stats } };
+    for (const file of [before, stats && tree.byStats(stats)]) if (file !== undefined) tree.forget(file);
+    if (stats === undefined) return { ...slot, local: undefined };
     if (suffix === '') this.#found[number] ??= stats;
-    const node = this.#add(name, id ?? 0, stats);
-    node.content = is_unchanged ? before.content : this.#knownContent(stats);
-    this.#uncompared.add(node);
-    return { ...file, local: { node, stats } };
+    const file = this.#add(name, id ?? 0, stats);
+    file.content = is_unchanged ? before.content : this.#knownContent(stats);
+    this.#uncompared.add(file);
+    return { ...slot, local: { file, stats } };
   }
 
   #knownContent(stats: BigIntStats): string | undefined {
     const [stamp, content] = this.#options.known.get(identityOf(stats))?.split(' ') ?? [];
     if (stamp !== stampOf(stats)) return undefined;
     // The databases of changesets have no versions.
-    return this.#store.has_tree ? content : MIXED;
+    return this.#store.has_root ? content : MIXED;
   }
 
-  #add(name: string, id: number, stats: BigIntStats): Node {
+  #add(name: string, id: number, stats: BigIntStats): LocalFile {
     const tree = this.#tree;
-    const node = tree.add(id, stats);
-    tree.setName(tree.root, name, node);
-    tree.watches.add(node, tree.pathOf(node) ?? '', true);
-    return node;
+    const file = tree.add(id, stats);
+    tree.setName(tree.root, name, file);
+    tree.watches.add(file, tree.pathOf(file) ?? '', true);
+    return file;
   }
 
   #isCurrent({ id, local }: DatabaseFile): boolean {
-    return local === undefined ? id === undefined : this.#writer.isCurrent(local.node);
+    return local === undefined ? id === undefined : this.#writer.isCurrent(local.file);
   }
 
   /** D8: a file with an unknown history is reused only if it compares equal. */
-  *#compare(file: DatabaseFile): Work {
-    const { id = 0, local } = file;
+  *#compare(slot: DatabaseFile): Work {
+    const { id = 0, local } = slot;
     const inode = this.#store.table.get(id);
-    if (local === undefined || !this.#uncompared.delete(local.node) || this.#isCurrent(file)) return;
+    if (local === undefined || !this.#uncompared.delete(local.file) || this.#isCurrent(slot)) return;
     if (inode?.size !== Number(local.stats.size)) return;
     const content = contentOf(id, inode);
-    if (!(yield* needsReplacement(this.#tree.pathOf(local.node) ?? '', this.#store, id)))
-      local.node.content = content;
+    if (!(yield* needsReplacement(this.#tree.pathOf(local.file) ?? '', this.#store, id)))
+      local.file.content = content;
   }
 
   /** Empties the path of a database. `unproven` are its files that may have other contents than the log. */
@@ -199,7 +199,7 @@ export class DatabaseCheckout implements Updater {
     const [main, wal, journal] = examineAll();
     const versions = (): string =>
       JSON.stringify(
-        examineAll().map(({ id = 0, local }) => [id, contents.get(id)?.version, local?.node.stamp]),
+        examineAll().map(({ id = 0, local }) => [id, contents.get(id)?.version, local?.file.stamp]),
       );
     const has_staged = [main?.id, wal?.id].some(
       (id = 0) => contents.sizeOf(id) !== (table.get(id)?.size ?? 0),
@@ -218,55 +218,55 @@ export class DatabaseCheckout implements Updater {
 
   *#write(number: number, suffix: Suffix, lock: DatabaseLock): Work {
     const { id, local } = this.#examine(number, suffix);
-    if (local?.node.content !== undefined && id !== undefined && (yield* this.#writer.update(local.node)))
+    if (local?.file.content !== undefined && id !== undefined && (yield* this.#writer.update(local.file)))
       return;
     // The file may have changed during the update.
-    const file = this.#examine(number, suffix);
-    if (file.local !== undefined) {
-      if (!isProven(file.local)) {
+    const slot = this.#examine(number, suffix);
+    if (slot.local !== undefined) {
+      if (!isProven(slot.local)) {
         this.retryUnmovable();
         return;
       }
-      unlinkSync(file.path);
-      this.#tree.forget(file.local.node);
+      unlinkSync(slot.path);
+      this.#tree.forget(slot.local.file);
     }
-    if (file.id === undefined) return;
-    const node = this.#create(number, file, file.id);
+    if (slot.id === undefined) return;
+    const file = this.#create(number, slot, slot.id);
     lock.excludeOthers();
-    yield* this.#update(node);
+    yield* this.#update(file);
   }
 
   /** A file that cannot be updated is replaced by the next pass. */
-  *#update(node: Node): Work {
-    if (yield* this.#writer.update(node)) return;
-    node.content &&= MIXED;
+  *#update(file: LocalFile): Work {
+    if (yield* this.#writer.update(file)) return;
+    file.content &&= MIXED;
     this.retryUnmovable();
   }
 
-  #create(number: number, { path, suffix }: DatabaseFile, id: number): Node {
+  #create(number: number, { path, suffix }: DatabaseFile, id: number): LocalFile {
     closeSync(openSync(path, 'wx', 0o600));
     // A program that root starts may switch to another user, who must be able to write the file.
     const { uid, gid } = this.#found[number] ?? statSync(dirname(path));
     if (process.getuid?.() === 0) lchownSync(path, Number(uid), Number(gid));
-    const node = this.#add(nameOf(number, suffix), id, statSync(path, { bigint: true }));
-    this.#writer.created(node);
-    return node;
+    const file = this.#add(nameOf(number, suffix), id, statSync(path, { bigint: true }));
+    this.#writer.created(file);
+    return file;
   }
 
   /** D10: compares one file with the store, whose contents were just verified, and replaces it if it differs. */
   *audit(id: number): Work {
-    const node = this.#tree.byId(id);
-    const path = node && this.#tree.pathOf(node);
-    if (node === undefined || path === undefined) return;
-    if (!(yield* needsReplacement(path, this.#store, id, () => this.#writer.isCurrent(node)))) return;
-    const stats = this.#tree.locate(node)?.stats;
-    if (stats === undefined || stampOf(stats) !== node.stamp) return;
+    const file = this.#tree.byId(id);
+    const path = file && this.#tree.pathOf(file);
+    if (file === undefined || path === undefined) return;
+    if (!(yield* needsReplacement(path, this.#store, id, () => this.#writer.isCurrent(file)))) return;
+    const stats = this.#tree.locate(file)?.stats;
+    if (stats === undefined || stampOf(stats) !== file.stamp) return;
     this.#options.log(
       'warn',
       'keep-damaged',
       `${shown(path)} is unreadable or differs from the replica; replacing it`,
     );
-    node.content = undefined;
+    file.content = undefined;
     this.retryUnmovable();
   }
 
@@ -277,13 +277,13 @@ export class DatabaseCheckout implements Updater {
       this.#locks[number]?.excludeOthers();
       rmSync(`${path}-shm`, { force: true });
       dropSuperJournal(toBytePath(`${path}-journal`));
-      const node = tree.root.entries?.get(String(number));
-      if (this.#store.has_tree || node === undefined) continue;
+      const file = tree.root.entries?.get(String(number));
+      if (this.#store.has_root || file === undefined) continue;
       // The capture must find the databases of changesets, to give them their names and modes.
       chmodSync(path, Number(this.#found[number]?.mode ?? modes[number] ?? 0o600) & PERMISSION_BITS);
-      tree.forget(node);
+      tree.forget(file);
     }
-    if (!this.#store.has_tree) this.retryUnmovable();
+    if (!this.#store.has_root) this.retryUnmovable();
   }
 
   close(): void {
@@ -291,6 +291,6 @@ export class DatabaseCheckout implements Updater {
   }
 }
 
-function isProven({ node, stats }: NonNullable<DatabaseFile['local']>): boolean {
-  return node.content !== undefined || stats.size === 0n;
+function isProven({ file, stats }: NonNullable<DatabaseFile['local']>): boolean {
+  return file.content !== undefined || stats.size === 0n;
 }

@@ -4,7 +4,7 @@ import type { DatabaseTree } from './database-tree.js';
 import { Location } from '../capture/location.js';
 import { shown, toBytePath } from '../fs/paths.js';
 import { PinnedDatabase } from './pinned-database.js';
-import type { Node } from '../fs/tree.js';
+import type { LocalFile } from '../fs/tree.js';
 import type { CaptureFilter } from '../capture/capture-filter.js';
 import { DatabaseScanner } from './database-scanner.js';
 import type { Scanner, ScannerOptions } from '../capture/scanner.js';
@@ -78,7 +78,7 @@ export class DatabaseFilter implements CaptureFilter {
     });
   }
 
-  /** Call before the first round of each cut. */
+  /** Call before the first attempt of each cut. */
   beginCut(): void {
     for (const pin of this.pins) pin.beginCut();
   }
@@ -87,10 +87,10 @@ export class DatabaseFilter implements CaptureFilter {
    * Call when a cut is valid, before its commit. Throws a KeepError that ends the epoch if a pinned database was
    * replaced or overwritten, because its WAL would then be applied to other contents.
    */
-  endCut(isChanged: (node: Node) => boolean): void {
+  endCut(isChanged: (file: LocalFile) => boolean): void {
     for (const [number, pin] of this.pins.entries()) {
-      const node = this.tree.root.entries?.get(String(number));
-      pin.endCut(node?.identity, node !== undefined && isChanged(node));
+      const file = this.tree.root.entries?.get(String(number));
+      pin.endCut(file?.identity, file !== undefined && isChanged(file));
     }
   }
 

@@ -5,7 +5,7 @@ import { layoutPatterns, nameOf, SUFFIXES } from '../store/database-layout.js';
 import { IgnoreRules } from '../fs/ignore.js';
 import { IN } from '../fs/inotify.js';
 import { lstat, shown, toBytePath } from '../fs/paths.js';
-import { Node, Tree } from '../fs/tree.js';
+import { LocalFile, Tree } from '../fs/tree.js';
 
 const USE_EVENTS = IN.modify | IN.close_write | IN.create;
 
@@ -17,8 +17,8 @@ export class DatabaseTree extends Tree {
   /** The byte path of each name. */
   readonly paths: ReadonlyMap<string, string>;
   /** The directories of the databases by their byte paths. They are watched, but are not part of the tree. */
-  readonly directories = new Map<string, Node>();
-  readonly #names = new Map<Node, Map<string, string>>();
+  readonly directories = new Map<string, LocalFile>();
+  readonly #names = new Map<LocalFile, Map<string, string>>();
   /** The positions of the databases that a connection has opened or written. The caller clears it. */
   used = new Set<number>();
 
@@ -46,7 +46,7 @@ export class DatabaseTree extends Tree {
       const stats = lstat(dirname(path));
       if (stats?.isDirectory() !== true)
         throw new KeepError('missing', `${shown(dirname(path))} is not a directory`);
-      const directory = this.directories.get(dirname(path)) ?? new Node(0, stats);
+      const directory = this.directories.get(dirname(path)) ?? new LocalFile(0, stats);
       this.directories.set(dirname(path), directory);
       const names = this.#names.get(directory) ?? new Map<string, string>();
       this.#names.set(directory, names.set(basename(path), name));
@@ -61,13 +61,13 @@ export class DatabaseTree extends Tree {
     return [super.identity, ...places].join('\0');
   }
 
-  override pathOf(node: Node): string | undefined {
-    return node === this.root ? this.path : this.paths.get(node.links[0]?.name ?? '');
+  override pathOf(file: LocalFile): string | undefined {
+    return file === this.root ? this.path : this.paths.get(file.links[0]?.name ?? '');
   }
 
   /** Returns the path of a directory that is no longer the watched one. */
   findReplaced(): string | undefined {
-    for (const [path, node] of this.directories) if (!node.is(lstat(path))) return path;
+    for (const [path, file] of this.directories) if (!file.is(lstat(path))) return path;
     return undefined;
   }
 
@@ -94,13 +94,13 @@ export class DatabaseTree extends Tree {
     return `${dev}/`;
   }
 
-  protected override note(node: Node | undefined, mask: number, local_name: string): void {
-    const names = node && this.#names.get(node);
-    const name = names === undefined ? node?.links[0]?.name : names.get(local_name);
+  protected override note(file: LocalFile | undefined, mask: number, local_name: string): void {
+    const names = file && this.#names.get(file);
+    const name = names === undefined ? file?.links[0]?.name : names.get(local_name);
     // Every connection in WAL mode opens the WAL for writing. `paxosd copy` does that only with the main file.
     if (name !== undefined && (mask & (name.includes('-') ? USE_EVENTS : IN.modify)) !== 0)
       this.used.add(Number.parseInt(name, 10));
-    if (names === undefined) return super.note(node, mask, local_name);
+    if (names === undefined) return super.note(file, mask, local_name);
     if (local_name === '') this.unlisted.add(this.root);
     else if (name === undefined) return;
     else this.markName(this.root, name, true);

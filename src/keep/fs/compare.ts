@@ -7,10 +7,10 @@ import type { Inode } from '../store/inode-table.js';
 import type { Store } from '../store/store.js';
 import { openFile, readAt } from './paths.js';
 
-/** The `Node.content` of a file that has only replicated bytes, but not those of one version. */
+/** The `LocalFile.content` of a file that has only replicated bytes, but not those of one version. */
 export const MIXED = 'mixed';
 
-/** Identifies the committed contents of a file in one cluster. See `Node.content`. */
+/** Identifies the committed contents of a file in one cluster. See `LocalFile.content`. */
 export function contentOf(id: number, { version, size }: Inode): string {
   return [id, version, size].join('/');
 }

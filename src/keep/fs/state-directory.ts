@@ -16,7 +16,7 @@ import { linesOf, piecesOf } from '../common/lines.js';
 import { isMountPoint } from '../sqlite/paths.js';
 import { flushFile, flushFiles, flushFileSync } from '../store/flush.js';
 import { isGone, raw, unlessGone } from './paths.js';
-import type { Node, Tree } from './tree.js';
+import type { LocalFile, Tree } from './tree.js';
 
 /** The name of the state directory if it is inside the replicated directory. */
 export const INNER_STATE = '.paxosd';
@@ -203,13 +203,13 @@ export class MarkerWriter {
   }
 }
 
-/** D8: the files that were equal to replicated contents. Maps an identity to the stamp and `Node.content`. */
+/** D8: the files that were equal to replicated contents. Maps an identity to the stamp and `LocalFile.content`. */
 export type KnownFiles = Map<string, string>;
 
-export function addKnownFiles(known: KnownFiles, tree: Tree, isProven: (node: Node) => boolean): void {
-  for (const node of tree.nodes)
-    if (node.content !== undefined && isProven(node))
-      known.set(node.identity, `${node.stamp} ${node.content}`);
+export function addKnownFiles(known: KnownFiles, tree: Tree, isProven: (file: LocalFile) => boolean): void {
+  for (const file of tree.files)
+    if (file.content !== undefined && isProven(file))
+      known.set(file.identity, `${file.stamp} ${file.content}`);
 }
 
 /** Adds the saved files that are not in `known`. */
@@ -248,24 +248,24 @@ export function resetState(state_path: string): void {
 export async function saveKnownFiles(
   state_path: string,
   tree: Tree,
-  isProven: (node: Node) => boolean,
+  isProven: (file: LocalFile) => boolean,
   flushed_ms: number,
   isRevoked: () => boolean,
 ): Promise<void> {
-  const unflushed: Node[] = [];
+  const unflushed: LocalFile[] = [];
   function* lines(): Generator<string> {
-    for (const node of tree.nodes) {
-      if (node.content === undefined || !isProven(node)) continue;
-      const ctime_ms = Number(node.stamp.slice(node.stamp.lastIndexOf('/') + 1)) / 1e6;
-      if (node.type === 'file' && ctime_ms >= flushed_ms) unflushed.push(node);
-      yield `${node.identity} ${node.stamp} ${node.content}`;
+    for (const file of tree.files) {
+      if (file.content === undefined || !isProven(file)) continue;
+      const ctime_ms = Number(file.stamp.slice(file.stamp.lastIndexOf('/') + 1)) / 1e6;
+      if (file.type === 'file' && ctime_ms >= flushed_ms) unflushed.push(file);
+      yield `${file.identity} ${file.stamp} ${file.content}`;
     }
   }
   const draft = join(state_path, 'known.new');
   await rm(draft, { force: true });
   await writeFile(draft, piecesOf(lines()), { flag: 'wx', mode: 0o600 });
   // Opening every file would overflow the inotify queue.
-  await flushFiles(state_path, unflushed, (node) => raw(tree.pathOf(node) ?? ''), true);
+  await flushFiles(state_path, unflushed, (file) => raw(tree.pathOf(file) ?? ''), true);
   await flushFile(draft);
   if (!isRevoked()) renameSync(draft, join(state_path, 'known'));
 }

@@ -8,26 +8,26 @@ import { identityOf, isRealDirectory, lstat, shown, stampOf, testBirthTimes, typ
 import { Watches } from './watches.js';
 
 /** A file, directory or link in the local directory, as last seen. */
-export class Node {
+export class LocalFile {
   /** Its inode in the store; 0 if it has none. */
   id: number;
   readonly type: FileType;
   readonly identity: string;
-  readonly entries: Map<string, Node> | undefined;
+  readonly entries: Map<string, LocalFile> | undefined;
   stamp: string;
   /** Identifies the replicated contents that the file had at `stamp`; undefined if that is not known. */
   content: string | undefined;
   /** The number of its inotify watch; 0 if it has none. */
   watch = 0;
   /** A single name is stored without an array, which would double the size of most nodes. */
-  #parent: Node | readonly Link[] = NO_LINKS;
+  #parent: LocalFile | readonly Link[] = NO_LINKS;
   #name = '';
 
   constructor(id: number, stats: BigIntStats) {
     this.id = id;
     this.type = typeOf(stats) ?? 'file';
     this.identity = identityOf(stats);
-    this.entries = this.type === 'directory' ? new Map<string, Node>() : undefined;
+    this.entries = this.type === 'directory' ? new Map<string, LocalFile>() : undefined;
     this.stamp = stampOf(stats);
   }
 
@@ -36,7 +36,7 @@ export class Node {
   }
 
   get links(): readonly Link[] {
-    return this.#parent instanceof Node ? [{ directory: this.#parent, name: this.#name }] : this.#parent;
+    return this.#parent instanceof LocalFile ? [{ directory: this.#parent, name: this.#name }] : this.#parent;
   }
 
   set links(links: readonly Link[]) {
@@ -47,7 +47,7 @@ export class Node {
 }
 
 export interface Link {
-  readonly directory: Node;
+  readonly directory: LocalFile;
   readonly name: string;
 }
 
@@ -63,24 +63,24 @@ const MAX_DEPTH = 2_048;
 export class Tree {
   /** The byte path of the directory, with links resolved. */
   readonly path: string;
-  readonly root: Node;
+  readonly root: LocalFile;
   readonly device: bigint;
   ignore: IgnoreRules;
-  readonly #by_identity = new Map<string, Node>();
+  readonly #by_identity = new Map<string, LocalFile>();
   /** The result of `scopeOf` for each node that has one. */
-  readonly #scopes = new WeakMap<Node, string>();
-  readonly #by_id = new Map<number, Node>();
+  readonly #scopes = new WeakMap<LocalFile, string>();
+  readonly #by_id = new Map<number, LocalFile>();
   /** The names to examine in each directory. The value is true if an event concerned the name. */
-  readonly dirty_names = new Map<Node, Map<string, boolean>>();
-  readonly dirty_files = new Set<Node>();
+  readonly dirty_names = new Map<LocalFile, Map<string, boolean>>();
+  readonly dirty_files = new Set<LocalFile>();
   /** The directories that must be watched and listed again. */
-  readonly unlisted = new Set<Node>();
-  readonly watches: Watches<Node>;
+  readonly unlisted = new Set<LocalFile>();
+  readonly watches: Watches<LocalFile>;
   /**
    * Collected only for a capture: the files that were opened, with true for those that a writer has closed or
    * whose events may be missing.
    */
-  opened: Map<Node, boolean> | undefined;
+  opened: Map<LocalFile, boolean> | undefined;
   /** Set when events were lost. */
   has_overflowed = false;
   /** Called for each event that may be a change, with false if it concerns an ignored path. */
@@ -95,7 +95,7 @@ export class Tree {
     this.ignore = ignore;
     this.device = stats.dev;
     this.root = this.add(ROOT, stats);
-    this.watches = new Watches((node, mask, name) => this.note(node, mask, name));
+    this.watches = new Watches((file, mask, name) => this.note(file, mask, name));
   }
 
   /** Changes if the paths lead to other files than those that a marker covers. */
@@ -107,15 +107,15 @@ export class Tree {
     return this.#by_identity.size;
   }
 
-  get nodes(): MapIterator<Node> {
+  get files(): MapIterator<LocalFile> {
     return this.#by_identity.values();
   }
 
-  byId(id: number): Node | undefined {
+  byId(id: number): LocalFile | undefined {
     return this.#by_id.get(id);
   }
 
-  byStats(stats: BigIntStats): Node | undefined {
+  byStats(stats: BigIntStats): LocalFile | undefined {
     return this.#by_identity.get(this.scopeOf(stats) + identityOf(stats));
   }
 
@@ -124,49 +124,49 @@ export class Tree {
     return '';
   }
 
-  #keyOf(node: Node): string {
-    return (this.#scopes.get(node) ?? '') + node.identity;
+  #keyOf(file: LocalFile): string {
+    return (this.#scopes.get(file) ?? '') + file.identity;
   }
 
-  has(node: Node): boolean {
-    return this.#by_identity.get(this.#keyOf(node)) === node;
+  has(file: LocalFile): boolean {
+    return this.#by_identity.get(this.#keyOf(file)) === file;
   }
 
   /** Adds a node without a name. A directory is listed later. */
-  add(id: number, stats: BigIntStats): Node {
-    const node = new Node(id, stats);
+  add(id: number, stats: BigIntStats): LocalFile {
+    const file = new LocalFile(id, stats);
     const scope = this.scopeOf(stats);
-    if (scope !== '') this.#scopes.set(node, scope);
-    this.#by_identity.set(this.#keyOf(node), node);
-    this.#by_id.set(id, node);
-    if (node.type === 'directory') this.unlisted.add(node);
-    return node;
+    if (scope !== '') this.#scopes.set(file, scope);
+    this.#by_identity.set(this.#keyOf(file), file);
+    this.#by_id.set(id, file);
+    if (file.type === 'directory') this.unlisted.add(file);
+    return file;
   }
 
   /** Separates a node from its inode in the store. */
-  unbind(node: Node): void {
-    if (this.#by_id.get(node.id) === node) this.#by_id.delete(node.id);
-    node.id = 0;
+  unbind(file: LocalFile): void {
+    if (this.#by_id.get(file.id) === file) this.#by_id.delete(file.id);
+    file.id = 0;
   }
 
   /** Sets or removes a name, and returns the node that it referred to before. */
-  setName(directory: Node, name: string, node: Node | undefined): Node | undefined {
+  setName(directory: LocalFile, name: string, file: LocalFile | undefined): LocalFile | undefined {
     const before = directory.entries?.get(name);
-    if (before === node) return before;
+    if (before === file) return before;
     if (before !== undefined)
       before.links = before.links.filter((link) => link.directory !== directory || link.name !== name);
-    if (node === undefined) directory.entries?.delete(name);
+    if (file === undefined) directory.entries?.delete(name);
     else {
-      directory.entries?.set(name, node);
-      node.links = node.links.concat({ directory, name });
+      directory.entries?.set(name, file);
+      file.links = file.links.concat({ directory, name });
     }
     return before;
   }
 
   /** Removes a node, and the descendants that have no other name. */
-  forget(node: Node, onForgotten?: (node: Node) => void): void {
-    for (const pending = [node]; pending.length > 0;) {
-      const next = pending.pop() as Node;
+  forget(file: LocalFile, onForgotten?: (file: LocalFile) => void): void {
+    for (const pending = [file]; pending.length > 0;) {
+      const next = pending.pop() as LocalFile;
       if (!this.has(next)) continue;
       for (const { directory, name } of next.links) this.setName(directory, name, undefined);
       for (const [name, child] of next.entries ?? []) {
@@ -183,9 +183,9 @@ export class Tree {
   }
 
   /** Returns the path relative to the root, with a leading slash; undefined if the node is unreachable. */
-  relativePath(node: Node): string | undefined {
-    if (node === this.root) return '';
-    for (const first of node.links) {
+  relativePath(file: LocalFile): string | undefined {
+    if (file === this.root) return '';
+    for (const first of file.links) {
       let path = '';
       let link: Link | undefined = first;
       for (let depth = 0; link !== undefined && depth < MAX_DEPTH; depth++) {
@@ -197,16 +197,16 @@ export class Tree {
     return undefined;
   }
 
-  pathOf(node: Node): string | undefined {
-    const relative = this.relativePath(node);
+  pathOf(file: LocalFile): string | undefined {
+    const relative = this.relativePath(file);
     return relative === undefined ? undefined : this.path + relative;
   }
 
   /** Returns the node's path and status, if it is still at that path. */
-  locate(node: Node): { readonly path: string; readonly stats: BigIntStats } | undefined {
-    const path = this.pathOf(node);
+  locate(file: LocalFile): { readonly path: string; readonly stats: BigIntStats } | undefined {
+    const path = this.pathOf(file);
     const stats = path === undefined ? undefined : lstat(path);
-    return path !== undefined && stats !== undefined && identityOf(stats) === node.identity
+    return path !== undefined && stats !== undefined && identityOf(stats) === file.identity
       ? { path, stats }
       : undefined;
   }
@@ -218,17 +218,17 @@ export class Tree {
     );
   }
 
-  markName(directory: Node, name: string, has_event = false): void {
+  markName(directory: LocalFile, name: string, has_event = false): void {
     const names = this.dirty_names.get(directory) ?? new Map<string, boolean>();
     this.dirty_names.set(directory, names.set(name, has_event || names.get(name) === true));
   }
 
-  markLinks(node: Node): void {
-    for (const { directory, name } of node.links) this.markName(directory, name);
+  markLinks(file: LocalFile): void {
+    for (const { directory, name } of file.links) this.markName(directory, name);
   }
 
   /** Schedules a directory and all directories below it to be listed again. */
-  markSubtree(top: Node): void {
+  markSubtree(top: LocalFile): void {
     const directories = new Set([top]);
     for (const directory of directories) {
       this.unlisted.add(directory);
@@ -237,24 +237,24 @@ export class Tree {
   }
 
   /** The files whose changes cause no event. */
-  unwatchedFiles(): Node[] {
-    return [...this.nodes].filter(({ type, watch }) => type === 'file' && watch === 0);
+  unwatchedFiles(): LocalFile[] {
+    return [...this.files].filter(({ type, watch }) => type === 'file' && watch === 0);
   }
 
-  protected note(node: Node | undefined, mask: number, name: string): void {
-    if (node === undefined) this.#noteOverflow();
-    else if (node.entries !== undefined) this.onEvent(this.#noteName(node, mask, name));
-    else if (mask === IN.open) this.opened?.set(node, this.opened.get(node) === true);
+  protected note(file: LocalFile | undefined, mask: number, name: string): void {
+    if (file === undefined) this.#noteOverflow();
+    else if (file.entries !== undefined) this.onEvent(this.#noteName(file, mask, name));
+    else if (mask === IN.open) this.opened?.set(file, this.opened.get(file) === true);
     else {
       const is_write = (mask & (IN.modify | IN.attrib)) !== 0;
-      if (is_write || this.opened === undefined) this.dirty_files.add(node);
-      else this.opened.set(node, true);
+      if (is_write || this.opened === undefined) this.dirty_files.add(file);
+      else this.opened.set(file, true);
       this.onEvent(true);
     }
   }
 
   /** Returns false for an ignored path. */
-  #noteName(directory: Node, mask: number, name: string): boolean {
+  #noteName(directory: LocalFile, mask: number, name: string): boolean {
     const child = directory.entries?.get(name);
     // An event does not report the type, so a name that is ignored only as a directory must be examined.
     if (
@@ -275,7 +275,7 @@ export class Tree {
   #noteOverflow(): void {
     this.has_overflowed = true;
     this.markSubtree(this.root);
-    for (const node of this.nodes) if (node.type === 'file') this.opened?.set(node, true);
+    for (const file of this.files) if (file.type === 'file') this.opened?.set(file, true);
     this.onEvent(true);
   }
 

@@ -29,24 +29,24 @@ class WatchLimitError extends KeepError {
 }
 
 /** The inotify watches of a tree. A directory must have one; a file without one is only slower (D3). */
-export class Watches<Node extends Watched> {
+export class Watches<LocalFile extends Watched> {
   readonly #queue: Inotify;
-  readonly #nodes = new Map<number, Node>();
-  readonly #onEvent: (node: Node | undefined, mask: number, name: string) => void;
+  readonly #files = new Map<number, LocalFile>();
+  readonly #onEvent: (file: LocalFile | undefined, mask: number, name: string) => void;
   /** `fs.inotify.max_user_watches`, and the number of watches from which files get none. */
   limit = Infinity;
   #budget = Infinity;
   /** Whether a file is unchanged and has no writer, so that it needs its watch least. */
-  isIdle: (node: Node) => boolean = () => true;
+  isIdle: (file: LocalFile) => boolean = () => true;
 
-  /** `node` is undefined after an overflow. Every watch that ends, except by `remove`, causes `IN.ignored`. */
-  constructor(onEvent: (node: Node | undefined, mask: number, name: string) => void) {
+  /** `file` is undefined after an overflow. Every watch that ends, except by `remove`, causes `IN.ignored`. */
+  constructor(onEvent: (file: LocalFile | undefined, mask: number, name: string) => void) {
     this.#onEvent = onEvent;
     try {
       this.#queue = new Inotify((watch, mask, name) => {
-        const node = this.#nodes.get(watch);
-        if (node !== undefined && (mask & IN.ignored) !== 0) this.#end(node);
-        else if (node !== undefined || (mask & IN.overflow) !== 0) onEvent(node, mask, name);
+        const file = this.#files.get(watch);
+        if (file !== undefined && (mask & IN.ignored) !== 0) this.#end(file);
+        else if (file !== undefined || (mask & IN.overflow) !== 0) onEvent(file, mask, name);
       });
     } catch (error) {
       throw hasCode(error, 'EMFILE') ? new WatchLimitError(error) : error;
@@ -55,12 +55,12 @@ export class Watches<Node extends Watched> {
   }
 
   get size(): number {
-    return this.#nodes.size;
+    return this.#files.size;
   }
 
   /** Whether another file could get a watch. */
   get has_capacity(): boolean {
-    return this.#nodes.size < this.#budget;
+    return this.#files.size < this.#budget;
   }
 
   readLimit(): void {
@@ -76,9 +76,9 @@ export class Watches<Node extends Watched> {
    * Starts or renews the watch on a node, given its byte path or a descriptor. It follows the inode. At the
    * limit, a file that `is_urgent` takes the watch of an idle file, and a directory that of any file.
    */
-  add(node: Node, target: string | number, is_urgent = false): void {
-    const is_file = node.entries === undefined;
-    if (is_file && node.watch === 0 && !is_urgent && !this.has_capacity) return;
+  add(file: LocalFile, target: string | number, is_urgent = false): void {
+    const is_file = file.entries === undefined;
+    if (is_file && file.watch === 0 && !is_urgent && !this.has_capacity) return;
     let watch: number;
     try {
       watch = this.#queue.add(target, is_file ? FILE_EVENTS : DIRECTORY_EVENTS);
@@ -87,43 +87,43 @@ export class Watches<Node extends Watched> {
       if ((isGone(error) && typeof target === 'string') || (is_file && hasCode(error, 'EACCES'))) return;
       if (!hasCode(error, 'ENOSPC')) throw error;
       this.#budget = 0;
-      if ((!is_file || is_urgent) && this.#evictFile(this.isIdle)) return this.add(node, target, is_urgent);
-      if (!is_file && this.#evictFile(() => true)) return this.add(node, target);
+      if ((!is_file || is_urgent) && this.#evictFile(this.isIdle)) return this.add(file, target, is_urgent);
+      if (!is_file && this.#evictFile(() => true)) return this.add(file, target);
       if (!is_file) throw new WatchLimitError(error);
-      return this.remove(node);
+      return this.remove(file);
     }
-    if (watch === node.watch) return;
-    this.remove(node);
+    if (watch === file.watch) return;
+    this.remove(file);
     // On overlayfs, a file that is copied up keeps its watch and changes its identity.
-    const previous = this.#nodes.get(watch);
+    const previous = this.#files.get(watch);
     if (previous !== undefined) this.#end(previous);
-    this.#nodes.set((node.watch = watch), node);
+    this.#files.set((file.watch = watch), file);
   }
 
   /** Watches a file in place of an idle one, if there is any, so that the total stays within the budget. */
-  addInsteadOfIdle(node: Node, fd: number): void {
-    if (this.#evictFile(this.isIdle)) this.add(node, fd, true);
+  addInsteadOfIdle(file: LocalFile, fd: number): void {
+    if (this.#evictFile(this.isIdle)) this.add(file, fd, true);
   }
 
-  #evictFile(mayEvict: (node: Node) => boolean): boolean {
-    for (const [watch, node] of this.#nodes) {
-      if (node.entries !== undefined || !mayEvict(node)) continue;
+  #evictFile(mayEvict: (file: LocalFile) => boolean): boolean {
+    for (const [watch, file] of this.#files) {
+      if (file.entries !== undefined || !mayEvict(file)) continue;
       this.#queue.remove(watch);
-      this.#end(node);
+      this.#end(file);
       return true;
     }
     return false;
   }
 
-  #end(node: Node): void {
-    this.#nodes.delete(node.watch);
-    node.watch = 0;
-    this.#onEvent(node, IN.ignored, '');
+  #end(file: LocalFile): void {
+    this.#files.delete(file.watch);
+    file.watch = 0;
+    this.#onEvent(file, IN.ignored, '');
   }
 
-  remove(node: Node): void {
-    if (this.#nodes.delete(node.watch)) this.#queue.remove(node.watch);
-    node.watch = 0;
+  remove(file: LocalFile): void {
+    if (this.#files.delete(file.watch)) this.#queue.remove(file.watch);
+    file.watch = 0;
   }
 
   /** D1: processes the events of all system calls that have returned. */

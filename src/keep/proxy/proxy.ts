@@ -181,8 +181,8 @@ export class ProgramProxy {
   }
 
   /** Resets all connections to the local program, so that a partial response cannot look complete. */
-  cut(): void {
-    this.#router.cut();
+  resetConnections(): void {
+    this.#router.resetConnections();
   }
 
   /** Serves the clients that another node forwards over `socket`. See `AcceptTunnel`. */

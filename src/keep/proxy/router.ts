@@ -127,14 +127,14 @@ export class Router {
   }
 
   /** Resets the connections to the local program. Output that the gate has released is still delivered. */
-  cut(): void {
+  resetConnections(): void {
     for (const channel of [...this.#local]) channel.abort();
   }
 
   /** Drops all connections, and fails the clients that wait. */
   close(): void {
     this.#is_closed = true;
-    this.cut();
+    this.resetConnections();
     this.#dropRemote();
   }
 

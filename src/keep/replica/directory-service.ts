@@ -32,7 +32,7 @@ import {
   type DirectoryMarker,
   type KnownFiles,
 } from '../fs/state-directory.js';
-import { Tree, type Node } from '../fs/tree.js';
+import { Tree, type LocalFile } from '../fs/tree.js';
 import { whyNotIntact } from '../legacy/missed-writes.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import { databaseCount, storedFiles } from '../store/database-layout.js';
@@ -151,7 +151,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   /** Whether the store has a tree with the layout of these settings. */
   #holds({ filter, databases }: DirectorySettings): boolean {
     const { store } = this.#options.replica;
-    return store.has_tree && databaseCount(store.ignore) === (filter && databases.length);
+    return store.has_root && databaseCount(store.ignore) === (filter && databases.length);
   }
 
   /** The databases of changesets can be checked out only in an epoch that converts them. */
@@ -355,7 +355,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       databases: databases.map(toBytePath),
       configured_path: toBytePath(settings.configured_path),
       abilities: this.#testFileSystem(settings),
-      is_replacing: follower === undefined && replica.store.has_tree,
+      is_replacing: follower === undefined && replica.store.has_root,
       processes: () => processes.list(),
       log: this.#log,
     });
@@ -419,7 +419,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   async #prepare(): Promise<void> {
     const { store } = this.#options.replica;
     const tree = this.#session?.tree;
-    for (const node of tree?.unwatchedFiles() ?? []) tree?.dirty_files.add(node);
+    for (const file of tree?.unwatchedFiles() ?? []) tree?.dirty_files.add(file);
     await this.settle();
     if (store.bytes > MAX_VERIFIED.bytes || store.table.size > MAX_VERIFIED.files) return;
     await runSliced(
@@ -570,7 +570,7 @@ export class DirectoryService implements Methods, ReplicaListener {
         await saveKnownFiles(
           settings.state_path,
           tree,
-          (node) => maySave(session, node),
+          (file) => maySave(session, file),
           session.flushed_ms,
           isRevoked,
         );
@@ -605,7 +605,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     const { tree, follower, primary, marker } = session;
     if (primary !== undefined) this.#ended = session;
     try {
-      // This marks the files that an abandoned round has not finished.
+      // This marks the files that an abandoned attempt has not finished.
       primary?.capture.close();
       addKnownFiles(this.#known, tree, provenIn(session));
       follower?.stop();
@@ -628,7 +628,7 @@ function copyProgress(
   }
   if (follower?.is_ready !== false) return undefined;
   let done_bytes = 0;
-  for (const { id, content } of tree.nodes)
+  for (const { id, content } of tree.files)
     if (content !== undefined && content !== MIXED) done_bytes += store.table.get(id)?.size ?? 0;
   return { kind: 'checkout', done_bytes, total_bytes: store.bytes };
 }
@@ -640,17 +640,17 @@ function isInPlace({ settings, tree }: Session, { path, databases, filter }: Dir
   return filter !== undefined && tree.databases.join('\0') === databases.join('\0') && !tree.findReplaced();
 }
 
-function provenIn({ primary }: Session): (node: Node) => boolean {
+function provenIn({ primary }: Session): (file: LocalFile) => boolean {
   // A disk that has damaged one file may have damaged others, so the next checkout compares them all.
   if (primary?.failure instanceof KeepError && primary.failure.code === 'damaged') return () => false;
-  return (node) => primary?.capture.isProven(node) ?? true;
+  return (file) => primary?.capture.isProven(file) ?? true;
 }
 
 /** The program may have written a file between the end of the capture and its own exit. */
-function maySave(session: Session, node: Node): boolean {
+function maySave(session: Session, file: LocalFile): boolean {
   if (session.primary === undefined) return true;
-  const found = provenIn(session)(node) ? session.tree.locate(node) : undefined;
-  return found !== undefined && stampOf(found.stats) === node.stamp;
+  const found = provenIn(session)(file) ? session.tree.locate(file) : undefined;
+  return found !== undefined && stampOf(found.stats) === file.stamp;
 }
 
 function rulesOf(patterns: readonly string[], { private_paths }: DirectorySettings): IgnoreRules {

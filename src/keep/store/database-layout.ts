@@ -31,11 +31,11 @@ export function databaseCount([first = '']: readonly string[]): number | undefin
 
 /** Returns the inode of a database or its journal. The databases of changesets have no name until a commit. */
 export function inodeOfDatabase(
-  { table, has_tree }: Store,
+  { table, has_root }: Store,
   number: number,
   suffix: Suffix,
 ): number | undefined {
-  if (has_tree) return table.child(ROOT, nameOf(number, suffix));
+  if (has_root) return table.child(ROOT, nameOf(number, suffix));
   const id = databaseInode(number);
   return suffix === '' && (table.get(id)?.size ?? 0) > 0 ? id : undefined;
 }

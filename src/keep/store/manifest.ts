@@ -69,7 +69,7 @@ export async function saveManifest(path: string, store: Store, epochs: Epochs): 
     const { version, size, checksum } = content;
     if (size === 0) continue;
     objects.push({ id, version, size, checksum });
-    if (isShareable(id, store.has_tree)) content.shared_bytes = Math.max(content.shared_bytes, size);
+    if (isShareable(id, store.has_root)) content.shared_bytes = Math.max(content.shared_bytes, size);
     else await copyWithHoles(contents.path(id), `${work}/${id}`);
   }
   const frozen: Frozen = {
@@ -100,8 +100,8 @@ export async function saveManifest(path: string, store: Store, epochs: Epochs): 
 }
 
 /** Until a directory is committed, the descriptors of the databases of `--keep FILE` must stay valid. */
-function isShareable(id: number, has_tree: boolean): boolean {
-  return has_tree || id >= FIRST_FREE_INODE;
+function isShareable(id: number, has_root: boolean): boolean {
+  return has_root || id >= FIRST_FREE_INODE;
 }
 
 /**
@@ -109,7 +109,7 @@ function isShareable(id: number, has_tree: boolean): boolean {
  * store is about to replace or remove is linked out of turn.
  */
 async function linkObjects(
-  { contents, has_tree }: Store,
+  { contents, has_root }: Store,
   objects: readonly SnapshotObject[],
   directory: string,
   work: string,
@@ -121,7 +121,7 @@ async function linkObjects(
     pending.delete(id);
     if (object === undefined || pathExists(`${directory}/${objectName(object)}`)) return;
     const [from, to] = [contents.path(id), `${work}/${id}`];
-    if (isShareable(id, has_tree) && !tryLink(from, to)) copyWithHolesSync(from, to);
+    if (isShareable(id, has_root) && !tryLink(from, to)) copyWithHolesSync(from, to);
     added.push(object);
   };
   contents.beforeUnlink = link;
@@ -193,7 +193,7 @@ export async function loadManifest(path: string, store: Store): Promise<Epochs> 
     for (let chunk; (chunk = next()) !== '';)
       for (const record of decodeRecords(chunk)) restore(store, record);
     for (const chunk of lines) store.spool.append(chunk);
-    for (const [id] of store.contents.all()) if (!isShareable(id, store.has_tree)) store.contents.unshare(id);
+    for (const [id] of store.contents.all()) if (!isShareable(id, store.has_root)) store.contents.unshare(id);
     store.contents.sweep();
     store.loaded();
     return epochs;

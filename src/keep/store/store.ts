@@ -52,7 +52,7 @@ export class Store {
   }
 
   /** Whether the first transaction has committed. */
-  get has_tree(): boolean {
+  get has_root(): boolean {
     return this.table.get(ROOT) !== undefined;
   }
 
@@ -84,7 +84,7 @@ export class Store {
   begin(databases: number): void {
     this.#dropStaged();
     this.#dropSpool();
-    if (this.has_tree) return;
+    if (this.has_root) return;
     this.contents.sweep();
     this.table.clear();
     this.bytes = 0;

@@ -26,7 +26,7 @@ const NO_CHAIN: SourcePatch = [' || !chain.endsIn(sample.sums)', ''];
 
 export const CAPTURE_MUTANTS: Readonly<Record<string, CaptureMutant>> = {
   events_only: {
-    patch: [['if (is_racy || stampOf(stats) !== node.stamp) this.#markChanged(node);', ''], NO_MAPS],
+    patch: [['if (is_racy || stampOf(stats) !== file.stamp) this.#markChanged(file);', ''], NO_MAPS],
     scenario: 'short_mapping',
   },
   maps_unread: { patch: [NO_MAPS], scenario: 'long_mapping' },
@@ -42,8 +42,8 @@ export const CAPTURE_MUTANTS: Readonly<Record<string, CaptureMutant>> = {
   },
   file_not_watched: {
     patch: [
-      ['this.#tree.watches.add(node, fd, this.#databases.of(node) !== undefined);', ''],
-      ["node.watch !== 0 && leases !== 'none'", "leases !== 'none'"],
+      ['this.#tree.watches.add(file, fd, this.#databases.of(file) !== undefined);', ''],
+      ["file.watch !== 0 && leases !== 'none'", "leases !== 'none'"],
     ],
     scenario: 'outside_link',
   },
@@ -51,7 +51,7 @@ export const CAPTURE_MUTANTS: Readonly<Record<string, CaptureMutant>> = {
     patch: [
       [
         'const result = yield* read(opened, path);',
-        'const result = yield* read(opened, path); this.#probe(node, file, fd);',
+        'const result = yield* read(opened, path); this.#probe(file, entry, fd);',
       ],
     ],
     scenario: 'file_closed_during_cut',

@@ -23,7 +23,7 @@ function commit(pair: Pair, writes: Writes, size = SPARSE_BYTES): void {
     ...writes.map(([offset, text]) => ({ kind: 'data', id: ID, offset, bytes: Buffer.from(text) }) as const),
     { ...attributes, id: ID, type: 'file', size },
   ];
-  if (!pair.replica.replica.store.has_tree)
+  if (!pair.replica.replica.store.has_root)
     records.push(
       { ...attributes, id: 1, type: 'directory', size: 0 },
       { kind: 'name', parent: 1, name: 'image', id: ID },

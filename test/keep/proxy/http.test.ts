@@ -285,7 +285,7 @@ describe('the proxy in HTTP mode', () => {
         const client = rig.client(entry).resume();
         client.write('POST / HTTP/1.1\r\nHost: a\r\n\r\n');
         await eventually('the response to reach the gate', () => primary.withheld[0]);
-        primary.proxy.cut();
+        primary.proxy.resetConnections();
         primary.gate.release(Infinity);
         expect(String((await once(client, 'data'))[0])).to.match(/^HTTP\/1.1 502/);
       });
@@ -372,7 +372,7 @@ describe('the proxy in HTTP mode', () => {
         const steps: string[] = [];
         const drained = primary.proxy.drain(async () => {
           steps.push('stopped');
-          primary.proxy.cut();
+          primary.proxy.resetConnections();
           promote(next, await rig.httpProgram(mirror), 2, [primary, entry]);
         });
         const held = fetchFrom(entry, { method: 'POST' }, 'held');

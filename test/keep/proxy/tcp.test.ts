@@ -120,7 +120,7 @@ describe('the proxy in TCP mode', () => {
         primary.is_withholding = true;
         const all = readAll(rig.client(entry));
         const last = await eventually('the output to reach the gate', () => primary.withheld[1]);
-        primary.proxy.cut();
+        primary.proxy.resetConnections();
         primary.gate.release(last);
         expect(await all).to.deep.equal({ text: '', ending: 'ECONNRESET' });
       });
@@ -260,7 +260,7 @@ describe('the proxy in TCP mode', () => {
     await eventually('all clients to connect', () => limits.counts.waiting === 0 || undefined);
     expect(limits.buffered_bytes).to.be.below(MAX_TOTAL_BUFFER_BYTES + 2 * MIN_BUFFER_BYTES * clients.length);
     primary.gate.drop();
-    primary.proxy.cut();
+    primary.proxy.resetConnections();
     expect(limits.buffered_bytes).to.equal(0);
     primary.is_withholding = false;
     const next = rig.client(primary).resume();
