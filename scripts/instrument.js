@@ -20,7 +20,7 @@ for (const file of INSTRUMENTED_FILES) {
     const source = instrument(file, existsSync(file) ? readFileSync(file, 'utf8') : undefined);
     const { code } = transformSync(source, {
       loader: 'ts',
-      sourcefile: `${file} with tools/mutants/table.ts`,
+      sourcefile: `${file} with tools/mutants`,
     });
     writeFileSync(`${COPY}/${file.replace(/\.ts$/, '.js')}`, code);
   } catch (error) {

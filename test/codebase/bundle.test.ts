@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { readFile } from 'node:fs/promises';
 import { namesOf } from '../../tools/mutants/switches.js';
-import { TABLE } from '../../tools/mutants/table.js';
 import { PROJECT } from '../support/project.js';
 import { filesBelow, read } from './source-files.js';
+import { TABLE } from '../../tools/mutants/table.js';
 
 describe('the bundle', () => {
   it('is ASCII, so that V8 stores its source with one byte per character', async () => {

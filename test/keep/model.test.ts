@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { namesOf, withMutant } from '../../tools/mutants/switches.js';
-import { REPLICATION_MUTANTS } from '../../tools/mutants/table.js';
 import { Counters } from '../simulator/report/counters.js';
 import { ENOUGH_SEEDS, run, unseen, type Options } from './model/run.js';
 import { EVERY } from '../support/depth.js';
 import { itWithMutants, loadMutantTests } from '../support/mutants.js';
+import { REPLICATION_MUTANTS } from '../../tools/mutants/replication.js';
 
 type Mutant = keyof typeof REPLICATION_MUTANTS;
 

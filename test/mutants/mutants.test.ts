@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { readdirSync, readFileSync } from 'node:fs';
 import { mutants, namesOf, withMutant, withMutantAsync, type Mutant } from '../../tools/mutants/switches.js';
-import { PROTOCOL_MUTANTS } from '../../tools/mutants/table.js';
 import { EVERY } from '../support/depth.js';
 import type { Plan } from '../simulator/world/plan.js';
 import { simulate } from '../simulator/simulation.js';
@@ -10,6 +9,7 @@ import { SeededRandom } from '../support/random.js';
 import { Scenario } from '../../tools/lab/scenario.js';
 import { urlOf } from '../support/project.js';
 import { itWithMutants, loadMutantTests } from '../support/mutants.js';
+import { PROTOCOL_MUTANTS } from '../../tools/mutants/table.js';
 
 /**
  * Checks that each mutant of the core (tools/mutants/table.ts) is detected, and that the same run passes without it.

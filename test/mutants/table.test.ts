@@ -49,7 +49,7 @@ describe('the table of mutants', () => {
       writeFileSync(`${copy}/tsconfig.json`, JSON.stringify(config));
       const compiler = `${PROJECT}node_modules/typescript/bin/tsc`;
       const { status, stdout } = spawnSync(process.execPath, [compiler], { cwd: copy, encoding: 'utf8' });
-      expect(status, `update the rows of tools/mutants/table.ts for these lines:\n${stdout}`).to.equal(0);
+      expect(status, `update the rows of tools/mutants for these lines:\n${stdout}`).to.equal(0);
     } finally {
       rmSync(copy, { recursive: true });
     }

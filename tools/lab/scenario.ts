@@ -3,7 +3,6 @@ import { TIMER_NAMES, type Event, type TimerName } from '../../src/core/types/ev
 import { entry, position, readTicket } from '../../src/core/types/ids.js';
 import type { ClientConnectRequest, ClientRequest } from '../../src/core/types/message.js';
 import { namesOf, withMutants, type Mutant } from '../mutants/switches.js';
-import { PROTOCOL_MUTANTS } from '../mutants/table.js';
 import { InvariantError } from '../../src/core/state/invariants.js';
 import { settings, tokenize, type Tokens } from './command.js';
 import { CoreNode } from './core-node.js';
@@ -16,6 +15,7 @@ import { SafetyChecker } from './safety-checker.js';
 import { showDecree, showEffect, showMessage, showState } from './scenario-text.js';
 import { Transfers, type ScenarioPart } from './transfers.js';
 import { Clients } from './clients.js';
+import { PROTOCOL_MUTANTS } from '../mutants/table.js';
 
 /** More progress ticks than a leader waits for its own disk. */
 const MAX_PROGRESS_TICKS = 8;

@@ -1,5 +1,6 @@
 /** Applies the table of mutants to source text. */
-import { TABLE, type Row } from './table.js';
+import { TABLE } from './table.js';
+import type { Row } from './row.js';
 
 const SWITCHES = 'tools/mutants/switches.ts';
 
@@ -35,9 +36,7 @@ export function instrument(file: string, text: string | undefined): string {
         text === undefined
           ? `${file} does not exist. Change the row to the file that now has the code`
           : `"${match}" occurs ${count} times in ${file}. Change the row to a text that occurs exactly once`;
-      errors.push(
-        `tools/mutants/table.ts: the row ${name} is stale: ${cause} (see tools/mutants/README.md).`,
-      );
+      errors.push(`tools/mutants: the row ${name} is stale: ${cause} (see tools/mutants/README.md).`);
       continue;
     }
     const [before = '', after = ''] = replacement.replaceAll('$on', `mutants.${name}`).split('$&');

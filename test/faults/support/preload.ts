@@ -5,7 +5,7 @@
  * throw. PLACE is `datagram` (before handling one), `send` (sending one), `answer` (responding to a client) or `timer`.
  * - `FAULT_CLOCK=MS`: the wall clock keeps jumping forward and back by MS.
  * - `FAULT_AHEAD=FILE`: the wall clock is ahead by the milliseconds in FILE, which is polled.
- * - `FAULT_MUTANTS=NAME,…`: enables these mutants (`tools/mutants/table.ts`).
+ * - `FAULT_MUTANTS=NAME,…`: enables these mutants (`tools/mutants`).
  * - `FAULT_STALL=MS`: each SIGUSR2 blocks the event loop for MS.
  * - `FAULT_SEND_BUFFER=BYTES`: simulates this value of `net.core.wmem_max`.
  */

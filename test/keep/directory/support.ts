@@ -13,7 +13,6 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
 import { withMutantAsync } from '../../../tools/mutants/switches.js';
-import type { DIRECTORY_MUTANTS } from '../../../tools/mutants/table.js';
 import { withAttachment } from '../../support/attachments.js';
 import { itWithMutants } from '../../support/mutants.js';
 import { runSliced } from '../../../src/keep/common/work.js';
@@ -24,6 +23,7 @@ import type { DirectorySettings } from '../../../src/keep/replica/control.js';
 import { DirectoryService } from '../../../src/keep/replica/directory-service.js';
 import { exportReplica } from '../../../src/keep/replica/export.js';
 import { Replica } from '../../../src/keep/replica/replica.js';
+import type { DIRECTORY_MUTANTS } from '../../../tools/mutants/directory.js';
 
 /** Above every pid. The program is only `Pair.pids`, whatever other children earlier tests have left. */
 const NO_PID = 2 ** 22 + 1;

@@ -1,10 +1,10 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { IS_INSTRUMENTED, namesOf, withMutant, type Mutant } from '../../../tools/mutants/switches.js';
-import { REPLICATION_MUTANTS } from '../../../tools/mutants/table.js';
 import { instrumentedUrl } from '../../support/mutants.js';
 import { commit } from '../../simulator/commit.js';
 import { Counters } from '../../simulator/report/counters.js';
 import { run, unseen, type Result } from './run.js';
+import { REPLICATION_MUTANTS } from '../../../tools/mutants/replication.js';
 
 interface Options {
   readonly seeds: number;

@@ -1,10 +1,10 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { namesOf } from '../../mutants/switches.js';
-import { PROTOCOL_MUTANTS } from '../../mutants/table.js';
 import { freeText, isWorkbench, type Bench, type Workbench } from './bench.js';
 import { LESSONS } from './lessons/index.js';
 import { MUTANT_DESCRIPTIONS } from './mutants.js';
+import { PROTOCOL_MUTANTS } from '../../mutants/table.js';
 
 type Tool = 'share' | 'open' | 'mistakes';
 
