@@ -28,8 +28,9 @@ export class Generator {
       else waiting?.reject(new BenchError(reply.error));
     });
     this.#child.once('exit', () => {
-      for (const { reject } of this.#waiting.values())
+      for (const { reject } of this.#waiting.values()) {
         reject(new BenchError('the load generator has exited'));
+      }
       this.#waiting.clear();
     });
   }

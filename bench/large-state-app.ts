@@ -11,8 +11,9 @@ const RANDOM_BYTES = 32_000;
 
 async function save(path: string): Promise<void> {
   const file = await open(path, 'w');
-  for (let mb = 1; mb <= Number(process.argv[2]); mb++)
+  for (let mb = 1; mb <= Number(process.argv[2]); mb++) {
     await file.write(randomBytes(RANDOM_BYTES), 0, RANDOM_BYTES, mb * MB - RANDOM_BYTES);
+  }
   await file.close();
 }
 

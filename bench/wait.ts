@@ -21,8 +21,9 @@ export async function until<T>(
   for (;;) {
     const found = await poll();
     if (found !== undefined) return found;
-    if (performance.now() > end_ms)
+    if (performance.now() > end_ms) {
       throw new BenchError(`timed out after ${timeout_ms} ms waiting for ${what}`);
+    }
     await pause(poll_ms);
   }
 }

@@ -97,8 +97,9 @@ export class KeptCluster {
       const { leader, status } = await this.#cluster.roles();
       const primary = this.#machines.find(({ node }) => node === leader);
       const [other, ...more] = this.#machines.filter((machine) => machine !== primary);
-      if (status.kept?.runs_on !== leader.name || primary === undefined || other === undefined)
+      if (status.kept?.runs_on !== leader.name || primary === undefined || other === undefined) {
         return undefined;
+      }
       return { epoch: status.kept.epoch, primary, others: [other, ...more] };
     });
   }

@@ -118,8 +118,9 @@ export class DirectoryCluster {
 
   /** Deletes the data of a member that has stopped. */
   async discard({ node, home }: Member): Promise<void> {
-    for (const path of [node.directory, home, `${home}.paxosd`])
+    for (const path of [node.directory, home, `${home}.paxosd`]) {
       await rm(path, { recursive: true, force: true });
+    }
   }
 
   async remove(): Promise<void> {

@@ -8,8 +8,9 @@ const piece = Buffer.allocUnsafeSlow(2 ** 20);
 export function writeRandomFile(path: string, bytes: number): void {
   mkdirSync(dirname(path), { recursive: true });
   const fd = openSync(path, 'wx');
-  for (let left = bytes; left > 0;)
+  for (let left = bytes; left > 0;) {
     left -= writeSync(fd, randomFillSync(piece.subarray(0, Math.min(left, piece.length))));
+  }
   closeSync(fd);
 }
 

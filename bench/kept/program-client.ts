@@ -25,8 +25,9 @@ export class ProgramClient {
     socket.setTimeout(ANSWER_TIMEOUT_MS, () => socket.destroy());
     socket.on('data', (response: Buffer) => {
       if (response.toString('latin1', 0, OK.length) === OK) this.#waiting?.resolve();
-      else
+      else {
         this.#waiting?.reject(new BenchError(`unexpected response: ${response.toString('latin1', 0, 80)}`));
+      }
     });
     socket.on('error', () => undefined);
     socket.on('close', () => this.#waiting?.reject(new BenchError('the connection to the program broke')));

@@ -146,8 +146,9 @@ async function database(context: Context): Promise<Table> {
     const size_mb = context.scale.transaction_mb;
     context.step(`a database of ${figure(size_mb)} MB`);
     const client = await ProgramClient.open(front);
-    for (let written_mb = 0; written_mb < size_mb; written_mb += TRANSACTION_MB)
+    for (let written_mb = 0; written_mb < size_mb; written_mb += TRANSACTION_MB) {
       await client.ask(`megabytes/${Math.min(TRANSACTION_MB, size_mb - written_mb)}`);
+    }
     // The first verification stores a record, which a short measurement would extrapolate.
     await until(
       'a verification',

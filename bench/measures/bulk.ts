@@ -155,8 +155,9 @@ async function serve(
     cluster.caughtUp((path) => bytesBelow(join(path, 'files')) === bytes),
   );
   const digest = digestBelow(join(home, 'files'));
-  if (digestBelow(join(cluster.learner.home, 'files')) !== digest)
+  if (digestBelow(join(cluster.learner.home, 'files')) !== digest) {
     throw new BenchError('the file of the new replica differs');
+  }
   await paxosd('backup', backup, '--ask', cluster.voters[0].node.name);
   await untilQuiet();
   return { empty, digest, upload, 'catch-up': catch_up, wait_ms };

@@ -177,8 +177,9 @@ const votes = new RawReader(templateOf(MessageType.Accepted, FOLLOWER_ADDRESS));
 
 function readUsual(datagram: Buffer): PeerMessage[] {
   const lines = proposals.readAll(datagram) ?? votes.readAll(datagram);
-  if (lines === undefined)
+  if (lines === undefined) {
     throw new BenchError(`a datagram does not match its template: ${datagram.toString()}`);
+  }
   return lines;
 }
 

@@ -119,8 +119,9 @@ async function fill(context: Context, cluster: BenchCluster, entries: number): P
   const plan = { ...closedLoop(context, cluster, PIPELINED), warm_up_ms: 0, measure_ms: Infinity };
   const running = context.generator.run(plan);
   running.catch(() => undefined);
-  while (((await leader.status())?.entries.chosen ?? 0) < entries)
+  while (((await leader.status())?.entries.chosen ?? 0) < entries) {
     await Promise.race([pause(POLL_MS), running]);
+  }
   await context.generator.stop();
   await running;
 }

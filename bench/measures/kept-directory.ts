@@ -112,10 +112,13 @@ async function byFiles(context: Context): Promise<Table> {
     }
     for (const { cluster } of subjects) await untilQuiet(await cluster.pids());
     context.onLoad();
-    for (let round = 0; round < 2 * rounds; round++)
-      for (const [i, action] of ACTIONS.entries())
-        for (const { cluster, medians } of subjects)
+    for (let round = 0; round < 2 * rounds; round++) {
+      for (const [i, action] of ACTIONS.entries()) {
+        for (const { cluster, medians } of subjects) {
           medians[i]?.push(await turn(cluster, action, measure_ms / 4));
+        }
+      }
+    }
     for (const { files, cluster, medians } of subjects) {
       const pids = await cluster.pids();
       const nodes = pids.splice(0, pids.length / 2);

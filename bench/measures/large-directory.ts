@@ -58,10 +58,11 @@ export const largeDirectory: Measure = {
     const rows: string[][] = [];
     for (const gb of context.scale.directory.large_gb) {
       const [needed, free] = [gb * GB * DISK_FACTOR + DISK_RESERVE_BYTES, freeBytes(context.directory)];
-      if (free < needed)
+      if (free < needed) {
         throw new BenchError(
           `a directory of ${gb} GB needs ${figure(needed / GB)} GB in ${context.directory}, but ${figure(free / GB)} GB are free. Use --gb or --data-dir`,
         );
+      }
       rows.push(...(await new SizeRun(context, gb).run()));
     }
     const headings = ['GB', 'stage', 's', 'CPU s', 'bytes written per byte', 'MiB of the largest process'];
@@ -115,8 +116,9 @@ class SizeRun {
     await untilQuiet();
     await this.#writeTo('concurrent writes', first, CLIENTS);
     await this.#writeTo('writes', first);
-    if ((await cluster.serving()) !== first)
+    if ((await cluster.serving()) !== first) {
       throw new BenchError('the primary has changed during the adoption');
+    }
     await first.node.end('SIGKILL');
     await this.#stage('failover', () => cluster.serving(second));
     await this.#writeTo('writes after failover', second);
@@ -161,8 +163,9 @@ class SizeRun {
 
   async #compare(home: string, original: string): Promise<void> {
     const [expected, found] = [original.replace(/^0/, String(this.#writes)), await describe(home)];
-    if (found !== expected)
+    if (found !== expected) {
       throw new BenchError(`${home} differs from the original: ${found}, not ${expected}`);
+    }
   }
 }
 
@@ -180,19 +183,21 @@ async function describe(home: string): Promise<string> {
 }
 
 async function fill(home: string, bytes: number): Promise<void> {
-  for (let i = 0; i < bytes / 2 / SMALL_FILE_BYTES; i++)
+  for (let i = 0; i < bytes / 2 / SMALL_FILE_BYTES; i++) {
     writeRandomFile(
       join(home, 'files', String(Math.floor(i / FILES_PER_DIRECTORY)), String(i)),
       SMALL_FILE_BYTES,
     );
+  }
   for (const name of ['a', 'b', 'c']) writeRandomFile(join(home, 'files', name), Math.round(bytes / 10));
   const [port = 0] = await freePorts(1);
   const program = endWithBench(
     spawn('python3', [PROGRAM, join(home, 'data.db'), String(port)], { stdio: 'ignore' }),
   );
   const client = await ProgramClient.open(port);
-  for (let left_mb = Math.ceil(bytes / 5 / MB); left_mb > 0; left_mb -= TRANSACTION_MB)
+  for (let left_mb = Math.ceil(bytes / 5 / MB); left_mb > 0; left_mb -= TRANSACTION_MB) {
     await client.ask(`megabytes/${Math.min(TRANSACTION_MB, left_mb)}`);
+  }
   client.close();
   program.kill();
   await once(program, 'exit');

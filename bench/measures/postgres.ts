@@ -108,8 +108,8 @@ async function compare(context: Context, cluster: KeptCluster, peer: System): Pr
   context.onLoad();
   const rows = LOADS.map((load) => ({ load, pairs: [] as { peer: Sample; own: Sample }[] }));
   // Uploads come last, because they leave checkpoints and snapshots that would slow down the next turn.
-  for (const group of [rows.slice(0, -1), rows.slice(-1)])
-    for (let round = 1; round <= rounds; round++)
+  for (const group of [rows.slice(0, -1), rows.slice(-1)]) {
+    for (let round = 1; round <= rounds; round++) {
       for (const { load, pairs } of group) {
         context.step(`PostgreSQL, ${load.clients} × ${load.name}, round ${round}`);
         pairs.push({
@@ -117,6 +117,8 @@ async function compare(context: Context, cluster: KeptCluster, peer: System): Pr
           own: await sample(own, load, measure_ms / 2),
         });
       }
+    }
+  }
   const speed = {
     headings: [
       'request',

@@ -41,8 +41,9 @@ export async function startEtcd(directory: string): Promise<Peer | string> {
     return '--peer etcd: no etcd is on the PATH; install it (Debian: apt-get install etcd-server). Skipping it.';
   }
   const generator = await buildGo(GENERATOR, join(directory, 'etcd-load'));
-  if (!generator.ok)
+  if (!generator.ok) {
     return `--peer etcd: its load generator cannot be built: ${generator.why}. Skipping etcd.`;
+  }
   const cluster = await EtcdCluster.start(join(directory, 'etcd'));
   return new Etcd(cluster, generator.path, `${etcd}, loaded by ${generator.versions}`);
 }

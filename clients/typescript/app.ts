@@ -120,10 +120,11 @@ export async function serveApp(
 }
 
 async function serve(node: ServerAddress, application: Application): Promise<void> {
-  if (application.later !== undefined && (application.first ?? 0) !== 0)
+  if (application.later !== undefined && (application.first ?? 0) !== 0) {
     throw new TypeError(
       '`first` cannot be combined with `later`, which starts from the first entry or a snapshot; remove `first`',
     );
+  }
   const credentials = credentialsFrom(application.credentials);
   const { socket, token } = openSocket(node, { credentials });
   const link: { connected?: true; trouble?: string } = {};
@@ -230,8 +231,9 @@ class ResponseBatch {
     this.begin();
     const text = this.#text;
     this.#text = '';
-    if (text !== '' && !this.#socket.write(text) && !this.#socket.destroyed)
+    if (text !== '' && !this.#socket.write(text) && !this.#socket.destroyed) {
       this.#full ??= drained(this.#socket).then(() => (this.#full = undefined));
+    }
     return this.#full;
   }
 }
@@ -386,8 +388,9 @@ function answerOf(
   const { value, id, no, entry } = message;
   // Without `later`, the handler's type admits only these fields.
   const request = actions?.requestOf(message) ?? ({ id, no, entry } as TimedRequest);
-  if (!message.later || later === undefined)
+  if (!message.later || later === undefined) {
     return (message.read ? (read ?? handle) : handle)(value, request);
+  }
   const done = later(value, request);
   return isThenable(done) ? Promise.resolve(done).then(() => '') : '';
 }
@@ -446,8 +449,9 @@ function answerLine(
     const { later, call } = actions;
     return encodeLine({ type, request: { id, no }, entry, value: answer, later, call });
   }
-  if (id === 0 || no === 0 || entry === 0 || answer === '')
+  if (id === 0 || no === 0 || entry === 0 || answer === '') {
     return encodeLine({ type, request: { id, no }, entry, value: answer, read });
+  }
   // Fast path for the common case: the same bytes as `encodeLine`, without visiting each member.
   const value = quote(answer);
   const end = read ? ',"read":true}' : '}';

@@ -143,8 +143,9 @@ export class Client {
    */
   read(value: string, options: ReadOptions = {}): Promise<Answer> {
     // Read-only credentials cannot open a session.
-    if (this.#credentials?.readsOnly === true && isLoggable(value))
+    if (this.#credentials?.readsOnly === true && isLoggable(value)) {
       return this.#followerReads.readAlone(value, { timeout_ms: this.#timeout_ms, ...options });
+    }
     const ask = (asked: RequestOptions): Promise<Answer> => this.#requestOf(value, true, asked);
     const isFollowerRead = options.anywhere === true || options.age_ms !== undefined;
     if (!isFollowerRead || this.#closed || !isLoggable(value)) return ask(options);
@@ -213,8 +214,9 @@ export class Client {
   }
 
   #rejectAll(code: string, text: string): void {
-    for (const pending of [...this.#numbered.values(), ...this.#waiting])
+    for (const pending of [...this.#numbered.values(), ...this.#waiting]) {
       this.#reject(pending, pending.doubt ? 'unknown' : 'definite', code, text);
+    }
   }
 
   async #askInItsSession(asked: RequestInfo, options: RequestOptions): Promise<Answer> {
@@ -278,8 +280,9 @@ export class Client {
   }
 
   #mayNumber(): boolean {
-    if (this.#retiring || this.#session === undefined || this.#numbered.size >= this.#max_in_flight)
+    if (this.#retiring || this.#session === undefined || this.#numbered.size >= this.#max_in_flight) {
       return false;
+    }
     // The map is ordered by request number, except for retries of earlier requests.
     const oldest = first(this.#numbered, (pending) => !pending.isOld)?.no ?? this.#session.no;
     if (this.#session.no >= oldest + NUMBER_WINDOW) return false;
@@ -313,8 +316,9 @@ export class Client {
     const { connection, id, no } = result;
     // Any previous connection has been unresponsive for too long.
     this.#disconnect();
-    if (asked > 0 && id !== asked)
+    if (asked > 0 && id !== asked) {
       this.#loseSession('session-lost', `the node assigned session ${id} instead of ${asked}`);
+    }
     this.#session = { id, no: Math.max(no, this.#session?.no ?? 1) };
     this.#connection = connection;
     this.#detector = new FailureDetector(this.#limits, {
@@ -506,8 +510,9 @@ export class Client {
 
   #whyUnsent(pending: Pending): { code: string; text: string } {
     if (pending.refusal !== undefined) return pending.refusal;
-    if (this.#connection !== undefined)
+    if (this.#connection !== undefined) {
       return { code: 'overloaded', text: 'the request was queued behind earlier requests' };
+    }
     return this.#finder.reason ?? { code: UNREACHABLE, text: 'no server responded' };
   }
 }

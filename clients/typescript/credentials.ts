@@ -60,10 +60,11 @@ export function credentialsFrom(
 ): ClientFile | undefined {
   const named = path ?? env[CLIENT_VARIABLE] ?? '';
   if (named === '') return undefined;
-  if (withoutSecrets(named) !== named)
+  if (withoutSecrets(named) !== named) {
     throw new RangeError(
       'expected the path of a client file but got a token; pass the file that contains it',
     );
+  }
   const file = files.get(named) ?? new ClientFile(named);
   file.read();
   files.set(named, file);
@@ -139,19 +140,23 @@ export class ClientFile {
   /** Describes a connection error and its remedy. */
   explain(error: NodeJS.ErrnoException): string {
     const { code = '', message } = error;
-    if (TIME_CODES.has(code))
+    if (TIME_CODES.has(code)) {
       return `the node's certificate is expired or not yet valid; check the system clock`;
+    }
     const name = this.#contents?.name;
-    if (CERTIFICATE_CODES.has(code) && name !== undefined)
+    if (CERTIFICATE_CODES.has(code) && name !== undefined) {
       return (
         `the node has no certificate for ${name} from a CA trusted by ${this.#path}; start the node with --tls-cert and ` +
         '--tls-key, or create the client file without --name'
       );
-    if (CERTIFICATE_CODES.has(code))
+    }
+    if (CERTIFICATE_CODES.has(code)) {
       return `the node's certificate does not match ${this.#path}: the file belongs to another cluster, or the cluster key was rotated`;
+    }
     // A node without a cluster key responds in plain text or not at all.
-    if (code.startsWith('ERR_SSL_') || message.includes('before secure TLS connection'))
+    if (code.startsWith('ERR_SSL_') || message.includes('before secure TLS connection')) {
       return `TLS handshake failed: the node has no key and needs no client file, or this is not a paxosd node`;
+    }
     return reasonOf(error);
   }
 
@@ -177,31 +182,35 @@ export class ClientFile {
 
   #check(found: Stats): void {
     if (!found.isFile()) throw new RangeError(`${this.#path} is not a file`);
-    if (process.platform !== 'win32' && (found.mode & OTHERS) !== 0)
+    if (process.platform !== 'win32' && (found.mode & OTHERS) !== 0) {
       throw new RangeError(`${this.#path} is accessible to other users; run: chmod o= ${this.#path}`);
+    }
     if (found.size > MAX_FILE_BYTES) throw new RangeError(`${this.#path} is too large for a client file`);
   }
 
   /** Decodes UTF-8, removes a byte-order mark and trailing whitespace, and converts line endings to LF. */
   #decode(bytes: Buffer): string {
-    if (UTF16_START.test(bytes.toString('hex', 0, 2)))
+    if (UTF16_START.test(bytes.toString('hex', 0, 2))) {
       throw new RangeError(`${this.#path} is encoded as UTF-16; save it as UTF-8`);
+    }
     const lines = new TextDecoder().decode(bytes).split(/\r\n?|\n/);
     return lines.map((line) => line.trimEnd()).join('\n');
   }
 
   #parse(text: string): Contents {
-    if (/^\s*pxk1\./m.test(text))
+    if (/^\s*pxk1\./m.test(text)) {
       throw new RangeError(
         `${this.#path} contains a cluster key, which is only for nodes; "paxosd key client" creates a client file from it`,
       );
+    }
     const [, token] = /^token (pxt1\.[\w.-]+)\s*$/m.exec(text) ?? [];
     const certificates = text.match(/^-----BEGIN CERTIFICATE-----$[^-]*^-----END CERTIFICATE-----$/gm);
     const [, name] = /^name ([\w.-]+)\s*$/m.exec(text) ?? [];
-    if (token === undefined || (certificates === null && name === undefined))
+    if (token === undefined || (certificates === null && name === undefined)) {
       throw new RangeError(
         `${this.#path} is not a client file or is truncated: "paxosd key client" writes a line "token …" and certificates`,
       );
+    }
     try {
       // `createSecureContext` silently ignores invalid certificates.
       for (const certificate of certificates ?? []) new X509Certificate(certificate);

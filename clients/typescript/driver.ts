@@ -46,11 +46,12 @@ function ask(client: Client, call: Call): Promise<Answer> {
   const options = call.timeout_ms === undefined ? {} : { timeout_ms: call.timeout_ms };
   if (call.do === 'query') return client.query(call.entry ?? 0, options);
   if (call.do === 'request') return client.request(call.value ?? '', options);
-  if (call.do === 'read')
+  if (call.do === 'read') {
     return client.read(call.value ?? '', {
       ...options,
       ...(call.age_ms !== undefined && { age_ms: call.age_ms }),
     });
+  }
   const error = unknown.get(call.of ?? '');
   if (error === undefined) throw new RangeError(`no unknown outcome of ${call.of ?? 'nothing'}`);
   return client.outcome(error, options);
@@ -119,12 +120,12 @@ function answerInTime(value: string, request: TimedRequest): string {
 }
 
 if (process.argv[2] === 'app') await runApp(answer);
-else if (process.argv[2] === 'reading-app')
+else if (process.argv[2] === 'reading-app') {
   await runApp(answer, { read: (value, request) => `${answer(value, request)}?` });
-else if (process.argv[2] === 'later-app')
+} else if (process.argv[2] === 'later-app') {
   await runApp(answerInTime, {
     read: readInTime,
     later: (value, { called, outcome, answer, call }) =>
       call('heard', [value, called, outcome, answer].join(':')),
   });
-else drive();
+} else drive();

@@ -87,8 +87,9 @@ export class FollowerReads {
       const left_ms = until_ms - performance.now();
       const { code, text } = this.#whyNot(signal) ?? this.#refusal ?? NO_RESPONSE;
       const isDenied = rounds > 0 && code === NOT_ALLOWED;
-      if (left_ms <= 0 || isDenied || this.#whyNot(signal) !== undefined)
+      if (left_ms <= 0 || isDenied || this.#whyNot(signal) !== undefined) {
         throw new DefiniteError(code, text, { id: 0, no: 0, value });
+      }
       const wait_ms = Math.min(left_ms, this.#options.greeting_ms);
       const answer = await this.#ask(value, age_ms, signal, wait_ms);
       if (answer !== undefined) return answer;
@@ -204,8 +205,9 @@ export class FollowerReads {
 
   #pause(): void {
     const server = this.#connection?.server;
-    if (server !== undefined && this.#sent.size > 0)
+    if (server !== undefined && this.#sent.size > 0) {
       this.#paused.set(formatServer(server), performance.now() + PAUSE_MS);
+    }
     this.#leave();
   }
 

@@ -83,8 +83,9 @@ async function run(servers: string, request: KvRequest, words: string[], options
   const value = encodeKvRequest(request);
   const progress = setTimeout(() => {
     const { trouble } = client;
-    if (process.stderr.isTTY && trouble !== undefined)
+    if (process.stderr.isTTY && trouble !== undefined) {
       printError(`${trouble}\nRetrying for up to ${options.timeoutMs} ms in total.`);
+    }
   }, PROGRESS_DELAY_MS);
   try {
     const answer =
@@ -197,8 +198,9 @@ async function main(given: readonly string[]): Promise<number> {
     const { words, options } = isText ? { words: behind, options: [] } : splitWords(behind);
     command.parse([...given.slice(0, -command.args.length), ...options, servers, ...words], { from: 'user' });
     const request = parseRequest(command, words);
-    if (command.opts<Options>().ageMs !== undefined && request.op !== 'get')
+    if (command.opts<Options>().ageMs !== undefined && request.op !== 'get') {
       command.error('error: --age-ms applies only to get');
+    }
     parseServers(servers);
     return await run(servers, request, words, command.opts<Options>());
   } catch (error) {

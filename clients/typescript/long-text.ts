@@ -48,8 +48,9 @@ export function unquote(literal: string): string {
   if (isLong(literal) && literal.endsWith('"') && isRare(literal, '\\')) {
     const parts = literal.slice(1, -1).split('\\"');
     // A single part would not be copied and would retain the entire input string.
-    if (parts.length > 1 && !parts.some((part) => part.includes('"') || part.includes('\\')))
+    if (parts.length > 1 && !parts.some((part) => part.includes('"') || part.includes('\\'))) {
       return parts.join('"');
+    }
   }
   return JSON.parse(literal) as string;
 }

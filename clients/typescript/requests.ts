@@ -84,21 +84,24 @@ export class PendingActions {
   }
 
   #check(texts: readonly string[]): void {
-    if (!this.#isOpen)
+    if (!this.#isOpen) {
       throw new Error(
         '`later` and `call` are allowed only while a value is handled, not in a read or afterwards',
       );
+    }
     // JavaScript callers are not type-checked.
-    if (!texts.every((text) => typeof text === 'string'))
+    if (!texts.every((text) => typeof text === 'string')) {
       throw new TypeError('`later` and `call` take strings and a time in milliseconds');
+    }
   }
 
   #add<Action extends Alarm | Call>(actions: Action[], action: Action): void {
     const bytes = this.#bytes + Buffer.byteLength(encodeLine(action));
-    if (this.later.length + this.call.length === MAX_ACTIONS || bytes > MAX_ACTION_BYTES)
+    if (this.later.length + this.call.length === MAX_ACTIONS || bytes > MAX_ACTION_BYTES) {
       throw new ActionLimitError(
         `one response can have at most ${MAX_ACTIONS} alarms and calls, of ${MAX_ACTION_BYTES} bytes in total`,
       );
+    }
     this.#bytes = bytes;
     actions.push(action);
   }
@@ -131,7 +134,8 @@ export class PendingActions {
  */
 function wholeTime(at_ms: number | undefined): number {
   if (at_ms === undefined) return 0;
-  if (Number.isNaN(at_ms))
+  if (Number.isNaN(at_ms)) {
     throw new RangeError('a time must be a number of milliseconds since 1970, not NaN');
+  }
   return Math.min(Math.max(1, Math.ceil(at_ms)), Number.MAX_SAFE_INTEGER);
 }

@@ -98,8 +98,9 @@ export class WatchStream {
    * the watch has failed.
    */
   async next(): Promise<WatchEvent | undefined> {
-    while (this.#next === undefined && this.#error === undefined && !this.#closed)
+    while (this.#next === undefined && this.#error === undefined && !this.#closed) {
       await new Promise<void>((resolve) => (this.#wake = resolve));
+    }
     if (this.#closed) return undefined;
     const next = this.#next;
     this.#next = undefined;
@@ -216,8 +217,9 @@ export class WatchStream {
     if (FINAL.has(code) || (code === NO_READS && this.#last === undefined)) return this.#fail(code, text);
     this.#leave(code, text);
     const { servers } = this.#options;
-    if (servers.every((server) => this.#failures.get(formatServer(server))?.code === NOT_ALLOWED))
+    if (servers.every((server) => this.#failures.get(formatServer(server))?.code === NOT_ALLOWED)) {
       this.#fail(NOT_ALLOWED, this.#reason.text);
+    }
   }
 
   /** Fails over to the next server, with a backoff once all servers have failed. */

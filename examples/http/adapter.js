@@ -123,8 +123,9 @@ function parse(value, methods) {
     // Rejected below, because it has no method.
   }
   const { method = '', path, ...more } = given ?? {};
-  if (methods.includes(method) && typeof path === 'string' && path.startsWith('/'))
+  if (methods.includes(method) && typeof path === 'string' && path.startsWith('/')) {
     return { method, path, ...more };
+  }
   throw new AppError(`say {"method":"${methods[0]}","path":"/…"}; there are ${methods.join(', ')}`);
 }
 

@@ -67,8 +67,9 @@ createServer((request, response) => {
     .catch((/** @type {unknown} */ error) => errorResponse(error, 'idempotency-key' in request.headers))
     .then(({ status, headers, ...body }) => {
       response.statusCode = status;
-      for (const [name, text] of Object.entries(headers))
+      for (const [name, text] of Object.entries(headers)) {
         if (text !== undefined) response.setHeader(name, text);
+      }
       response.end(unpack(body));
     })
     // The response does not come from the adapter.

@@ -66,11 +66,13 @@ function parse(value) {
   }
   const { op = '', lock, owner, lease_ms, token } = { owner: '', lease_ms: 10_000, token: 0, ...given };
   // Clients of earlier releases send `break` to revoke an expired lock. It is accepted and ignored.
-  if (!['acquire', 'renew', 'release', 'look', 'break'].includes(op) || typeof lock !== 'string')
+  if (!['acquire', 'renew', 'release', 'look', 'break'].includes(op) || typeof lock !== 'string') {
     throw new AppError('say {"op":"acquire","lock":"NAME"}; there are acquire, renew, release, look');
+  }
   if (typeof owner !== 'string') throw new AppError('owner is a text');
-  if (![lease_ms, token].every((each) => Number.isSafeInteger(each) && each >= 0))
+  if (![lease_ms, token].every((each) => Number.isSafeInteger(each) && each >= 0)) {
     throw new AppError('lease_ms and token are whole numbers');
+  }
   return { op, lock, owner, lease_ms, token };
 }
 

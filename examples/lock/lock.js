@@ -27,8 +27,9 @@ function readArguments() {
   const lease_ms = Number(values['lease-ms']);
   const wait_ms = values['wait-ms'] === undefined ? undefined : Number(values['wait-ms']);
   if (!servers || !name || !file) throw new Error('SERVERS, NAME and COMMAND are required');
-  if (![lease_ms, wait_ms ?? 1].every((each) => Number.isInteger(each) && each > 0))
+  if (![lease_ms, wait_ms ?? 1].every((each) => Number.isInteger(each) && each > 0)) {
     throw new Error('--lease-ms and --wait-ms must be positive integers');
+  }
   return { client: new Client({ servers }), name, file, args, lease_ms, wait_ms };
 }
 
@@ -61,11 +62,13 @@ async function run(file, args, { token, lease_ms, signal }) {
 /** @param {ReturnType<typeof readArguments>} given */
 async function main({ client, name, file, args, lease_ms, wait_ms }) {
   const stopped = new AbortController();
-  for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM', 'SIGHUP']))
+  for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM', 'SIGHUP'])) {
     process.on(signal, () => stopped.abort(new Error(`stopped by ${signal}`)));
+  }
   const waited = new AbortController();
-  if (wait_ms !== undefined)
+  if (wait_ms !== undefined) {
     setTimeout(() => waited.abort(new Error(`${name} was not free within ${wait_ms} ms`)), wait_ms).unref();
+  }
   /** @type {Parameters<typeof withLock<number>>[2]} */
   const work = async (token, lost) => {
     const code = await run(file, args, { token, lease_ms, signal: AbortSignal.any([stopped.signal, lost]) });

@@ -30,9 +30,11 @@ export async function integrityCheck(path: string): Promise<string | undefined> 
       execFile(program, words, (error, stdout, stderr) => {
         // A program that was killed, or could not start for lack of resources, is not a missing one.
         const has_exited = error === null || typeof error.code === 'number';
-        if (has_exited || hasCode(error, 'ENOENT') || hasCode(error, 'EACCES'))
+        if (has_exited || hasCode(error, 'ENOENT') || hasCode(error, 'EACCES')) {
           resolve(stdout || (/malformed/.test(stderr) ? stderr : ''));
-        else reject(new Error(`cannot check ${path}: ${program} failed with ${error.signal ?? error.code}`));
+        } else {
+          reject(new Error(`cannot check ${path}: ${program} failed with ${error.signal ?? error.code}`));
+        }
       });
     });
     if (/^(no such|unknown function)/.test(result)) return undefined;

@@ -137,8 +137,9 @@ export class NewDirectory {
 
   async drained(): Promise<void> {
     // A journal that has failed never drains. The next `append` or `finish` reports the failure.
-    if (this.isFull && this.#failure === undefined)
+    if (this.isFull && this.#failure === undefined) {
       await new Promise<void>((resolve) => this.#onDrain.push(resolve));
+    }
   }
 
   /**
@@ -171,14 +172,16 @@ export class NewDirectory {
   /** Throws if the entry's attachment has not been added (spec.md, "Attachments"). */
   append(decree: Decree): void {
     const [entry, missing] = [this.#next, this.missingAttachment(decree)];
-    if (missing !== undefined)
+    if (missing !== undefined) {
       throw new Error(`cannot copy entry ${entry} without its attachment ${missing}`);
+    }
     this.#format = Math.max(this.#format, formatFor(decree));
     this.#log.append({ verdict: 'learnt', entry, peer: this.source, decree });
     this.#next = entryOf(entry + 1);
     this.version_from = configurationOf(decree)?.app?.from ?? this.version_from;
-    if (this.#next % COMMIT_INTERVAL_ENTRIES === 0)
+    if (this.#next % COMMIT_INTERVAL_ENTRIES === 0) {
       this.#log.append({ verdict: 'committed', committed: this.#next });
+    }
   }
 
   /** Commits all entries and closes the journal. `used` is the round that the new member treats as spent. */
@@ -196,8 +199,9 @@ export class NewDirectory {
     this.#cancelCleanup();
     if (dirname(part) === directory) {
       const [identity, temporary] = [identityPath(directory), identityPath(part)];
-      for (const name of await readdir(part))
+      for (const name of await readdir(part)) {
         if (name !== basename(identity)) await this.#move(join(part, name), join(directory, name));
+      }
       await disk.syncDirectory(directory);
       // The identity file comes last, because it makes the directory valid.
       await this.#move(temporary, identity);
@@ -243,8 +247,9 @@ export async function removeInterruptedRestore(directory: string): Promise<void>
     ...(is_unpublished ? moved : []),
     part,
     ...scratch.map((name) => join(directory, name)),
-  ])
+  ]) {
     await rm(path, { recursive: true, force: true });
+  }
 }
 
 /** Rejects unless a data directory can be created at `path`. Returns whether the directory exists. */
@@ -264,7 +269,8 @@ async function requireEmpty(
     if (!hasCode(error, 'ENOTDIR')) throw unreadable(path, error);
     throw new JournalError('not-a-file', `${path}: ${describeError(error)}. ${advice}`, path);
   });
-  if (names?.some((name) => !harmless.includes(name) && !name.startsWith(SCRATCH_PREFIX)))
+  if (names?.some((name) => !harmless.includes(name) && !name.startsWith(SCRATCH_PREFIX))) {
     throw new JournalError('not-empty', `${path} is not empty. ${advice}`, path);
+  }
   return names !== undefined;
 }

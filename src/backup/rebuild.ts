@@ -237,9 +237,9 @@ async function readIntact(name: string, entry: Entry, sources: Iterable<Recovery
     try {
       return await readAttachment(disk, directory, name);
     } catch (error) {
-      if (!(error instanceof JournalError) || !['missing', 'corrupt'].includes(error.code))
+      if (!(error instanceof JournalError) || !['missing', 'corrupt'].includes(error.code)) {
         faults.push(describeError(error));
-      else faults.push(`${error.file} is ${error.code === 'missing' ? 'missing' : 'damaged'}`);
+      } else faults.push(`${error.file} is ${error.code === 'missing' ? 'missing' : 'damaged'}`);
     }
   }
   const text = `cannot copy the attachment of entry ${entry}: ${faults.join('; ')}. Add the data directory of another member to "paxosd recover", or restore another backup`;

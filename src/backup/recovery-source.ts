@@ -181,8 +181,9 @@ async function verifySnapshot(
     for (const found of await files.verify(unread.slice(first, next))) faults.push(found);
   }
   const [fault, ...more] = faults;
-  if (fault !== undefined)
+  if (fault !== undefined) {
     return fault.message + (more.length > 0 ? `, and ${more.length} more are unusable` : '');
+  }
   for (const object of unread) verified.add(objectName(object));
   return contents;
 }

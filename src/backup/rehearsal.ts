@@ -104,8 +104,9 @@ export async function stateIn({
 
 /** Returns the last executed entry at or after `from`, if any. */
 function lastRequest({ state: { learner } }: RecoverySource, from: Entry): Entry | undefined {
-  for (let entry = learner.committed - 1; entry >= from; entry--)
+  for (let entry = learner.committed - 1; entry >= from; entry--) {
     if (wasExecuted(learner, entryOf(entry))) return entryOf(entry);
+  }
   return undefined;
 }
 
@@ -257,8 +258,9 @@ function savingHalfway(
       .save((entry, file) => process().save(entry, file))
       .then(onSaved, (error: unknown) => {
         // `onProblem` reports an exit in more detail.
-        if (process().status.state === 'connected')
+        if (process().status.state === 'connected') {
           fail(new Error(`--app: cannot save a snapshot halfway through the log: ${describeError(error)}`));
+        }
       });
   };
   return { source: { ...source, read }, onAttached };
@@ -314,8 +316,8 @@ const NO_CLIENTS: Omit<AppProcessCallbacks, 'onAnswer' | 'onAnswerTooLarge' | 'o
   onClientClosed: () => undefined,
   onClientMessage: (connection, { type }) => {
     // An application may open a session like a client.
-    if (type === MessageType.ClientConnectRequest)
+    if (type === MessageType.ClientConnectRequest) {
       connection.send({ type: MessageType.ClientConn, request: { ...NO_REQUEST, id: SESSION } });
-    else connection.refuse('not-allowed', 'requests are not accepted during a rehearsal', NO_REQUEST);
+    } else connection.refuse('not-allowed', 'requests are not accepted during a rehearsal', NO_REQUEST);
   },
 };

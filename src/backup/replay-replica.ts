@@ -36,8 +36,9 @@ export async function replayReplica(
       return replica;
     } catch (error) {
       replica.store.reset();
-      if (countRejected() === rejected)
+      if (countRejected() === rejected) {
         throw new Error(`cannot replay the log: ${describeError(error)}`, { cause: error });
+      }
     }
   }
 }
@@ -48,15 +49,17 @@ async function applyBackup(replica: Replica, backup: RecoverySource, onProgress?
   if (snapshot !== undefined) await replica.load(snapshot.file);
   const first = snapshot?.entry ?? entryOf(0);
   let slice_end_ms = 0;
-  for await (const batch of backup.entries(first))
+  for await (const batch of backup.entries(first)) {
     for (const { entry, decree } of batch) {
-      if (decree.id !== NO_CLIENT && wasExecuted(learner, entry))
+      if (decree.id !== NO_CLIENT && wasExecuted(learner, entry)) {
         replica.answer(textOf(decree.value), decree.id, entry);
+      }
       if (performance.now() < slice_end_ms) continue;
       onProgress?.(entry - first, learner.committed - first);
       // Signals are handled only between two turns of the event loop.
       await turn();
       slice_end_ms = performance.now() + SLICE_MS;
     }
+  }
   replica.finish();
 }

@@ -80,8 +80,9 @@ export class SnapshotRoundTrip {
   compare(entry: Entry, answer: string): void {
     const before = this.#answers.get(entry);
     const now = differenceAt(entry, answer);
-    if (before !== undefined && before.digest !== now.digest)
+    if (before !== undefined && before.digest !== now.digest) {
       this.#first ??= { entry, without: before.answer, answer: now.answer };
+    }
   }
 
   /** Undefined if the application does not save snapshots. */

@@ -73,8 +73,9 @@ export async function takeBackup(
     await copy.close();
     await copy.attachments.run(progress);
     const found = copy.state.learner.committed;
-    if (found !== made.next)
+    if (found !== made.next) {
       throw new Error(`backup verification failed: only ${found} of ${made.next} entries are readable`);
+    }
     const warning = startWarning(copy);
     if (warning !== undefined) onWarning(warning);
     // Credentials imply that the cluster has a key.
@@ -233,8 +234,9 @@ function stream(
           taking = transfer
             .take(part)
             .then(async (snapshot) => {
-              if (snapshot !== undefined)
+              if (snapshot !== undefined) {
                 await made.startAfterSnapshot(snapshot.entry, formatAfterSnapshot(snapshot));
+              }
               if (snapshot === undefined || !isOver()) fetch.resume();
             })
             .catch(fail);

@@ -34,8 +34,9 @@ export class Durations {
 
   /** Merges another histogram into this one. */
   add(other: Durations): void {
-    for (const [bucket, count] of other.counts.entries())
+    for (const [bucket, count] of other.counts.entries()) {
       this.counts[bucket] = (this.counts[bucket] ?? 0) + count;
+    }
     this.count += other.count;
     this.sum_ms += other.sum_ms;
   }

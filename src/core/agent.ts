@@ -359,8 +359,9 @@ function receiveHeartbeat(agent: AgentState, out: Outbox, from: AgentIndex, m: H
   // The sender may have joined while this agent was offline.
   if (hasNewerGeneration(agent, m)) catchup.onNewerMembership(agent, out, from);
   if (!names(m, nameOf(agents, from))) {
-    if (m.question !== undefined && names(m, nameOf(agents, self)))
+    if (m.question !== undefined && names(m, nameOf(agents, self))) {
       return onReadIndexRequest(agent, out, from, m.question);
+    }
     return out.ignore('foreign-heartbeat', 'a Heartbeat names a leader other than its sender', { from });
   }
   const { promised } = agent.acceptor;
@@ -377,8 +378,9 @@ function receiveHeartbeat(agent: AgentState, out: Outbox, from: AgentIndex, m: H
       return out.ignore('foreign-heartbeat', 'a Heartbeat is at a round promised to another agent', { from });
     case 'above':
     case 'held':
-      if (m.successor !== undefined && m.successor > 0)
+      if (m.successor !== undefined && m.successor > 0) {
         return handover.onTransferHeartbeat(agent, out, from, m);
+      }
       onLeaderAlive(agent, out, from, m);
       if (isRemovalComplete(agent, m)) out.push({ type: 'removed' });
       return reads.onReadIndexResponse(agent, out, m);

@@ -178,8 +178,9 @@ export class AttachmentGate {
       waiting === undefined
         ? this.#clients.size >= MAX_WAITING_CONNECTIONS
         : inputs.length > MAX_REQUESTS_PER_CLIENT || length > MAX_WAITING_LENGTH;
-    if (is_full && input.refuse !== undefined)
+    if (is_full && input.refuse !== undefined) {
       return input.refuse('too many requests are waiting for attachments');
+    }
     if (waiting !== undefined) waiting.push(input);
     else void this.#drain(connection, inputs);
   }
@@ -189,9 +190,9 @@ export class AttachmentGate {
     for (let [input] = inputs; input !== undefined; [input] = inputs) {
       const name = this.#neededBy(input.message);
       let failure: string | undefined;
-      if (name !== undefined && !this.#is_enabled)
+      if (name !== undefined && !this.#is_enabled) {
         failure = 'the format of the log does not allow attachments yet';
-      else if (name !== undefined) failure = await this.obtain(name);
+      } else if (name !== undefined) failure = await this.obtain(name);
       // `closed` has emptied the list meanwhile.
       if (inputs[0] !== input) break;
       if (name !== undefined && failure === undefined) continue;
@@ -226,10 +227,12 @@ export class AttachmentGate {
 /** The values in the core that may reach the journal later. A2 retains their attachments. */
 export function* unjournaledValues({ clients, proposer }: AgentState): Generator<Value> {
   for (const { decree } of clients.queue) yield decree.value;
-  for (const { waiting } of clients.waiting_connections)
+  for (const { waiting } of clients.waiting_connections) {
     for (const { message } of waiting) if (message.type === MessageType.ClientRequest) yield message.value;
-  for (const { values } of proposer.candidate?.reports.values() ?? [])
+  }
+  for (const { values } of proposer.candidate?.reports.values() ?? []) {
     for (const { value } of values.values()) yield value;
+  }
   const { inherited = [], inherited_next = 0 } = proposer.term ?? {};
   for (const { value } of inherited.slice(inherited_next)) yield value;
 }

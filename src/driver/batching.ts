@@ -33,8 +33,13 @@ export class Batching {
 
   /** A request has arrived and waits for the next group. */
   onArrival(client: ClientId, now_ms: number): void {
-    if (this.#answered.size > 0 && now_ms - this.#chosen_ms < MAX_GATHER_MS && this.#answered.delete(client))
+    if (
+      this.#answered.size > 0 &&
+      now_ms - this.#chosen_ms < MAX_GATHER_MS &&
+      this.#answered.delete(client)
+    ) {
       this.#returned++;
+    }
   }
 
   /** A request is sent with the group that is now in flight. */

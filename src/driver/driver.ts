@@ -190,9 +190,9 @@ export class Driver {
 
   #onTimer(timer: TimerName): void {
     const { leader_timeout_ms } = this.#options.state.config;
-    if (timer === 'progress' && this.#attachments?.prolongsProgress() === true)
+    if (timer === 'progress' && this.#attachments?.prolongsProgress() === true) {
       this.#timers.set(timer, leader_timeout_ms, leader_timeout_ms);
-    else this.dispatch({ type: 'timer', timer });
+    } else this.dispatch({ type: 'timer', timer });
   }
 
   /** The leader's process has exited, so the leader timeout expires early. */
@@ -360,9 +360,9 @@ export class Driver {
   clientEnded(connection: ClientPort): void {
     this.#connections.set(connection.id, connection);
     const deliver = (): void => this.dispatch({ type: 'client-ended', connection: connection.id });
-    if (this.#attachments?.holds(connection.id) === true)
+    if (this.#attachments?.holds(connection.id) === true) {
       this.#attachments.enqueue(connection.id, { deliver });
-    else deliver();
+    } else deliver();
   }
 
   clientClosed(connection: ClientPort): void {
@@ -422,9 +422,11 @@ export class Driver {
   notifyMembers(): void {
     const { state } = this.#options;
     const { bound, connections } = state.clients;
-    for (const [id, name] of bound)
-      if (connections.get(name)?.watches_members === true)
+    for (const [id, name] of bound) {
+      if (connections.get(name)?.watches_members === true) {
         this.#connections.get(name)?.send(connectResponse(state, id));
+      }
+    }
   }
 
   /** Stops handling events and sending messages. */
@@ -566,8 +568,9 @@ export class Driver {
         if (this.#fetch === fetch) this.#resumeFetch('snapshot');
       },
       (error: unknown) => {
-        if (this.#fetch === fetch)
+        if (this.#fetch === fetch) {
           this.#endFetch(peer, error instanceof Error ? error.message : String(error));
+        }
       },
     );
   }

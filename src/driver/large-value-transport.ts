@@ -54,8 +54,9 @@ export class LargeValueTransport {
     const is_agreed = state.learner.configuration !== undefined;
     const refusal = is_agreed ? undefined : whyNotAll(FORMAT);
     const reached = this.#reached();
-    if (refusal !== undefined || (is_agreed && reached))
+    if (refusal !== undefined || (is_agreed && reached)) {
       return dispatch({ type: 'large-value-transport', refusal });
+    }
     this.#cancel = after(POLL_INTERVAL_MS, () => this.#poll());
     if (!is_agreed) dispatch({ type: 'configure', configuration: newConfiguration() });
   }

@@ -65,8 +65,9 @@ export class LeaderProbe {
     if (this.#leader === undefined || this.#port === 'refused') return;
     if (this.#port === 'listens') {
       if (this.#endWait === undefined) this.#wait(this.#quiet_ms);
-    } else if (this.#cancelProbe === undefined && now_ms >= this.#requested_ms + PAUSE_MS)
+    } else if (this.#cancelProbe === undefined && now_ms >= this.#requested_ms + PAUSE_MS) {
       this.#query(this.#leader);
+    }
   }
 
   stop(): void {

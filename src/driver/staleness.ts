@@ -31,8 +31,9 @@ export class Staleness {
       no === undefined ||
       no !== this.reads.read_index_request?.no ||
       this.#requests.some((one) => one.no === no)
-    )
+    ) {
       return;
+    }
     this.#requests = [...this.#requests.slice(-1), { no, at_ms: this.now_ms() }];
   }
 

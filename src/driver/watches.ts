@@ -169,10 +169,12 @@ export class Watches {
   #reachedLimit({ port, value }: Watcher): string | undefined {
     const max_connections = Math.floor(WATCH_SHARE * (this.#options.max_connections ?? Infinity));
     if (this.#size >= MAX_WATCHES) return `${MAX_WATCHES} watches are already open`;
-    if (!this.has(port.id) && this.#connections.size >= Math.max(1, max_connections))
+    if (!this.has(port.id) && this.#connections.size >= Math.max(1, max_connections)) {
       return `${this.#connections.size} connections, three quarters of --max-connections, already have watches`;
-    if (this.#watched_bytes + value.length > MAX_WATCHED_BYTES)
+    }
+    if (this.#watched_bytes + value.length > MAX_WATCHED_BYTES) {
       return `the watched values would exceed ${MAX_WATCHED_BYTES} bytes`;
+    }
     return undefined;
   }
 
@@ -180,8 +182,9 @@ export class Watches {
    * Sends the current member addresses to the watchers, which have no session through which to receive them.
    */
   notifyMembers(): void {
-    for (const watchers of this.#connections.values())
+    for (const watchers of this.#connections.values()) {
       for (const { port } of [...watchers.values()].slice(0, 1)) this.#notifyMembers(port);
+    }
   }
 
   #notifyMembers(port: WatchPort): void {
@@ -272,9 +275,9 @@ export class Watches {
     if (reply.type === MessageType.ClientResponse) {
       for (const { watcher, seen } of confirmed) {
         if (!this.#isOpen(watcher)) continue;
-        if (seen > reply.entry)
+        if (seen > reply.entry) {
           this.#end(watcher, 'not-known-chosen', describeForeignEntry(seen, reply.entry));
-        else {
+        } else {
           watcher.least = reply.entry;
           this.#poller.want(watcher.value);
         }
@@ -297,8 +300,9 @@ export class Watches {
     if (replies === undefined) return this.#publish(value, answer, entry);
     replies.defer(answer?.length ?? 0, (may_send) => {
       if (may_send) return this.#publish(value, answer, entry);
-      for (const watcher of [...(this.#watchers.get(value) ?? [])])
+      for (const watcher of [...(this.#watchers.get(value) ?? [])]) {
         this.#end(watcher, 'timeout', 'the backup has not received the latest writes; resume the watch');
+      }
     });
   }
 
@@ -310,9 +314,9 @@ export class Watches {
         : { text, entry, digest: createHash('sha256').update(text).digest('base64') };
     for (const watcher of [...(this.#watchers.get(value) ?? [])]) {
       if (watcher.least === undefined || entry < watcher.least) continue;
-      if (update === undefined)
+      if (update === undefined) {
         this.#end(watcher, 'answer-too-large', "the application's response is too large to send");
-      else if (watcher.last_digest === update.digest) this.#unsent.delete(watcher);
+      } else if (watcher.last_digest === update.digest) this.#unsent.delete(watcher);
       else this.#unsent.set(watcher, update);
     }
     this.#sendSlice();
@@ -365,8 +369,9 @@ export class Watches {
     const address = addressAt(this.#options.state.learner.membership, leader);
     if (address === undefined) return;
     const { address: leaderaddress, port: leaderport } = address;
-    for (const watcher of this.#all())
+    for (const watcher of this.#all()) {
       this.#pass(watcher, { type: MessageType.ClientRedirect, leaderaddress, leaderport });
+    }
   }
 
   #expire(): void {
@@ -377,11 +382,12 @@ export class Watches {
         'app-left',
         `no application on this node has served reads for ${WATCH_UNAVAILABLE_TIMEOUT_MS} ms`,
       );
-    } else
+    } else {
       this.#endAll(
         'no-leader',
         `no contact with a leader for ${WATCH_UNAVAILABLE_TIMEOUT_MS} ms; resume the watch on another node`,
       );
+    }
   }
 
   #endAll(code: ErrorCode, text: string): void {

@@ -133,8 +133,9 @@ export class EntryIndex {
     if (row !== NONE) this.#free = this.#get(row, OLDER);
     else {
       row = this.#count++;
-      if (Math.floor(row / PAGE_ROWS) >= this.#rows.length)
+      if (Math.floor(row / PAGE_ROWS) >= this.#rows.length) {
         this.#rows.push(new Uint32Array(PAGE_ROWS * FIELDS));
+      }
     }
     this.#put(row, OLDER, older);
     return row;

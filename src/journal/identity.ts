@@ -136,10 +136,11 @@ export async function initialise(directory: string, options: InitialiseOptions):
   const { self, listen, joined, cluster, before = [], is_backup, is_all, segment_bytes } = options;
   const problem = joined === undefined ? validateMembers(self, agents) : undefined;
   if (problem !== undefined) throw new RangeError(problem);
-  if (cluster !== undefined && !isClusterName(cluster))
+  if (cluster !== undefined && !isClusterName(cluster)) {
     throw new RangeError(
       `"${String(cluster)}" is not a valid name for a rebuilt cluster: expected 32 hexadecimal digits.`,
     );
+  }
   const { outermost, claim } = await makeEmptyDirectory(directory);
   const journal = randomBytes(JOURNAL_ID_BYTES).toString('hex');
   const copy = is_backup && { is_backup, ...(is_all !== undefined && { is_all }) };
@@ -355,8 +356,9 @@ function decodeIdentity(text: string, path: string): Identity {
   const own = readAddress(self);
   const all = Array.isArray(agents) ? agents.flatMap((agent: unknown) => readAddress(agent) ?? []) : [];
   const joined = body['joined'] === undefined ? undefined : readJoined(body['joined'], path);
-  if (!own || (joined === undefined && !all.some((agent) => sameAddress(agent, own))))
+  if (!own || (joined === undefined && !all.some((agent) => sameAddress(agent, own)))) {
     throw damaged(path, 'its addresses are invalid');
+  }
   if (typeof journal !== 'string') throw damaged(path, 'it has no journal id');
   if (cluster !== undefined && !isClusterName(cluster)) throw damaged(path, 'its cluster name is invalid');
   const listen = readAddress(body['listen']);
@@ -383,8 +385,9 @@ function readJoined(input: unknown, path: string): Joined {
 function readPredecessors(input: unknown, path: string): Predecessor[] {
   return (Array.isArray(input) ? (input as unknown[]) : [input]).map((one) => {
     const { cluster, entry } = (one ?? {}) as Readonly<Record<string, unknown>>;
-    if (!isClusterName(cluster) || !Number.isSafeInteger(entry))
+    if (!isClusterName(cluster) || !Number.isSafeInteger(entry)) {
       throw damaged(path, 'its list of earlier clusters is invalid');
+    }
     return { cluster, entry: Number(entry) };
   });
 }

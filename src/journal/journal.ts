@@ -117,8 +117,9 @@ export interface Journal {
  */
 export async function openJournal(options: JournalOptions): Promise<Journal> {
   const { directory, storage = disk, segment_bytes = SEGMENT_BYTES, log } = options;
-  if (segment_bytes < MIN_SEGMENT_BYTES || segment_bytes > MAX_SEGMENT_BYTES)
+  if (segment_bytes < MIN_SEGMENT_BYTES || segment_bytes > MAX_SEGMENT_BYTES) {
     throw new RangeError(`segments have ${MIN_SEGMENT_BYTES} to ${MAX_SEGMENT_BYTES} bytes`);
+  }
   const identity = await readIdentity(directory, storage);
   requireSameCluster(directory, identity, options.agents);
   const members = membersOf(identity);
@@ -513,8 +514,9 @@ class GroupCommitJournal implements Journal {
     });
     try {
       // No flush has failed, and a marker in an emptied directory would prevent its initialisation.
-      if (!(error instanceof DetachedSegmentError))
+      if (!(error instanceof DetachedSegmentError)) {
         await writeFailureMarker(storage, directory, file, offset, error);
+      }
     } catch (why) {
       log('error', 'journal-mark', 'Cannot write the failure marker.', { error: describeError(why) });
     }

@@ -28,8 +28,9 @@ export class RecordWriter {
   /** Reuses the bytes of the message that the value arrived in, if that message matches the record. */
   #copy(record: WithDecree): EncodedCopy | undefined {
     const { value } = record.decree;
-    if (typeof value === 'string' || value.frame === undefined || value.entry !== record.entry)
+    if (typeof value === 'string' || value.frame === undefined || value.entry !== record.entry) {
       return undefined;
+    }
     const is_vote = record.verdict === 'accepted';
     if (is_vote && value.round !== record.round) return undefined;
     if (
@@ -38,8 +39,9 @@ export class RecordWriter {
         is_vote ? MessageType.AcceptRequest : MessageType.LogResponse,
         senderOf(record),
       )
-    )
+    ) {
       return undefined;
+    }
     return new EncodedCopy(is_vote ? ACCEPTED_BYTES : LEARNT_BYTES, value);
   }
 

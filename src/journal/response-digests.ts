@@ -66,8 +66,9 @@ export class ResponseDigests {
       const no = block.readUInt32BE(4);
       if (!is_complete || no % MAX_BLOCKS !== at / BLOCK_BYTES) continue;
       this.#blocks.set(no % MAX_BLOCKS, block);
-      for (let i = IN_BLOCK - 1; i >= 0 && this.#end <= no * IN_BLOCK + i; i--)
+      for (let i = IN_BLOCK - 1; i >= 0 && this.#end <= no * IN_BLOCK + i; i--) {
         if (block.readUInt32BE(HEAD_BYTES + 4 * i) !== 0) this.#end = no * IN_BLOCK + i + 1;
+      }
     }
   }
 

@@ -218,8 +218,9 @@ export class SegmentWriter {
         this.total_bytes += segment_bytes;
       }
       const file = await storage.open(segmentPath(directory, number), 'write');
-      if (is_repeated)
+      if (is_repeated) {
         log('info', 'journal-prepared', 'Preallocated the next journal segment.', { segment: number });
+      }
       return { ok: true, file };
     } catch (error) {
       this.unprepared_at = this.end;

@@ -235,8 +235,9 @@ export const disk: Storage = {
     });
     // An application saves its state with default permissions, so restrict them. A file owned by another user
     // stays as it is.
-    if (mode === 'write' && (rights & OTHERS) !== 0)
+    if (mode === 'write' && (rights & OTHERS) !== 0) {
       await system.fchmod(fd, FILE_MODE).catch(() => undefined);
+    }
     return new DiskFile(path, mode, fd, size);
   },
   list: (directory) => readdir(directory),

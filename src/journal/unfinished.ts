@@ -63,8 +63,9 @@ export async function removeMember(directory: string, outermost?: string): Promi
   // A program that checks for the directory should not find it. A non-empty directory is shared with others
   // and stays.
   const last = resolve(outermost);
-  for (let path = resolve(directory); path.startsWith(last); path = dirname(path))
+  for (let path = resolve(directory); path.startsWith(last); path = dirname(path)) {
     if (!(await isRemoved(path))) return;
+  }
 }
 
 function isRemoved(path: string): Promise<boolean> {

@@ -49,8 +49,9 @@ export class Eligibility {
       this.#ineligible = describeError(error);
     }
     const problem = this.ineligible ?? this.conflict;
-    if (problem !== undefined && problem !== this.#logged)
+    if (problem !== undefined && problem !== this.#logged) {
       log('warn', 'keep-ineligible', `this node cannot become the primary: ${problem}`);
+    }
     this.#logged = problem;
   }
 

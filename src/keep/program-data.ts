@@ -255,8 +255,9 @@ export class ProgramData {
       }
       await this.#directory?.poll(isFollowing(), pids, this.#active_databases === undefined);
       const has_databases = this.#epochs.databases !== undefined && this.settings_fault === undefined;
-      if (!this.#volumes.is_stalled)
+      if (!this.#volumes.is_stalled) {
         await this.#active_databases?.poll(isFollowing() && has_databases, pids());
+      }
     };
     return (this.#directory_poll ??= poll()
       .catch((error: unknown) => log('debug', 'keep-failed', describeError(error)))
@@ -267,14 +268,17 @@ export class ProgramData {
   get settings_fault(): string | undefined {
     const state = this.#options.state();
     const { files, epochs } = state;
-    if (hasDirectory(epochs))
+    if (hasDirectory(epochs)) {
       return this.#directory === undefined
         ? 'the cluster replicates a directory, but --keep names only files. Add --keep DIR'
         : undefined;
-    if (epochs.has_files && this.#directory?.is_exclusive === true)
+    }
+    if (epochs.has_files && this.#directory?.is_exclusive === true) {
       return `the cluster replicates SQLite databases, but --keep names only the directory ${this.#directory.shown_path}. Name the databases too, as on the other nodes`;
-    if (hasOtherFiles(state))
+    }
+    if (hasOtherFiles(state)) {
       return `the cluster replicates ${databasesIn(epochs)} databases, but --keep names ${files}. Use the same --keep flags on all nodes; only a new cluster can change their number`;
+    }
     const other = this.#options.peers()?.members.find(({ names }) => this.names.conflictsWith(names));
     return (
       other &&
@@ -297,8 +301,9 @@ export class ProgramData {
   get checkout_wait(): string | undefined {
     const { primary, epochs } = this.#options.state();
     if (primary !== undefined || this.#options.peers()?.primary === undefined) return undefined;
-    if (epochs.has_tree)
+    if (epochs.has_tree) {
       return (hasDirectory(epochs) ? this.#directory : this.#active_databases)?.checkout_wait;
+    }
     // The primary serves, so the log has data that this replica has not applied yet.
     const is_behind = epochs.is_directory === true || (this.#directory !== undefined && !epochs.has_files);
     return is_behind ? 'its replica is catching up' : undefined;
@@ -339,8 +344,9 @@ export class ProgramData {
     const status = kept?.status;
     const volume_problem = this.#volumes.problem;
     const stored = this.#epochs.databases !== undefined && { bytes: this.#databases.bytes };
-    if (status === undefined)
+    if (status === undefined) {
       return { file, volume_problem, set_aside: this.#active_databases?.set_aside, ...stored };
+    }
     const { bytes, ...directory } = status;
     return { file, volume_problem, bytes, directory };
   }

@@ -556,8 +556,9 @@ export class ProgramManager {
     is_last,
   }: Extract<ProgramEffect, { type: 'send' }>): Promise<void> {
     const content = this.#epoch?.capture.part(part);
-    if (content !== undefined)
+    if (content !== undefined) {
       return this.#await(request_id, this.#client?.request(formatChunk({ epoch, no, is_last, content })));
+    }
     this.#options.log('debug', 'keep-unsent', `chunk ${part} is no longer available`);
     await turn();
     if (this.#state.primary?.epoch === epoch) this.#dispatch({ type: 'lost-track' });
@@ -571,10 +572,11 @@ export class ProgramManager {
   #onResponse(request_id: number, answer: string | undefined): void {
     const { ends = 0, output = 0 } = this.#state.primary?.round ?? {};
     if (answer === undefined) this.#dispatch({ type: 'failed', request_id });
-    else
+    else {
       this.#withLatest(ends > output, (is_latest) =>
         this.#dispatch({ type: 'answered', request_id, answer, is_latest }),
       );
+    }
   }
 
   /** Calls `then` with whether nothing was committed between the poll and the last output. */
@@ -600,8 +602,9 @@ export class ProgramManager {
     if (this.#state.primary === undefined) return this.#candidates?.proxyOfPrimary(front);
     const [epoch, port] = [this.#epoch, this.#options.fronts[front]?.port];
     const address = epoch?.health?.hostOf(front);
-    if (epoch?.is_serving !== true || address === undefined || this.#state.program !== 'running')
+    if (epoch?.is_serving !== true || address === undefined || this.#state.program !== 'running') {
       return undefined;
+    }
     return { type: 'here', epoch: epoch.number, address: { address, port: String(port) } };
   }
 
@@ -611,8 +614,9 @@ export class ProgramManager {
     const { replica_dir } = this.#options;
     this.#epoch_problem = undefined;
     const replica = readReplicaState(replica_dir, (error) => {
-      if (isDiskError(error))
+      if (isDiskError(error)) {
         this.#epoch_problem = `cannot read the epoch in ${replica_dir}: ${describeError(error)}. Check the disk`;
+      }
     });
     if (replica === undefined || replica.version === this.#replica_version) return;
     this.#replica_version = replica.version;
@@ -667,8 +671,9 @@ export class ProgramManager {
     const epoch = this.#epoch;
     if (epoch === undefined) return;
     if (!epoch.is_directory) this.#pollMigration();
-    else if (epoch.capture.problem !== undefined && this.#data.abandonMigration())
+    else if (epoch.capture.problem !== undefined && this.#data.abandonMigration()) {
       return this.#dispatch({ type: 'lost-track' });
+    }
     epoch.tick();
     if (this.#state.primary?.stage === 'left') this.#exec.abort();
     this.#data.record(this.#state.program === 'frozen' ? 'unconfirmed' : 'running');
@@ -723,11 +728,13 @@ export class ProgramManager {
     // A rotated key must be in the credentials before a failover needs them.
     void this.#peers?.credentials().catch(() => undefined);
     this.#data.pollVolumes();
-    if (this.#is_idle_replica && this.#machine_poll.skipped++ < SKIPPED_MACHINE_POLLS)
+    if (this.#is_idle_replica && this.#machine_poll.skipped++ < SKIPPED_MACHINE_POLLS) {
       return Promise.resolve();
+    }
     this.#machine_poll = { committed: this.#peers?.committed ?? -1, skipped: 0 };
-    if (!this.#is_checking)
+    if (!this.#is_checking) {
       this.#enqueue(() => this.#data.pollDatabases().finally(() => (this.#is_checking = false)));
+    }
     this.#is_checking = true;
     return this.#data.pollDirectory(() => this.#is_stopping);
   }

@@ -35,17 +35,19 @@ export class Credentials {
 
   /** Throws a KeyFileError if the text is invalid. */
   constructor(text: string, path: string) {
-    if (KEY_LINE.test(text))
+    if (KEY_LINE.test(text)) {
       throw new KeyFileError(
         `${path} is a cluster key file, which is only for nodes; create a credentials file from it with "paxosd key client"`,
       );
+    }
     const [, token] = TOKEN_LINE.exec(text) ?? [];
     const ca = text.match(CERTIFICATES);
     this.#name = nameIn(text);
-    if (token === undefined || (ca === null && this.#name === undefined))
+    if (token === undefined || (ca === null && this.#name === undefined)) {
       throw new KeyFileError(
         `${path} is not a credentials file or is truncated: expected a "token …" line and certificates, as written by "paxosd key client"`,
       );
+    }
     this.token = token;
     this.#path = path;
     try {
@@ -83,18 +85,22 @@ export class Credentials {
   /** Returns the cause of a connection failure and its remedy; undefined if it is unrelated to TLS. */
   explain(error: Error & { readonly code?: unknown }): string | undefined {
     const code = typeof error.code === 'string' ? error.code : '';
-    if (WRONG_TIME.has(code))
+    if (WRONG_TIME.has(code)) {
       return "the node's certificate is not valid at this machine's current time; check the clock";
-    if (WRONG_CERTIFICATE.test(code) && this.#name !== undefined)
+    }
+    if (WRONG_CERTIFICATE.test(code) && this.#name !== undefined) {
       return (
         `the node presented no certificate for ${this.#name} from a CA listed in ${this.#path}; start the node with --tls-cert and ` +
         '--tls-key, or create the credentials file without --name'
       );
-    if (WRONG_CERTIFICATE.test(code))
+    }
+    if (WRONG_CERTIFICATE.test(code)) {
       return `the node's certificate does not match ${this.#path}: that file belongs to another cluster or to a key that was rotated out`;
+    }
     // A node without a key replies in plaintext or not at all.
-    if (code.startsWith('ERR_SSL_') || error.message.includes('before secure TLS connection'))
+    if (code.startsWith('ERR_SSL_') || error.message.includes('before secure TLS connection')) {
       return 'TLS handshake failed: the node has no cluster key and needs no credentials file, or the server is not a paxosd node';
+    }
     return undefined;
   }
 }

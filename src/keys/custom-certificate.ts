@@ -37,10 +37,11 @@ export class CustomCertificate {
         maxVersion: 'TLSv1.3',
       });
     } catch (error) {
-      if (!errorCode(error as Error).endsWith('_MISMATCH'))
+      if (!errorCode(error as Error).endsWith('_MISMATCH')) {
         throw new KeyFileError(
           `cannot parse a private key in ${key}: expected a PEM file without a passphrase`,
         );
+      }
       throw new KeyFileError(
         matchesLaterCertificate(pem)
           ? `the certificates in ${cert} are in the wrong order: the node's certificate must be first, and each must be followed by that ` +

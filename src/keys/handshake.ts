@@ -88,8 +88,9 @@ const OPTIONS: SecureContextOptions = {
  */
 export function callSecurely(socket: Socket, { key, from, to, purpose }: SecureCall): TLSSocket {
   const identity = ['paxosd1', key.name, from, to, purpose].join(' ');
-  if (!IDENTITY.test(identity) || Buffer.byteLength(identity) > MAX_IDENTITY_BYTES)
+  if (!IDENTITY.test(identity) || Buffer.byteLength(identity) > MAX_IDENTITY_BYTES) {
     throw new RangeError(`invalid agent identity for the TLS handshake: ${identity}`);
+  }
   socket.on('error', () => undefined);
   socket.write(Buffer.from([SEALED]));
   return connect({

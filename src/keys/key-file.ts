@@ -43,8 +43,9 @@ export async function readKeyText(path: string): Promise<string> {
   try {
     const found = await file.stat();
     if (!found.isFile()) throw new KeyFileError(`${path} is not a file`);
-    if ((found.mode & OTHERS) !== 0)
+    if ((found.mode & OTHERS) !== 0) {
       throw new KeyFileError(`${path} is accessible to every user of this machine; run: chmod o= ${path}`);
+    }
     const buffer = Buffer.alloc(MAX_FILE_BYTES + 1);
     const length = await readFully(file.fd, buffer, 0);
     if (length > MAX_FILE_BYTES) throw new KeyFileError(`${path} is too large for a key file`);
@@ -101,8 +102,9 @@ export function finishRotation(path: string): Promise<Keyring> {
 /** Revokes all tokens issued to the client `name`. Idempotent. */
 export function revoke(path: string, name: string): Promise<Keyring> {
   return change(path, (text, { revoked }) => {
-    if (!isName(name))
+    if (!isName(name)) {
       throw new KeyFileError('invalid client name: use up to 64 letters, digits, "-" and "_"');
+    }
     return revoked.has(name) ? text : withRevoked(text, name);
   });
 }
@@ -135,10 +137,11 @@ async function acquireLock(lock_path: string, path: string): Promise<void> {
     } catch (error) {
       if (codeOf(error) !== 'EEXIST') throw unusable(path, 'write', error);
     }
-    if (tries === MAX_TRIES)
+    if (tries === MAX_TRIES) {
       throw new KeyFileError(
         `${path} is locked by another process. If no other change is in progress, remove ${lock_path}`,
       );
+    }
     await setTimeout(TRY_MS);
   }
 }

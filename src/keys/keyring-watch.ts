@@ -25,10 +25,11 @@ export async function watchKeyring(path: string, options: KeyringWatchOptions): 
     const next = parseKeyring(changed, path);
     const [newest] = keyring.keys;
     // Peers authenticate this node with that key and may not have another one yet.
-    if (!next.keys.some(({ name }) => name === newest.name))
+    if (!next.keys.some(({ name }) => name === newest.name)) {
       throw new KeyFileError(
         `${path} does not contain the active key ${newest.name}, which stays in use. If the file is correct, restart the node`,
       );
+    }
     keyring = next;
     onTaken(next);
   };

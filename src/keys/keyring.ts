@@ -42,8 +42,9 @@ export function parseKeyring(text: string, path: string): Keyring {
     else throw refuse('expected a key or "revoked NAME"');
   }
   const [newest, ...older] = keys;
-  if (newest === undefined)
+  if (newest === undefined) {
     throw new KeyFileError(`${path} contains no key; create a key file with "paxosd key new FILE"`);
+  }
   return { keys: [newest, ...older], revoked };
 }
 

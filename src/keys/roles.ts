@@ -33,8 +33,9 @@ export function roleFor(message: Message): Role | undefined {
       return undefined;
     case MessageType.ClientRequest:
       // Only a query is an administrative command. Any other request may become an entry.
-      if (message.members !== undefined && message.request.noset)
+      if (message.members !== undefined && message.request.noset) {
         return READ_ONLY_COMMANDS.has(message.members.split(' ')[0]) ? 'read' : 'operate';
+      }
       return message.request.noset || message.read === true ? 'read' : 'write';
     case MessageType.ClientApp:
       return 'read';

@@ -136,8 +136,9 @@ export class Seal {
       this.#is_preparing = false;
       this.#next_out ??= this.#newOut();
       const counter = this.#received.highest + 1;
-      if (this.#next_in?.counter !== counter && counter <= MAX_COUNTER)
+      if (this.#next_in?.counter !== counter && counter <= MAX_COUNTER) {
         this.#next_in = { counter, decipher: this.#newIn(this.#headOf(counter)) };
+      }
     });
   }
 }

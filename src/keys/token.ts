@@ -42,8 +42,9 @@ export function readToken(keyring: Keyring, presented: string, now_ms: number): 
   if (payload === '') return refuse('the token is malformed or truncated; copy it again');
   const key = keyring.keys.find((one) => one.name === key_name);
   if (key === undefined) return refuse(withoutKey(key_name));
-  if (!isSame(signature, sign(key, payload)))
+  if (!isSame(signature, sign(key, payload))) {
     return refuse('the token has an invalid signature, so it was altered or mistyped; copy it again');
+  }
   const role = ROLES.find((one) => one === word);
   if (role === undefined) return refuse(`this release does not support the role "${word}"`);
   const token = { name, role, ends_s: Number(end), key_name };

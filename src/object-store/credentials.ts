@@ -114,8 +114,9 @@ async function load(env: Environment): Promise<S3Credentials> {
 /** Validates the fields of any source. Errors never quote a value. */
 function checked(source: string, id: unknown, secret: unknown, token: unknown): S3Credentials {
   const isValid = (value: unknown): value is string => typeof value === 'string' && /^[!-~]+$/.test(value);
-  if (!isValid(id) || !isValid(secret))
+  if (!isValid(id) || !isValid(secret)) {
     throw unavailable(`${source} must provide an access key ID and a secret access key, without spaces`);
+  }
   if (token && !isValid(token)) throw unavailable(`${source} provides a malformed session token`);
   return { accessKeyId: id, secretAccessKey: secret, ...(isValid(token) && { sessionToken: token }) };
 }
@@ -150,8 +151,9 @@ async function fromFile(path: string, profile: string): Promise<S3Credentials> {
   for (const line of text.split('\n')) {
     section = /^\s*\[\s*(.*?)\s*\]/.exec(line)?.[1] ?? section;
     const [, name, value = ''] = /^\s*(?:export\s+)?(\w+)\s*=\s*(.*?)(?:\s+[#;].*)?$/.exec(line) ?? [];
-    if (name !== undefined && section === profile)
+    if (name !== undefined && section === profile) {
       values.set(name.toUpperCase(), value.replace(/^(["'])(.*)\1$/, '$2'));
+    }
   }
   const [id, secret, token] = AWS_SECRETS.map((name) => values.get(name));
   return checked(`profile ${profile} of ${path}`, id, secret, token);

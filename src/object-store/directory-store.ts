@@ -28,8 +28,9 @@ const TIMEOUT_MS = 60_000;
 export async function createStoreDirectory(path: string): Promise<boolean> {
   const created = await mkdir(path, { recursive: true, mode: 0o750 });
   if (created === undefined) return false;
-  for (let child = path; child.length >= created.length; child = dirname(child))
+  for (let child = path; child.length >= created.length; child = dirname(child)) {
     await syncDirectory(dirname(child));
+  }
   return true;
 }
 
@@ -120,8 +121,9 @@ export class DirectoryStore implements ObjectStore {
       const stats = key.startsWith(prefix) ? await stat(join(this.url, key)).catch(ifMissing) : undefined;
       if (stats === undefined) continue;
       if (!entry.name.startsWith(TEMPORARY)) objects.push({ key, bytes: stats.size });
-      else if (Date.now() - stats.mtimeMs > ABANDONED_MS)
+      else if (Date.now() - stats.mtimeMs > ABANDONED_MS) {
         await rm(join(this.url, key)).catch(() => undefined);
+      }
     }
   }
 

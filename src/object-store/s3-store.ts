@@ -162,8 +162,9 @@ export class S3Store implements ObjectStore {
       objects.push(...page.objects);
       token = page.next;
       // Not every provider sorts its listings.
-      if (token === undefined)
+      if (token === undefined) {
         return { objects: objects.sort((a, b) => (a.key < b.key ? -1 : 1)), date_ms: page.date_ms };
+      }
     }
   }
 

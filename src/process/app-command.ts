@@ -50,10 +50,11 @@ export async function checkCommand(options: CommandOptions): Promise<CheckedComm
   const words = splitCommand(command);
   if (typeof words === 'string') return refusal(words);
   const [program = '', ...args] = words;
-  if (program === '')
+  if (program === '') {
     return refusal(
       `the command is empty; give a program, such as ${typed}${flag === '--app' ? 'kvapp' : '"python3 notes.py 8000"'}`,
     );
+  }
   const found = await findProgram(program, options);
   const sign = shellSign(command);
   if (sign !== undefined) {

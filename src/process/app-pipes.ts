@@ -103,8 +103,9 @@ export class AppPipes {
   }
 
   #closeAll(descriptors: readonly (number | undefined)[]): void {
-    for (const descriptor of descriptors)
+    for (const descriptor of descriptors) {
       if (descriptor !== undefined) void closeFile(descriptor).catch(() => undefined);
+    }
   }
 }
 

@@ -61,13 +61,15 @@ export async function dependencyDigest({
   for (const directory of new Set(directories.flatMap((one) => withParents(one, cwd)))) {
     const names = await namesIn(directory);
     for (const { lock_files, installed } of used) {
-      for (const name of names.filter((one) => lock_files.test(one)))
+      for (const name of names.filter((one) => lock_files.test(one))) {
         found.add(`${name} ${digestOf(await readWholeFile(join(directory, name)).catch(() => ''))}`);
+      }
       for (const name of (await installed?.(directory, names)) ?? []) found.add(name);
     }
   }
-  for (const executable of executables)
+  for (const executable of executables) {
     for (const name of await pythonPackages(dirname(dirname(executable)))) found.add(name);
+  }
   return found.size === 0 ? '' : digestOf(JSON.stringify([...found].sort()));
 }
 

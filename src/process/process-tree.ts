@@ -90,8 +90,9 @@ export class ProcessTree {
       if (this.#belongs(info)) {
         members.set(info.pid, info);
         this.#ids.add(info.pid);
-      } else if (info.image !== undefined && info.image === processInfo(info.pid)?.image)
+      } else if (info.image !== undefined && info.image === processInfo(info.pid)?.image) {
         others.add(info.pid);
+      }
     }
     this.is_inconclusive = members.size + others.size < candidates.length;
     const sessions = [...members.values()].map(({ session }) => session).filter((id) => this.#ids.has(id));

@@ -211,8 +211,9 @@ export class SupervisedProcess {
 
   #signalTree(name: NodeJS.Signals): void {
     const members = this.#scan();
-    for (const { pid, command } of members)
+    for (const { pid, command } of members) {
       if (!KILLING_WRAPPERS.has(command) || members.length === 1) signal(pid, name);
+    }
     // A process that was suspended from outside would not handle the signal.
     if (!this.#is_suspended) this.#tree.resume();
   }
@@ -270,8 +271,9 @@ export class SupervisedProcess {
     this.#child?.stdin?.destroy();
     if (this.#options.pipes.over) this.#onDrained();
     // The consumer of a command's output may be slow, so it ends the reading itself.
-    else if (this.#options.has_input !== true)
+    else if (this.#options.has_input !== true) {
       setTimeout(() => this.#options.pipes.cut(), OUTPUT_DRAIN_MS).unref();
+    }
     this.#onExited(exit);
   }
 }

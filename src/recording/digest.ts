@@ -63,21 +63,24 @@ export function digestOf(effect: Effect): Digest {
   switch (effect.type) {
     case 'persist': {
       const { record, position } = effect;
-      if (record.verdict !== 'accepted')
+      if (record.verdict !== 'accepted') {
         return digest(VERDICTS.indexOf(record.verdict), mix(sumOfRecord(record), position));
+      }
       const { entry, round, decree } = record;
       return digest(ACCEPTED, sumOf(position, entry, round) + decree.value.length);
     }
     case 'send': {
       const { message, to, after } = effect;
-      if (message.type === MessageType.AcceptRequest)
+      if (message.type === MessageType.AcceptRequest) {
         return digest(FIRST_SENT + message.type, sumOf(message.entry, message.round, message.committed) + to);
+      }
       return digest(FIRST_SENT + message.type, mix(mix(sumOfMessage(message), to), after));
     }
     case 'reply': {
       const { message, connection } = effect;
-      if (message.type !== MessageType.ClientResponse)
+      if (message.type !== MessageType.ClientResponse) {
         return digest(FIRST_REPLIED + message.type, mix(sumOfReply(message), connection));
+      }
       return digest(FIRST_REPLIED + message.type, sumOf(message.entry, connection, message.value.length));
     }
     default:

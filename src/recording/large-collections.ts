@@ -80,8 +80,9 @@ export function restorePart({ acceptor, learner, clients }: AgentState, name: st
   const items = part as never[];
   switch (name) {
     case 'accepted':
-      for (const [entry, acceptance] of items as Large['accepted'][])
+      for (const [entry, acceptance] of items as Large['accepted'][]) {
         acceptor.accepted.set(entry, acceptance);
+      }
       return;
     case 'chosen':
       for (const [entry, decree] of items as Large['chosen'][]) learner.chosen.set(entry, decree);

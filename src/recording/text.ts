@@ -166,8 +166,9 @@ export function readRecording(text: string): Recording {
     if (line.state !== undefined) parts[node] = own;
   }
   const last = lines.length < 2 ? {} : parse(lines.at(-1) ?? '', lines.length - 1);
-  if (last.lines !== lines.length - 2 || nodes.length === 0)
+  if (last.lines !== lines.length - 2 || nodes.length === 0) {
     throw new RecordingError(`line ${lines.length}: the recording is truncated; record or copy it again`);
+  }
   return { ...origin, nodes, steps };
 }
 
@@ -175,13 +176,14 @@ type Part = Required<Pick<Line, 'more' | 'part'>>;
 
 function readHead(line: string): Origin {
   const { recording, release, made, why, is_veiled: is_redacted } = parseHead(line);
-  if (recording === RECORDING_FORMAT)
+  if (recording === RECORDING_FORMAT) {
     return {
       release: String(release),
       made: String(made),
       why: String(why),
       is_redacted: is_redacted === true,
     };
+  }
   throw new RecordingError(
     `it was recorded by release ${String(release)} in format ${String(recording)}, but this release reads format ` +
       `${RECORDING_FORMAT} only; use "paxosd replay" of that release`,
@@ -216,8 +218,9 @@ function stepIn(line: Line, no: number, nodes: number, parts: readonly Part[]): 
   const { node = -1, at, event, effects, failure, cause } = line;
   if (!(node >= 0 && node < nodes)) throw damaged(no, 'it has no valid node index');
   if (typeof at !== 'number') throw damaged(no, 'it has no time');
-  if (cause !== undefined)
+  if (cause !== undefined) {
     return { node, at_ms: at, cause, begin: stateIn(line, no, parts) } satisfies RecordedState;
+  }
   if (!Array.isArray(effects) || !isTyped(event)) throw damaged(no, 'it is not a valid step');
   return {
     node,

@@ -236,8 +236,9 @@ export class ClientWriter extends MessageWriter {
       const full = members === undefined ? message : { ...message, members };
       return message.watch === true ? this.#writeShared(full) : super.write(full);
     }
-    if (message.type !== MessageType.ClientRedirect || isIP(message.leaderaddress) !== 0)
+    if (message.type !== MessageType.ClientRedirect || isIP(message.leaderaddress) !== 0) {
       return super.write(message);
+    }
     const leaderhost = this.#options.leader()?.address;
     return super.write(leaderhost === undefined ? message : { ...message, leaderhost });
   }
@@ -245,8 +246,14 @@ export class ClientWriter extends MessageWriter {
   #writeShared(message: ClientResponse): Encoded {
     const { message: last, encoded } = this.#shared ?? {};
     const is_same = last?.entry === message.entry && last.request.no === message.request.no;
-    if (encoded !== undefined && is_same && last.members === message.members && last.value === message.value)
+    if (
+      encoded !== undefined &&
+      is_same &&
+      last.members === message.members &&
+      last.value === message.value
+    ) {
       return encoded;
+    }
     const bytes = joined([super.write(message)]);
     const writeTo = (target: Buffer, at: number): number => at + bytes.copy(target, at);
     this.#shared = { message, encoded: { length: bytes.length, writeTo } };

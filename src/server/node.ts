@@ -685,8 +685,9 @@ export class Node implements StatusSource {
     const is_self = leader === state.config.self;
     this.#monitor.follow(leader);
     this.replication.onLeader();
-    if (!is_self)
+    if (!is_self) {
       log('info', 'follow', name === undefined ? 'no leader is known' : `following leader ${name}`);
+    }
     this.#callbacks.onLeader(name);
   }
 
@@ -694,8 +695,9 @@ export class Node implements StatusSource {
   #onPeerDone(from: AgentIndex): void {
     const { state, options } = this.#recovered;
     const peer = addressAt(state.learner.membership, from);
-    if (peer !== undefined && acceptsDone({ is_local: isLoopback(peer) }, options))
+    if (peer !== undefined && acceptsDone({ is_local: isLoopback(peer) }, options)) {
       this.#callbacks.onDone(formatAddress(peer));
+    }
   }
 
   #fail(error: Error): void {

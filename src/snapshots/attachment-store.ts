@@ -121,8 +121,9 @@ export class AttachmentStore {
   obtain(name: string, from?: AgentIndex): Promise<void> {
     let pending = this.#pending.get(name);
     if (pending !== undefined) return pending;
-    if (this.#pending.size >= MAX_PENDING)
+    if (this.#pending.size >= MAX_PENDING) {
       return Promise.reject(new Error(`${MAX_PENDING} other attachments are being fetched`));
+    }
     pending = this.#serialize(name, () => this.#whenActive(() => this.#store(name, from))).finally(() =>
       this.#pending.delete(name),
     );
@@ -288,8 +289,9 @@ export class AttachmentStore {
       for (let offset = 0, checksum = 0; offset < size; offset += PIECE_BYTES) {
         const piece = await this.#readPiece(name, offset, Math.min(PIECE_BYTES, size - offset));
         checksum = crc32(piece, checksum);
-        if (offset + PIECE_BYTES >= size && !hasChecksum(name, checksum))
+        if (offset + PIECE_BYTES >= size && !hasChecksum(name, checksum)) {
           throw new Error('its checksum is wrong');
+        }
         yield piece;
       }
     } catch (error) {
@@ -306,8 +308,9 @@ export class AttachmentStore {
       ? open(name)
       : open(name + DRAFT_SUFFIX).catch(() => open(name)));
     const piece = Buffer.allocUnsafe(length);
-    if ((await file.read(piece, offset).finally(() => file.close())) < length)
+    if ((await file.read(piece, offset).finally(() => file.close())) < length) {
       throw new Error('its file is truncated');
+    }
     return piece;
   }
 

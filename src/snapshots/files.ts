@@ -290,12 +290,13 @@ async function copyFile(storage: Storage, from: string, to: string): Promise<voi
     throw error;
   });
   try {
-    for (let at = 0; at < source.size; at += CHUNK_BYTES)
+    for (let at = 0; at < source.size; at += CHUNK_BYTES) {
       await writeFully(
         copy,
         await readExactly(source, from, at, Math.min(CHUNK_BYTES, source.size - at)),
         at,
       );
+    }
     await copy.sync();
   } catch (error) {
     throw error instanceof JournalError ? error : unwritable(to, error);

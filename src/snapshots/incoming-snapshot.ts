@@ -137,8 +137,9 @@ export class IncomingSnapshot {
     await this.close();
     if (this.#at.file === 'app') return true;
     const contents = await readNodePart(this.storage, unfinishedPath(this.directory, this.name));
-    if (typeof contents === 'string')
+    if (typeof contents === 'string') {
       throw new Error(`the snapshot ${this.name} was damaged when received: ${contents}`);
+    }
     this.#total_bytes = contents.app_bytes;
     this.#at = { file: 'app', offset: 0 };
     return false;

@@ -49,8 +49,9 @@ export class ObjectDirectory {
     let bytes = 0;
     for (const name of names) {
       const size = sizeInName(name);
-      if (size >= MIN_SPARSE_BYTES)
+      if (size >= MIN_SPARSE_BYTES) {
         bytes += size - ((await this.storage.allocatedBytes?.(this.path(name)).catch(() => size)) ?? size);
+      }
     }
     return bytes;
   }
@@ -94,8 +95,9 @@ export class ObjectDirectory {
         let hole_bytes = 0, bytes;
         (bytes = await reader.read()).length > 0;
         hole_bytes = reader.skipHole()
-      )
+      ) {
         await onBytes(bytes, hole_bytes);
+      }
     } finally {
       await reader.close();
     }
@@ -132,8 +134,9 @@ export class ObjectDirectory {
     const files = await this.list();
     const missing = lacking(files, objects);
     try {
-      if (missing.length > 0)
+      if (missing.length > 0) {
         await new ObjectDownload(storage, directory, files, missing, options).run(sources);
+      }
     } catch (error) {
       options.signal?.throwIfAborted();
       if (!(await this.#reinstate(missing, options.signal))) throw error;
@@ -141,8 +144,9 @@ export class ObjectDirectory {
     // An interrupted download may have left names that are not durable.
     await storage.syncDirectory(directory);
     await storage.syncDirectory(dirname(directory));
-    for (const name of missing.map((object) => objectName(object) + DAMAGED_SUFFIX))
+    for (const name of missing.map((object) => objectName(object) + DAMAGED_SUFFIX)) {
       if (files.has(name)) await removeIfExists(storage, this.path(name));
+    }
   }
 
   /**

@@ -185,9 +185,9 @@ export class ObjectDownload {
       hole -= skipped;
       const bytes = rest.subarray(0, object.size - writer.offset);
       rest = rest.subarray(bytes.length);
-      if (writer.offset + bytes.length < object.size)
+      if (writer.offset + bytes.length < object.size) {
         await writer.write(bytes).catch((error: unknown) => this.#fail(error));
-      else {
+      } else {
         queue.shift();
         await this.#commit(writer, bytes);
       }

@@ -118,15 +118,17 @@ export class ObjectReader {
   async #readFrom(object: SnapshotObject, path: string, max_bytes: number): Promise<Buffer> {
     const file = (this.#file ??= await this.storage.open(path, 'read'));
     const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(max_bytes, object.size - this.offset)));
-    if (file.size < object.size || (await file.read(bytes, this.offset)) < bytes.length)
+    if (file.size < object.size || (await file.read(bytes, this.offset)) < bytes.length) {
       throw new ObjectFault(object, false, path, 'has the wrong size');
+    }
     this.#checksum.add(bytes);
     const next = nextRead(bytes, this.offset, object.size, (at) => file.nextData?.(at) ?? at);
     this.offset += bytes.length;
     this.#hole_bytes = next - this.offset;
     if (this.offset < object.size) return bytes;
-    if (this.#checksum.size === object.size && this.#checksum.checksum !== object.checksum)
+    if (this.#checksum.size === object.size && this.#checksum.checksum !== object.checksum) {
       throw new ObjectFault(object, false, path, 'has the wrong checksum');
+    }
     this.#file = undefined;
     this.#checksum = new RunningChecksum();
     this.offset = 0;

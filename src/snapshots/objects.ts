@@ -38,8 +38,9 @@ export const MAX_REQUEST_OBJECTS = 1_000;
 
 /** Parses the names in a request. Throws if there are too many, or one is invalid. */
 export function parseObjectNames(names: readonly string[]): SnapshotObject[] {
-  if (names.length > MAX_REQUEST_OBJECTS)
+  if (names.length > MAX_REQUEST_OBJECTS) {
     throw new RangeError(`a request may name at most ${MAX_REQUEST_OBJECTS} objects`);
+  }
   return names.map((name) => {
     const object = parseObjectName(name);
     if (object !== undefined) return object;
@@ -104,8 +105,9 @@ export async function visitObjectList(
       rest = lines.pop() ?? '';
       for (const line of lines) {
         if (line === '') return true;
-        if (!OBJECT_NAME.test(line))
+        if (!OBJECT_NAME.test(line)) {
           throw invalid(`${JSON.stringify(line.slice(0, MAX_NAME_LENGTH))} is not an object name`);
+        }
         visit(line);
       }
     }

@@ -78,8 +78,9 @@ export class SnapshotObjects {
     const files = await this.files.list();
     const unverified = new Set(files);
     await this.#subtract(unverified, earlier);
-    for (const file of files)
+    for (const file of files) {
       if (file.endsWith(DAMAGED_SUFFIX)) unverified.add(file.slice(0, -DAMAGED_SUFFIX.length));
+    }
     const found: Survey = { count: 0, bytes: 0, large: [], missing: [], unverified: [] };
     await this.#visit(snapshot, (name) => {
       found.count++;
@@ -95,8 +96,9 @@ export class SnapshotObjects {
   /** Checks a snapshot that the application has just saved: all objects must exist, and new ones be intact. */
   async checkSaved(snapshot: string, earlier: readonly string[]): Promise<ObjectTotals> {
     const { count, bytes, large, missing, unverified } = await this.survey(snapshot, earlier);
-    if (missing[0] !== undefined)
+    if (missing[0] !== undefined) {
       throw new Error(`the snapshot object ${this.files.path(missing[0])} is missing`);
+    }
     const [fault] = await this.verify(unverified);
     if (fault !== undefined) throw new DamagedStateError(fault.message);
     const new_bytes = unverified.reduce((sum, name) => sum + sizeInName(name), 0);
@@ -173,11 +175,12 @@ export class SnapshotObjects {
       const unused = await this.files.list();
       const fault = await this.#subtract(unused, snapshots);
       if (fault !== undefined) throw new Error(fault);
-      if (incoming !== undefined)
+      if (incoming !== undefined) {
         await this.#visit(incoming, (name) => {
           unused.delete(name);
           unused.delete(name + PARTIAL_SUFFIX);
         });
+      }
       await this.files.collect(unused, mayContinue);
     } catch (error) {
       this.log('warn', 'snapshot-left', `cannot remove unused snapshot objects: ${describeError(error)}`);

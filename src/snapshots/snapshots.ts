@@ -145,8 +145,9 @@ export class Snapshots {
     const finished = parts.filter(({ part }) => part === 'node').map(({ name }) => name);
     const left = parts.filter(({ name, part }) => part === 'node.new' && !finished.includes(name));
     this.#left = left.map(({ name }) => name).sort();
-    for (const { name } of parts)
+    for (const { name } of parts) {
       if (!finished.includes(name) && !this.#left.includes(name)) await this.#remove(name);
+    }
     for (const name of finished.sort()) {
       await removeIfExists(storage, unfinishedPath(directory, name));
       const contents = await this.#read(name).catch((error: unknown) => this.#leave(name, error));
@@ -302,8 +303,9 @@ export class Snapshots {
         'a snapshot lacks objects that no peer has provided; using another snapshot if there is one. ' +
         'Otherwise copy the file from a backup, or restore the backup';
       const file = this.objects.files.path(objectName(first));
-      if (!is_known)
+      if (!is_known) {
         log('error', 'snapshot-incomplete', text, { ...details, file, reason: describeError(error) });
+      }
     }
   }
 
@@ -489,9 +491,11 @@ export class Snapshots {
     for (const name of this.#unremoved) await this.#remove(name);
     // An unreadable snapshot may still be useful until there are enough newer ones.
     const oldest = newest.length < KEPT_SNAPSHOTS ? undefined : newest[0];
-    for (const name of this.#refused.keys())
-      if (oldest !== undefined && entryOfName(name) < oldest.entry && this.#refused.delete(name))
+    for (const name of this.#refused.keys()) {
+      if (oldest !== undefined && entryOfName(name) < oldest.entry && this.#refused.delete(name)) {
         await this.#remove(name);
+      }
+    }
     if (has_objects && collects) await this.collect();
   }
 
@@ -521,8 +525,9 @@ export class Snapshots {
     this.#incomplete.delete(name);
     this.#unremoved.delete(name);
     try {
-      for (const path of [nodePath, unfinishedPath, appPath])
+      for (const path of [nodePath, unfinishedPath, appPath]) {
         await removeIfExists(storage, path(directory, name));
+      }
     } catch (error) {
       this.#unremoved.add(name);
       throw error;

@@ -73,8 +73,9 @@ export function* linesOf({ snapshot, app_bytes, parts, objects }: Contents): Gen
     log_hashes: snapshot.log_hashes,
   });
   for (const session of sessions) yield line('session', session);
-  for (const [at, value, actions_digest] of answers)
+  for (const [at, value, actions_digest] of answers) {
     yield line('answer', { entry: at, value, wishes: actions_digest });
+  }
   for (const action of open) yield line('open', action);
   if (objects !== undefined) yield line('objects', objects);
   for (let i = 0; i < parts.length; i += PARTS_PER_LINE) {

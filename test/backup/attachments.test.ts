@@ -38,7 +38,7 @@ describe('attachments in copies of a data directory', () => {
     await initialise(directory, { self: AGENTS[index]!, agents: AGENTS });
     const callbacks = { onRecord: ignore, onDurable: ignore, onFailure: ignore, log: ignore };
     const journal = await openJournal({ directory, agents: AGENTS, ...callbacks });
-    for (const [at, one] of [RAISE, ...DECREES].entries())
+    for (const [at, one] of [RAISE, ...DECREES].entries()) {
       journal.append({
         verdict: 'accepted',
         round: round(1),
@@ -46,11 +46,13 @@ describe('attachments in copies of a data directory', () => {
         entry: entry(at),
         decree: one,
       });
+    }
     journal.append({ verdict: 'committed', committed: entry(2) });
     await journal.close();
     await mkdir(attachmentsPath(directory), { recursive: true });
-    for (const [i, name] of NAMES.entries())
+    for (const [i, name] of NAMES.entries()) {
       await writeFile(join(attachmentsPath(directory), name), CONTENTS[i]!);
+    }
     return directory;
   }
 
@@ -72,7 +74,7 @@ describe('attachments in copies of a data directory', () => {
     expect(await recover(one, other)).to.have.members(NAMES);
   });
 
-  for (const [i, name] of NAMES.entries())
+  for (const [i, name] of NAMES.entries()) {
     it(`refuses to recover without that of the ${String(CONTENTS[i])} entry, and leaves nothing behind`, async () => {
       const directory = await member(0);
       const path = join(attachmentsPath(directory), name);
@@ -82,6 +84,7 @@ describe('attachments in copies of a data directory', () => {
       );
       expect(await readdir(top)).to.deep.equal(['member-0']);
     });
+  }
 
   it('recovers from a snapshot that covers the entry of a lost one', async () => {
     const directory = await member(0);

@@ -28,8 +28,9 @@ describe('recovering from a one-off backup that lacks its end', () => {
     const identity = { self: SELF, agents: [SELF], joined, is_backup: true, segment_bytes: 4096 } as const;
     const made = await NewDirectory.make(backup, identity, indexOf({ id: 1 }));
     const id = clientId(ROUND * CLIENT_IDS_PER_ROUND + 1);
-    for (const [no, value] of ['intact', 'zeroed'].entries())
+    for (const [no, value] of ['intact', 'zeroed'].entries()) {
       made.append(decreeOf({ id, no: requestNumber(no), noset: false }, value));
+    }
     await made.finish(ROUND);
     await made.publish();
     for (const name of await readdir(journalPath(backup))) {

@@ -33,8 +33,11 @@ describe('the files with the backup key and the S3 credentials', () => {
   }
 
   it('yield the same key however an editor has saved it', async () => {
-    for (const [name, text] of Object.entries(textVariants(`# notes, 2027\n\n${SECRET}\n  # keep a copy\n`)))
+    for (const [name, text] of Object.entries(
+      textVariants(`# notes, 2027\n\n${SECRET}\n  # keep a copy\n`),
+    )) {
       expect(await keyIn(text), name).to.equal(SECRET);
+    }
     expect(await keyIn(`#${SECRET}\n`)).to.equal(`#${SECRET}`);
     expect(await keyIn(`${SECRET}\n${SECRET}\n`))
       .to.include('must be one line')
@@ -45,15 +48,19 @@ describe('the files with the backup key and the S3 credentials', () => {
     for (const text of [
       'export AWS_ACCESS_KEY_ID="id"\nexport AWS_SECRET_ACCESS_KEY=\'a#b;c=\' # rotated in May\n',
       '[default] # notes\naws_access_key_id = id ; backup\naws_secret_access_key = a#b;c=\n',
-    ])
-      for (const [name, variant] of Object.entries(textVariants(text)))
+    ]) {
+      for (const [name, variant] of Object.entries(textVariants(text))) {
         expect(await credentialsIn(variant), name).to.equal('id a#b;c=');
+      }
+    }
   });
 
   it('are reported as UTF-16', async () => {
-    for (const [name, bytes] of Object.entries(utf16Variants(`${SECRET}\n`)))
-      for (const read of [keyIn, credentialsIn])
+    for (const [name, bytes] of Object.entries(utf16Variants(`${SECRET}\n`))) {
+      for (const read of [keyIn, credentialsIn]) {
         expect(await read(bytes), name).to.include('is encoded as UTF-16');
+      }
+    }
   });
 
   it('cause the advice to create a key only if the store has no backup', async () => {

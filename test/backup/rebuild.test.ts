@@ -88,8 +88,9 @@ describe('a rebuilt cluster', () => {
     recover(one.state, { verdict: 'committed', committed: entry(1) });
     expect(predecessorsOf(one, 1)).to.eql([{ cluster: 'c', entry: 1 }]);
     let { identity } = one;
-    for (let end = 1; end <= 1000; end++)
+    for (let end = 1; end <= 1000; end++) {
       identity = { ...identity, before: predecessorsOf({ ...one, identity }, end) };
+    }
     expect([identity.before?.length, identity.before?.at(-1)?.entry]).to.eql([64, 1000]);
     const again = { ...source(0, 'new'), identity: { ...one.identity, before: predecessorsOf(one, 1) } };
     expect(predecessorsOf(again, 5)).to.eql([
@@ -175,7 +176,7 @@ describe('a rebuilt cluster', () => {
     }
   });
 
-  for (const format of [3, 4])
+  for (const format of [3, 4]) {
     it(`is refused by releases that would misread its initial snapshot of format ${format}`, async () => {
       const directory = await mkdtemp(join(tmpdir(), 'paxosd-rebuild-'));
       try {
@@ -198,4 +199,5 @@ describe('a rebuilt cluster', () => {
         await rm(directory, { recursive: true });
       }
     });
+  }
 });

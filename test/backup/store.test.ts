@@ -39,11 +39,12 @@ describe('object store', () => {
       's3:/acme': /expected s3:/,
       'gs://acme': /not supported/,
     };
-    for (const [url, message] of Object.entries(cases))
+    for (const [url, message] of Object.entries(cases)) {
       expect(() => parseLocation(url), url)
         .to.throw(message)
         .with.property('message')
         .not.include('hunter2');
+    }
   });
 
   it('stores objects in a directory', async () => {
@@ -61,8 +62,9 @@ describe('object store', () => {
       missing.put('a/b', body),
       openStore(directory, {}).put('timeline/log/1', body),
     ];
-    for (const { message } of await Promise.all(requests.map(failure)))
+    for (const { message } of await Promise.all(requests.map(failure))) {
       expect(message).to.include('is mounted');
+    }
     expect(await readdir(directory)).to.deep.equal([]);
   });
 
@@ -81,10 +83,11 @@ describe('object store', () => {
     expect(await id({ ...aws, AWS_SHARED_CREDENTIALS_FILE: file })).to.equal('aws');
     expect(await id({ AWS_SHARED_CREDENTIALS_FILE: file, AWS_PROFILE: 'other' })).to.equal('other');
     expect((await failure(id({}))).message).to.include('none are configured');
-    for (const command of ['/bin/echo {SECRET', '/bin/false SECRET'])
+    for (const command of ['/bin/echo {SECRET', '/bin/false SECRET']) {
       expect((await failure(id({ PAXOSD_S3_CREDENTIALS_COMMAND: command }))).message).to.not.include(
         'SECRET',
       );
+    }
   });
 
   describeWithMinio('on S3', () => {

@@ -125,8 +125,9 @@ describe('backup, restore and recover when the nth system call fails', function 
       if (failure !== undefined) {
         // A disk that still fails can prevent the removal of the partial output, which the error then names.
         const leftovers = fault.is_lasting ? /output remains.*: (.*)$/.exec(failure)?.[1] : undefined;
-        for (const leftover of leftovers?.split(', ') ?? [])
+        for (const leftover of leftovers?.split(', ') ?? []) {
           fs.rmSync(leftover, { recursive: true, force: true });
+        }
         expect(Object.keys(filesIn(path('output'))), failure).to.deep.equal(
           is_target_present ? ['target'] : [],
         );
@@ -210,8 +211,9 @@ describe('backup, restore and recover when the nth system call fails', function 
     for (const words of [
       ['restore', copy, '--directory', path('older')],
       ['backup', '--check', copy],
-    ])
+    ]) {
       expect((await run(words)) ?? 'success').to.include('is incomplete');
+    }
     expect(await run(['recover', copy, ...memberAt(path('older'))])).to.include('--accept-loss');
   });
 });

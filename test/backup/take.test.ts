@@ -129,13 +129,14 @@ describe('taking a backup', () => {
         const { objects } = JSON.parse(chunk.toString()) as { objects?: string };
         // The first attachment has the wrong contents.
         if (objects !== undefined) socket.end(`${String.fromCharCode(ATTACHMENT_START)}kept`);
-        else
+        else {
           socket.end(
             streams
               .shift()!
               .map((message) => `${encodeMessage(message, agents[0])}\n`)
               .join(''),
           );
+        }
       });
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

@@ -104,10 +104,11 @@ describe('benchmark peers', function () {
     });
 
     // This compiles all dependencies of the libraries.
-    if (EVERY)
+    if (EVERY) {
       it('pass go vet', () => {
         for (const module of ['raft', 'etcd']) tool('go', ['vet', './...'], module);
       });
+    }
 
     itSlow('appear in the report with a ratio for every load', async () => {
       const text = await readFile(await bench(['peers'], 'dragonboat'), 'utf8');
@@ -123,7 +124,7 @@ describe('benchmark peers', function () {
       expect(details.map((cells) => cells.at(-1))).to.deep.equal(Array.from({ length: LOADS }, () => '0, 0'));
     });
 
-    for (const library of [DRAGONBOAT, HASHICORP])
+    for (const library of [DRAGONBOAT, HASHICORP]) {
       itSlow(`serve writes and reads: ${library.name}`, () =>
         withPeer(library, async (peer) => {
           if (typeof peer === 'string') throw new Error(peer);
@@ -137,5 +138,6 @@ describe('benchmark peers', function () {
           }
         }),
       );
+    }
   });
 });

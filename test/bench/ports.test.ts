@@ -40,8 +40,9 @@ describe('free ports', () => {
       .map(Number);
     expect(last).to.be.above(first);
     const addresses = await freeAddresses(3);
-    for (const port of [...(await freePorts(3)), ...addresses.map((one) => Number(one.port))])
+    for (const port of [...(await freePorts(3)), ...addresses.map((one) => Number(one.port))]) {
       expect(port < first || port > last, `${port} of ${first} to ${last}`).to.equal(true);
+    }
   });
 
   onLinux('are not returned to another process while this one runs', async () => {

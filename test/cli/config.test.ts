@@ -106,11 +106,12 @@ front: [8090=8000, 8091=8001]
     ['```', 'c.yaml:2: the line is a Markdown code fence'],
     [Buffer.from('app: café', 'latin1'), 'c.yaml:2: the line is not UTF-8'],
   ];
-  for (const [line, message] of ERRORS)
+  for (const [line, message] of ERRORS) {
     it(`reports ${message}`, async () => {
       const text = Buffer.concat([Buffer.from('data-dir: a\n'), Buffer.from(line)]);
       expect(await errorOf(read(text))).to.include(message);
     });
+  }
 
   it('names the line of a conflict, and of a value that the command rejects later', async () => {
     const conflict = read('data-dir: a\npeers: 10.0.0.2:7001', ['init', '--bootstrap']);
@@ -162,10 +163,11 @@ front: [8090=8000, 8091=8001]
     );
   }
 
-  for (const [settings, message] of REJECTED)
+  for (const [settings, message] of REJECTED) {
     it(`has a check that rejects ${JSON.stringify(settings)}`, async () => {
       expect(await errorOf(check(`data-dir: a\n${settings}`))).to.include(message);
     });
+  }
 
   it('has a check that needs no data directory, and reports the same error as start', async () => {
     await writeFile(path('c.yaml'), 'app: kvapp');

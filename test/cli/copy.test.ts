@@ -43,8 +43,9 @@ describe('paxosd copy of a replicated database', function () {
     for (const directory of [top, state_path]) mkdirSync(directory);
     await sqlite.program.runAll(path, 'pragma journal_mode=wal', 'create table t as select 1');
     writeMarker(rolePath(state_path), RUNNING);
-    if (condition === 'running')
+    if (condition === 'running') {
       for (const name of [NODE_LOCK, RUNNING.lock]) locks.push(openLocked(join(state_path, name))!);
+    }
     return { path, role: rolePath(state_path) };
   }
 

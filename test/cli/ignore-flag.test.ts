@@ -38,12 +38,14 @@ describe('cli: --keep-ignore', () => {
     ['.*\\.log', 'backslash'],
     ['a\\*', 'backslash'],
     ['', 'empty'],
-  ] as const)
+  ] as const) {
     it(`refuses ${JSON.stringify(value)}`, () => expect(check('data/', value)).to.throw(cause));
+  }
 
   it('accepts ordinary patterns', () => {
-    for (const value of ['log/**', '*.pyc', '/a b/c d', 'Copy of *', '~*', 'a!b', '../x', 'ü#?', '{x}'])
+    for (const value of ['log/**', '*.pyc', '/a b/c d', 'Copy of *', '~*', 'a!b', '../x', 'ü#?', '{x}']) {
       check('data/', value)();
+    }
   });
 
   it('matches escaped characters literally, in the form that 0.4.0 has logged', () => {

@@ -44,10 +44,11 @@ describe('the address of a node that joins', () => {
     ['192.0.2.1:7001', undefined, 'there is no route to 192.0.2.1:7001'],
     ['127.0.0.1:7001,127.0.0.1:7002', undefined, 'are all on this machine'],
   ];
-  for (const [join, listen, expected] of CASES)
+  for (const [join, listen, expected] of CASES) {
     it(`with --join ${join} and --listen ${listen ?? 'unset'}: ${expected}`, async () => {
       expect(await chosen(join, listen)).to.include(expected);
     });
+  }
 });
 
 describe('the start command of a new member', () => {

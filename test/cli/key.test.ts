@@ -36,8 +36,9 @@ describe('paxosd key', function () {
     const [fresh = '', older = ''] = (await key('rotate', file)).split('\n');
     expect(fresh).to.match(/^[0-9a-f]{8} {2}the new key$/);
     expect(older).to.match(new RegExp(`^${old}  the old key, .* key rotate .*cluster\\.key --finish$`));
-    for (const text of [await key('revoke', file, 'billing'), await key('revoke', file, 'billing')])
+    for (const text of [await key('revoke', file, 'billing'), await key('revoke', file, 'billing')]) {
       expect(text).to.match(/^billing is revoked in /);
+    }
     expectRefusal(await run('key', 'revoke', file, 'two words'), 1, 'letters');
     expect(await key('rotate', file, '--finish')).to.equal(
       `${fresh.slice(0, 8)}  the only key\nbilling  revoked\n`,
@@ -103,8 +104,9 @@ describe('paxosd key', function () {
     const client = (...flags: string[]) => run('key', 'client', 'billing', ...flags);
     expectRefusal(await client('--role', 'admin', '--key', 'x'), 2, 'read, write, app, operate');
     expectRefusal(await client('--role', 'read'), 2, "'--key <file>' not specified");
-    for (const day of ['2020-01-01', '2999-02-30', 'soon', 'pxt1.read.a.0.4f1c2a9e.abc'])
+    for (const day of ['2020-01-01', '2999-02-30', 'soon', 'pxt1.read.a.0.4f1c2a9e.abc']) {
       expectRefusal(await client('--role', 'read', '--key', 'x', '--ends', day), 2, 'Expected a future date');
+    }
     expectRefusal(await run('key', 'show', 'pxk1.4f1c2a9e.abc'), 1, 'pass the file name');
     expectRefusal(await run('pxk1.4f1c2a9e.abc'), 2, "unknown command 'pxk1.…'");
     expectRefusal(await run('journal', 'pxk1.4f1c2a9e.abc'), 1);

@@ -8,8 +8,9 @@ import { useSandbox } from './support.js';
 /** Parses a command line without running the command, and returns the error message, if any. */
 function refusal(...words: string[]): Promise<string | undefined> {
   const program = createProgram();
-  for (const command of program.commands.flatMap((one) => [one, ...one.commands]))
+  for (const command of program.commands.flatMap((one) => [one, ...one.commands])) {
     command.action(() => undefined);
+  }
   return program.parseAsync(words, { from: 'user' }).then(
     () => undefined,
     (error: unknown) => {
@@ -61,11 +62,13 @@ describe('a path that was not meant literally', () => {
       'is a list': ['/mnt/a, /mnt/b', '/mnt/a\n/mnt/b'],
       'is empty': [''],
     };
-    for (const [cause, values] of Object.entries(causes))
-      for (const value of values)
+    for (const [cause, values] of Object.entries(causes)) {
+      for (const value of values) {
         expect(await backupTo(value), value)
           .to.include(cause)
           .and.not.include('hunter2');
+      }
+    }
   });
 
   it('is distinguished from unusual names and from the URLs of a store', async () => {
@@ -80,8 +83,9 @@ describe('a path that was not meant literally', () => {
       'a,b',
       'notes',
     ];
-    for (const value of [...names, 's3://acme/notes?endpoint=http://127.0.0.1:9', 'file:///mnt/b'])
+    for (const value of [...names, 's3://acme/notes?endpoint=http://127.0.0.1:9', 'file:///mnt/b']) {
       expect(await backupTo(value), value).to.equal(undefined);
+    }
     expect(await refusal('restore', 's3://acme/notes')).to.equal(undefined);
     expect(await refusal('backup', '--list', 's3://acme/notes')).to.equal(undefined);
   });
@@ -104,8 +108,9 @@ describe('a path that was not meant literally', () => {
       'key new X',
       'members --as X',
     ];
-    for (const line of lines)
+    for (const line of lines) {
       expect(await refusal(...line.replace('X', '~/x').split(' ')), line).to.include('starts with "~"');
+    }
     expect(await refusal('start', '--data-dir', 's3://acme/notes')).to.include('is a URL');
   });
 

@@ -26,8 +26,9 @@ describe('the manual page', () => {
     expect(commands.length).to.be.above(20);
     for (const { usage, flags } of commands.slice(1)) {
       expect(text).to.include(usage);
-      for (const { names, value } of flags)
+      for (const { names, value } of flags) {
         expect(text).to.include([names.join(', '), value].join(' ').trimEnd());
+      }
     }
     expect(text).to.include('--tiebreaker [url]');
     // The examples are included too, in a form that can be pasted.

@@ -53,8 +53,9 @@ describe('the members table', () => {
       ['a', 'a', 'a'],
       [undefined, undefined, undefined],
       ['a', undefined, 'a'],
-    ])
+    ]) {
       expect(below(versions), String(versions)).to.deep.equal([]);
+    }
     // The last version that an unreachable member reported may be stale.
     expect(below(['a', 'a', 'b'], 3)).to.deep.equal([]);
   });

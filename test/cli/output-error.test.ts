@@ -39,8 +39,9 @@ describe('a command whose standard output cannot be written', function () {
       ['--version'],
       ['journal', path('node')],
       ['journal', path('node'), '--verify'],
-    ])
+    ]) {
       expect((await runInto('full', ...args)).code, args.join(' ')).to.equal(6);
+    }
   });
 
   it('retains its exit code if the command itself failed', async () => {
@@ -50,7 +51,8 @@ describe('a command whose standard output cannot be written', function () {
 
   it('exits with code 0 if the reader has closed the pipe', async () => {
     await run(...init, path('node'));
-    for (const args of [[...init, path('other')], ['--help'], ['journal', path('node')]])
+    for (const args of [[...init, path('other')], ['--help'], ['journal', path('node')]]) {
       expect(await runInto('closed', ...args), args.join(' ')).to.eql({ code: 0, stderr: '' });
+    }
   });
 });

@@ -11,12 +11,14 @@ describe('the platform check', function () {
   const { path, launch } = useSandbox();
 
   it('accepts supported Node.js versions and rejects others with a one-line error', async () => {
-    for (const version of ['20.19.0', '20.20.2', '22.12.0', '23.0.0', '24.1.0', '26.0.0'])
+    for (const version of ['20.19.0', '20.20.2', '22.12.0', '23.0.0', '24.1.0', '26.0.0']) {
       expect(checkPlatform(version), version).to.equal(undefined);
-    for (const version of ['18.20.8', '20.18.3', '21.7.3', '22.0.0', '22.11.0'])
+    }
+    for (const version of ['18.20.8', '20.18.3', '21.7.3', '22.0.0', '22.11.0']) {
       expect(checkPlatform(version), version).to.match(
         /^requires Node 20\.19 or a later 20\.x, or 22\.12 .* found [\d.]+$/,
       );
+    }
     const { engines } = JSON.parse(await readFile(`${PROJECT}package.json`, 'utf8')) as { engines: object };
     expect(engines).to.eql({ node: '^20.19 || >=22.12' });
   });
@@ -87,8 +89,9 @@ describe('a build from the sources without a compiler', () => {
       'scripts/compile-schemas.js',
       'scripts/copy-native.js',
       'scripts/make-pages.js',
-    ])
+    ]) {
       await copyFile(`${PROJECT}${file}`, path(file));
+    }
     // The real script needs the built commands, which the mock does not produce.
     await writeFile(
       path('scripts/make-manual.js'),
@@ -104,8 +107,9 @@ describe('a build from the sources without a compiler', () => {
       'test',
       'tsconfig.json',
       'node_modules/ajv',
-    ])
+    ]) {
       await symlink(`${PROJECT}${directory}`, path(directory));
+    }
     const bins = Object.values(binsOf(await readFile(path('package.json'), 'utf8')));
     for (const file of [...bins, 'dist/main.js', 'dist/native/LICENSE.txt', 'dist/pages/lab.html']) {
       await mkdir(path(file, '..'), { recursive: true });

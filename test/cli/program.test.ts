@@ -105,8 +105,9 @@ describe('the command line', () => {
     await expectUsage(['start'], "'--data-dir <dir>' not specified");
     await expectUsage(['start', '--data-dir'], 'argument missing');
     await expectUsage(['cluster', '--nodes', '3', '--base-port', '1'], "'--data-dir <dir>' not specified");
-    for (const command of ['status', 'done', 'journal'])
+    for (const command of ['status', 'done', 'journal']) {
       await expectUsage([command], 'missing required argument');
+    }
   });
 
   it('rejects numbers that are malformed or out of range', async () => {

@@ -39,8 +39,9 @@ describe('the progress display', () => {
     expect(progressLine(PROGRESS, 53)).to.equal('gets a snapshot: 30 MiB of 100 MiB, 30 %, 35 s left');
     expect(progressLine(PROGRESS, 30)).to.equal('gets a snapshot: 35 s left');
     expect(progressLine(PROGRESS, 10)).to.equal('30 %');
-    for (let columns = 1; columns < 200; columns++)
+    for (let columns = 1; columns < 200; columns++) {
       expect(progressLine(PROGRESS, columns).length, `${columns} columns`).to.be.below(columns);
+    }
   });
 
   it('shows the elapsed time if the completed amount is unknown', () => {
@@ -87,8 +88,9 @@ describe('the progress display', () => {
     const { shown, after } = watch((texts) =>
       linesIn((_level, code, text) => texts.push(`${code}: ${text}`)),
     );
-    for (let percent = 0; percent <= 100; percent++)
+    for (let percent = 0; percent <= 100; percent++) {
       after(percent === 0 ? 0 : 250, recovery(percent * MIB, 100 * MIB));
+    }
     after(0, undefined);
     expect(shown).to.deep.equal([
       'recovering: reading the journal: 8 MiB of 100 MiB, 8 %, 23 s left',

@@ -47,8 +47,9 @@ describe('cli, the supervision flags', () => {
     ['--health-failures 2', /requires --health-url or --health-command/],
     ['--stop-timeout-ms 30', /from 100/],
     ['--public-url javascript:void(0)', /is not a URL/],
-  ] as const)
+  ] as const) {
     it(`rejects ${args}`, () => expect(() => parse(...args.split(' '))).to.throw(message));
+  }
 
   it('rejects them without a program', () => {
     expect(() => checkSupervisionFlags({ preStart: 'true' })).to.throw('--pre-start: requires --run');

@@ -114,8 +114,9 @@ describe('command-line argument parsing', () => {
 
   it('accepts a host name or a bracketed IPv6 address', () => {
     const read = targetOf('status');
-    for (const name of ['db-1.example.org:7001', 'paxos_1:7001', '[2001:db8::1]:7001'])
+    for (const name of ['db-1.example.org:7001', 'paxos_1:7001', '[2001:db8::1]:7001']) {
       expect(formatAddress(read(name)[0]!)).to.equal(name);
+    }
     for (const bad of [
       'db1',
       'db1:',
@@ -126,8 +127,9 @@ describe('command-line argument parsing', () => {
       'a b:1',
       '-:1',
       'http://a:1',
-    ])
+    ]) {
       expect(() => read(bad), bad).to.throw(OptionError, `status: "${bad}" is not HOST:PORT`);
+    }
   });
 
   it('rejects member addresses that could not reach each other', () => {

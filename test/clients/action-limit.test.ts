@@ -50,7 +50,7 @@ function summary(line: string): [string, number] {
 const LARGE = `many${'€'.repeat(21_800)}`;
 
 describe('the limit on the alarms and calls of one response', () => {
-  for (const language of some(2, LANGUAGES))
+  for (const language of some(2, LANGUAGES)) {
     describeLanguage(language, () => {
       it('fails only that request, and retains the actions that fit into the default line limit', async () => {
         const { lines, stderr } = await run(language, undefined, 'many', LARGE, 'a');
@@ -88,4 +88,5 @@ describe('the limit on the alarms and calls of one response', () => {
         }
       });
     });
+  }
 });

@@ -145,7 +145,7 @@ describe('the application SDK on a connection (clients/README.md)', () => {
       },
     ],
     ['rejects', () => Promise.reject(new Error('broken'))],
-  ] as const)
+  ] as const) {
     it(`sends the earlier responses, then fails with the entry number when a handler ${kind}`, async () => {
       const node = await serve((value) => (value === 'bad' ? fail() : value));
       node.socket.write(line(0, 'good') + line(1, 'bad') + line(2, 'good'));
@@ -155,6 +155,7 @@ describe('the application SDK on a connection (clients/README.md)', () => {
       await node.waitForResponses(1);
       expect(node.responses).to.eql([{ entry: 0, value: 'good' }]);
     });
+  }
 
   it('responds with the message of an AppError that is thrown or rejected', async () => {
     const node = await serve((value) => {
@@ -260,8 +261,9 @@ describe('the application SDK on a connection (clients/README.md)', () => {
       return value;
     });
     const endless = line(0, 'a').trimEnd().repeat(1_000);
-    for (let length = 0; length <= MAX_LINE_LENGTH + endless.length; length += endless.length)
+    for (let length = 0; length <= MAX_LINE_LENGTH + endless.length; length += endless.length) {
       node.socket.write(endless);
+    }
     const error = await node.ended;
     expect(error).to.be.an('error').with.property('message').that.includes(`more than ${MAX_LINE_LENGTH}`);
     expect(handled).to.equal(0);

@@ -258,8 +258,9 @@ describe('a client of unreliable nodes', () => {
             const values = Array.from({ length: count }, (_, i) => `value ${i}`);
             try {
               driver.send({ do: 'open', client, servers: leader.servers.join(',') });
-              for (const value of values)
+              for (const value of values) {
                 driver.send({ do: 'request', client, call: `${client} ${value}`, value });
+              }
               const results = await Promise.all(values.map((value) => driver.result(`${client} ${value}`)));
               expect(results.map(({ answer }) => answer)).to.deep.equal(
                 values.map((value) => `answer to ${value}`),

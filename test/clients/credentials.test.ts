@@ -74,8 +74,9 @@ describe('clients of a cluster with a key', () => {
        */
       const failInTime = async (reason: RegExp, ...args: readonly (string | number)[]): Promise<void> => {
         let end = '';
-        for (let time_ms = 400 * warm_up; time_ms < STEP_TIMEOUT_MS && !reason.test(end); time_ms *= 4)
+        for (let time_ms = 400 * warm_up; time_ms < STEP_TIMEOUT_MS && !reason.test(end); time_ms *= 4) {
           end = await fail('--timeout-ms', time_ms, ...args);
+        }
         expect(end).to.match(reason);
       };
 
@@ -96,10 +97,11 @@ describe('clients of a cluster with a key', () => {
           ],
           [lock.token('write'), 'pass the file that contains it'],
         ];
-        for (const [file, advice] of files)
+        for (const [file, advice] of files) {
           expect(await fail('--as', file, port, 'get', 'k'), file)
             .to.match(/^2: /)
             .and.include(advice);
+        }
         expect(await fail('--as', good, lock.token('write'), 'get', 'k')).to.match(/^2: .*is not a server/s);
       });
 
@@ -273,8 +275,9 @@ describe('clients of a cluster with a key', () => {
           const leader = await FakeLeader.start(1, 0, lock);
           cleanups.push(() => leader.stop());
           const clients = Array.from({ length: 50 / warm_up }, (_, i) => `client ${i}`);
-          for (const client of clients)
+          for (const client of clients) {
             driver.send({ do: 'open', client, servers: leader.servers.join(',') });
+          }
           const all = (value: string): Promise<unknown[]> =>
             Promise.all(clients.map(async (client) => (await send(client, `${value} ${client}`))['answer']));
           const expected = (value: string): string[] =>

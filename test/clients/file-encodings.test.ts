@@ -41,8 +41,9 @@ describe('a client file that was saved on another system', () => {
             // A client may abandon a slow connection and open another.
             () => undefined,
           );
-        for (const [name, variant] of Object.entries(textVariants(text)))
+        for (const [name, variant] of Object.entries(textVariants(text))) {
           expect(await get(variant).ended(), name).to.deep.equal({ code: 0, stdout: 'v\n', stderr: '' });
+        }
         expect([...tokens]).to.deep.equal([lock.token('read')]);
       });
 

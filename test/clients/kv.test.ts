@@ -145,8 +145,9 @@ describe('the key-value application', () => {
         await fc.assert(
           fc.asyncProperty(fc.array(value, { maxLength: 30 }), async (values) => {
             const first = entry;
-            for (const text of values)
+            for (const text of values) {
               connection.send({ type: 12, request: { id: 1, no: ++entry }, entry, value: text });
+            }
             for (const [i, text] of values.entries()) {
               const no = first + i + 1;
               expect(await connection.receive()).to.deep.equal({
@@ -306,8 +307,9 @@ describe('the key-value command', () => {
           let timeout_ms = 300;
           (code === 3 || code === 5) && timeout_ms < STEP_TIMEOUT_MS;
           timeout_ms *= 4
-        )
+        ) {
           ({ code, stderr } = await kvclient(language, ['--timeout-ms', `${timeout_ms}`, ...args]).ended());
+        }
         expect(code, stderr).to.equal(4);
         expect(stderr).to.include(` --ask 65537:1 ${args.join(' ')}\n`);
         await node.stop();
@@ -372,8 +374,9 @@ describe('the printing application', () => {
           // Far more than a pipe and its reader's buffer hold.
           const count = 40;
           const value = 'x'.repeat(20_000);
-          for (let entry = 1; entry <= count; entry++)
+          for (let entry = 1; entry <= count; entry++) {
             connection.send({ type: 12, request: { id: 1, no: entry }, entry, value });
+          }
           await connection.receive();
           connection.end();
           program.child.stdout.resume();

@@ -41,10 +41,11 @@ for (const { build, block, checks } of [
       });
     }
 
-    if (build === GO)
+    if (build === GO) {
       it('is formatted with gofmt', () => {
         expect(runTool({ ...GO, tool: 'gofmt' }, ['-l', '.'])).to.equal('');
       });
+    }
 
     describe(`the examples of clients/${build.directory}/README.md`, function () {
       this.timeout(BUILD_TIMEOUT_MS);

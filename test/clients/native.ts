@@ -100,8 +100,9 @@ function nameOf({ directory }: Build): string {
 function removeOlder(config: Build, newest: string): void {
   for (const name of readdirSync(CACHE)) {
     const path = `${CACHE}/${name}`;
-    if (name.startsWith(`${config.directory}-`) && path !== newest)
+    if (name.startsWith(`${config.directory}-`) && path !== newest) {
       rmSync(path, { recursive: true, force: true });
+    }
   }
 }
 

@@ -22,8 +22,9 @@ function parse(file: string): Source {
 /** A file's re-exports: the exported name, the original name and the source file. */
 function reExports({ file: from, statements }: Source): { name: string; there: string; file: string }[] {
   return statements.flatMap((statement) => {
-    if (statement.type === 'ExportAllDeclaration')
+    if (statement.type === 'ExportAllDeclaration') {
       throw new Error(`${from} uses export *; list the exports by name`);
+    }
     if (statement.type !== 'ExportNamedDeclaration' || statement.source === null) return [];
     const file = join(dirname(from), statement.source.value.replace(/\.js$/, '.ts'));
     return statement.specifiers.map(({ local, exported }) => ({

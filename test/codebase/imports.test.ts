@@ -260,9 +260,11 @@ describe('code base, imports (docs/design/architecture.md)', () => {
 
   it('load the conformance suite, the laboratory and the load generator only on demand', () => {
     const loaded = new Set(['src/cli/main.ts']);
-    for (const file of loaded)
-      for (const { target, is_local, is_type_only } of importsOf(file))
+    for (const file of loaded) {
+      for (const { target, is_local, is_type_only } of importsOf(file)) {
         if (is_local && target.endsWith('.ts') && !is_type_only) loaded.add(target);
+      }
+    }
     // The help of `paxosd bench` needs `lines.ts`. The replay shares classes with the bundled core.
     expect([...loaded].filter((file) => file.startsWith('tools/'))).to.have.members([
       'tools/conform/cli.ts',

@@ -78,15 +78,17 @@ interface Declaration {
 export function declarationsOf(file: string, text = read(file)): Declaration[] {
   const found: Declaration[] = [];
   const add = (node: Node | null, is_member = false): void => {
-    if (node?.type === 'Identifier' || node?.type === 'PrivateIdentifier')
+    if (node?.type === 'Identifier' || node?.type === 'PrivateIdentifier') {
       found.push({ name: node.name, is_member });
-    else if (node?.type === 'AssignmentPattern') add(node.left);
+    } else if (node?.type === 'AssignmentPattern') add(node.left);
     else if (node?.type === 'RestElement') add(node.argument);
     else if (node?.type === 'TSParameterProperty') add(node.parameter);
     else if (node?.type === 'ArrayPattern') for (const element of node.elements) add(element);
-    else if (node?.type === 'ObjectPattern')
-      for (const one of node.properties)
+    else if (node?.type === 'ObjectPattern') {
+      for (const one of node.properties) {
         add(one.type === 'RestElement' ? one : one.shorthand ? null : one.value);
+      }
+    }
   };
   const addNamed = ({ id = null, params = [] }: { id?: Node | null; params?: readonly Node[] }): void => {
     for (const node of [id, ...params]) add(node);

@@ -50,10 +50,11 @@ function proseOf(file: string, text: string): string {
   if (file.endsWith('.md')) parts = [text.replace(/^ *```[^]*?^ *```/gm, ' ')];
   else if (/\.(tsx?|js)$/.test(file)) parts = scriptProse(file, text);
   else if (/\.(yaml|txt|service)$/.test(file)) parts = [text];
-  else
+  else {
     parts = (text.match(/\.(pyi?|sh)$/.test(file) ? HASH_PROSE : SLASH_PROSE) ?? []).filter((part) =>
       part.includes(' '),
     );
+  }
   return parts.map((part) => part.replace(/`[^`\n]*`/g, ' ')).join(' ');
 }
 

@@ -28,9 +28,11 @@ function actionsFor({ value = '', later, time_ms = 0 }: Line): object {
 
 function saveOrLoad({ request, entry, save, load }: Line): void {
   if (save !== undefined) writeFileSync(save, JSON.stringify(isMutant('saves-nothing') ? [] : [...counts]));
-  if (load !== undefined)
-    for (const [value, count] of JSON.parse(readFileSync(load, 'utf8')) as [string, number][])
+  if (load !== undefined) {
+    for (const [value, count] of JSON.parse(readFileSync(load, 'utf8')) as [string, number][]) {
       counts.set(value, count);
+    }
+  }
   send({ type: 14, request, entry, save, load });
 }
 

@@ -80,8 +80,9 @@ function connectTo(address: string): void {
   socket.on('error', () => undefined);
   socket.on('close', () => setTimeout(() => connectTo(nextServer()), PAUSE_MS));
   const is_lost = isMutant('asks-anew');
-  if (!isMutant('no-hello'))
+  if (!isMutant('no-hello')) {
     send({ type: 11, ...(session !== 0 && !is_lost && { request: { id: session } }) });
+  }
 }
 
 connectTo(servers[0] ?? '');

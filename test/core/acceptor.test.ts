@@ -308,8 +308,9 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       const fills: ((one: OneAgent) => void)[] = [
         ({ state }) => (state.acceptor.held_length = MAX_HELD_LENGTH),
         ({ state: { acceptor } }) => {
-          for (let i = acceptor.accepted.size; i < MAX_HELD_ENTRIES; i++)
+          for (let i = acceptor.accepted.size; i < MAX_HELD_ENTRIES; i++) {
             acceptor.accepted.set(entry(2 * ahead + i), acceptor.accepted.get(entry(ahead))!);
+          }
         },
       ];
       for (const fill of fills) {
@@ -355,8 +356,9 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(one.state.acceptor.held_length).to.equal(held()).and.equal(11);
       one.message(2, acceptRequest(0, 2, decree('first'))).message(2, acceptRequest(1, 2, decree('another')));
       expect(one.state.acceptor.held_length).to.equal(held()).and.equal(12);
-      for (let at = 2; at < RETAINED_ENTRIES + 100; at++)
+      for (let at = 2; at < RETAINED_ENTRIES + 100; at++) {
         one.message(2, acceptRequest(at, 2, decree('x'), at));
+      }
       one.message(2, heartbeat(2, 2, RETAINED_ENTRIES + 100));
       expect(one.state.learner.committed).to.equal(RETAINED_ENTRIES + 100);
       expect(one.state.acceptor.held_length)

@@ -101,8 +101,9 @@ describe('core, clients (spec.md, "Clients")', () => {
 
     it('fails queued requests with no-leader after the request timeout', () => {
       const one = new OneAgent(0).client(1, hello()).client(1, ask(7, 'x'));
-      for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++)
+      for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++) {
         expect(one.timer('requests').replyTexts()).to.be.empty;
+      }
       expect(one.timer('requests').replyTexts()).to.deep.equal(['0: no-leader', '7: no-leader']);
       expect(one.timer('requests').of('set-timer')).to.be.empty;
       expect(one.state.clients.ticking).to.equal(false);
@@ -278,17 +279,20 @@ describe('core, clients (spec.md, "Clients")', () => {
 
     it('limits the outstanding requests per connection', () => {
       const one = new OneAgent(0).lead().client(1, hello());
-      for (let no = 1; no <= MAX_REQUESTS_PER_CLIENT; no++)
+      for (let no = 1; no <= MAX_REQUESTS_PER_CLIENT; no++) {
         expect(one.client(1, ask(no, 'x')).replyTexts()).to.be.empty;
+      }
       expect(one.client(1, ask(129, 'x')).replyTexts()).to.deep.equal(['129: too-many-requests']);
     });
 
     it('limits duplicates of a request in flight, and reports an unknown outcome for the excess', () => {
       const one = new OneAgent(0).lead().client(1, hello());
-      for (let i = 0; i < MAX_REQUESTS_PER_CLIENT; i++)
+      for (let i = 0; i < MAX_REQUESTS_PER_CLIENT; i++) {
         expect(one.client(1, ask(1, 'x')).replyTexts()).to.be.empty;
-      for (let i = 0; i < 10; i++)
+      }
+      for (let i = 0; i < 10; i++) {
         expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: timeout']);
+      }
       expect(one.state.clients.answers.waiters.get(entry(0))).to.have.length(MAX_REQUESTS_PER_CLIENT);
       expect(ERROR_CODES.timeout).to.equal('unknown');
     });

@@ -249,13 +249,14 @@ describe('core, election (spec.md, "Liveness")', () => {
 
     it('does not step down while catch-up makes progress', () => {
       const one = new OneAgent(0).campaign().message(1, promise(0, 0, { length: 9, committed: 9 }));
-      for (let e = 0; e < 9; e++)
+      for (let e = 0; e < 9; e++) {
         expect(
           one
             .fetched(1, e, decree(`v${e}`, 1, e))
             .timer('progress')
             .of('step-down'),
         ).to.be.empty;
+      }
       expect(one.committed).to.equal(9);
     });
 

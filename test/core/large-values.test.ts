@@ -121,8 +121,9 @@ describe('core, large values (spec.md, "Large values")', () => {
         [1, 2],
         [2, 3],
         [3, 4],
-      ] as const)
+      ] as const) {
         choose(one, e, no);
+      }
       expect(one.state.proposer.term!).to.include({ large_length: 0, next: 4 });
       expect(one.committed).to.equal(4);
     });

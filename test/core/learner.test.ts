@@ -124,8 +124,9 @@ describe('core, learner (spec.md, "Commit notifications")', () => {
 
     it('records for each of 20,000 entries whether it was executed', () => {
       const { learner } = newAgent(config(0));
-      for (let e = 0; e < 20_000; e++)
+      for (let e = 0; e < 20_000; e++) {
         learnChosen(learner, entry(e), e % 3 === 0 ? NO_OP : decree('v', 1 + e));
+      }
       advance(learner);
       for (let e = 0; e < 20_000; e += 7) expect(wasExecuted(learner, entry(e))).to.equal(e % 3 !== 0);
       expect(wasExecuted(learner, entry(20_000))).to.equal(false);
@@ -165,8 +166,9 @@ describe('core, learner (spec.md, "Commit notifications")', () => {
 
     it('retains no large value on a witness', () => {
       const agent = newAgent(config(0, 3, { is_witness: true }));
-      for (const [e, length] of [1 << 20, 10].entries())
+      for (const [e, length] of [1 << 20, 10].entries()) {
         learnChosen(agent.learner, entry(e), decree('v'.repeat(length), 1, e));
+      }
       advance(agent.learner);
       evict(agent);
       expect(agent.learner).to.include({ retained: 1, retained_length: 10 });

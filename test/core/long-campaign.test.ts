@@ -71,8 +71,9 @@ describe('an election with long reports (spec.md, "Liveness")', () => {
   ] as const) {
     it(`succeeds with ${voters} voters whose survivors have ${tails.join(', ')} uncommitted entries`, () => {
       const transfer_ms = (Math.max(...tails) / ENTRIES_PER_BATCH) * ROUND_TRIP_MS;
-      for (let seed = 1; seed <= 3; seed++)
+      for (let seed = 1; seed <= 3; seed++) {
         expect(electionTime(voters, tails, { seed }), `seed ${seed}`).to.be.below(2 * transfer_ms);
+      }
     });
   }
 
@@ -82,8 +83,9 @@ describe('an election with long reports (spec.md, "Liveness")', () => {
   ] as const) {
     it(`succeeds with ${alive} of ${voters} voters, where simultaneous campaigns split the promises`, () => {
       const tails = Array.from({ length: alive }, () => 400);
-      for (let seed = 1; seed <= 30; seed++)
+      for (let seed = 1; seed <= 30; seed++) {
         expect(electionTime(voters, tails, { seed }), `seed ${seed}`).to.be.below(8_000);
+      }
     });
   }
 
@@ -92,23 +94,26 @@ describe('an election with long reports (spec.md, "Liveness")', () => {
       const [tail, bytes_per_ms] = [200, 1_000];
       const tails = Array.from({ length: voters - 1 }, () => tail);
       const transfer_ms = ((voters - 2) * tail * VALUE.length) / bytes_per_ms;
-      for (let seed = 1; seed <= 5; seed++)
+      for (let seed = 1; seed <= 5; seed++) {
         expect(electionTime(voters, tails, { seed, bytes_per_ms }), `seed ${seed}`).to.be.below(
           2 * transfer_ms,
         );
+      }
     });
   }
 
   it('succeeds although a tenth of the messages is lost', () => {
-    for (let seed = 1; seed <= 5; seed++)
+    for (let seed = 1; seed <= 5; seed++) {
       expect(electionTime(5, [600, 600, 600], { seed, loss: 0.1 }), `seed ${seed}`).to.be.below(45_000);
+    }
   });
 
   it('asks a voter for the lost end of a batch while the report of another has a lasting gap', () => {
     const agents = [0, 1, 2].map((self) => new OneAgent(self, 3));
     const [candidate, ...voters] = agents as [OneAgent, ...OneAgent[]];
-    for (const voter of voters)
+    for (const voter of voters) {
       for (let e = 0; e < 8; e++) voter.message(0, acceptRequest(e, 0, decree('v'.repeat(10_000), 1, e)));
+    }
     for (const one of agents) one.timer('leader');
     let lost_ends = 0;
     function deliverFrom(from: number): void {

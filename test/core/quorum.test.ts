@@ -71,8 +71,9 @@ describe('core, quorums (spec.md, "Roles")', () => {
       fc.property(fc.array(fc.integer({ min: 0, max: MAX_AGENTS - 1 })), (agents) => {
         const all = voters(...agents);
         expect(countVoters(all)).to.equal(new Set(agents).size);
-        for (let i = 0; i < MAX_AGENTS; i++)
+        for (let i = 0; i < MAX_AGENTS; i++) {
           expect(hasVoter(all, agentIndex(i))).to.equal(agents.includes(i));
+        }
       }),
     );
   });

@@ -204,8 +204,9 @@ describe('core, reads (spec.md, "Reads")', () => {
     expect(submitted(confirm(one, 1))).to.have.length(MAX_READS_SUBMITTED - 1);
     expect(confirm(one, 2).sent(MessageType.Prepare)).to.be.empty;
     let answered = 0;
-    while (one.sent(MessageType.Prepare).length === 0 && answered < MAX_READS_SUBMITTED)
+    while (one.sent(MessageType.Prepare).length === 0 && answered < MAX_READS_SUBMITTED) {
       respond(one, ++answered, '');
+    }
     expect(
       MAX_READS_SUBMITTED - answered,
       'the next check waits until a large batch can be submitted',

@@ -72,8 +72,9 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
 
     it('exceeds the numbers of queued requests', () => {
       const one = new OneAgent(0).lead();
-      for (let no = 1; no <= MAX_ENTRIES_IN_FLIGHT; no++)
+      for (let no = 1; no <= MAX_ENTRIES_IN_FLIGHT; no++) {
         one.client(100 + (no >> 6), hello()).client(100 + (no >> 6), ask(no, 'x'));
+      }
       const { request } = one.client(1, hello()).replies()[0] as { request: { id: number } };
       one.client(1, ask(41, 'x'));
       expect(one.state.clients.queue).to.have.length(1);
@@ -125,8 +126,9 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
       const one = leaderAfter(2);
       next(one);
       one.client(77, ask(9, 'z'));
-      for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++)
+      for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++) {
         expect(one.timer('requests').replyTexts(77)).to.be.empty;
+      }
       expect(one.timer('requests').replyTexts(77)).to.deep.equal(['0: no-leader', '9: no-leader']);
       expect(one.state.clients.waiting_connections.size).to.equal(0);
     });
@@ -239,8 +241,9 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
     it('gets session-expired instead of number-reused if the number has been evicted', () => {
       const one = new OneAgent(0).lead();
       for (let no = 1; no <= MAX_NUMBERS_PER_SESSION + 1; no++) one.log('x', no);
-      for (const value of ['x', 'other'])
+      for (const value of ['x', 'other']) {
         expect(one.client(1, ask(1, value)).replyTexts()).to.deep.equal(['1: session-expired']);
+      }
     });
   });
 

@@ -46,8 +46,9 @@ describe('core, response cache (spec.md, "Responses")', () => {
     expect(cache.size).to.equal(kept);
     expect(cache.length).to.be.within(RETAINED_ANSWER_LENGTH - length - 100, RETAINED_ANSWER_LENGTH);
     expect(cache.has(entry(9 * kept - 1))).to.equal(false);
-    for (const e of [9 * kept, 9 * kept + 7, 10 * kept - 1])
+    for (const e of [9 * kept, 9 * kept + 7, 10 * kept - 1]) {
       expect(cache.get(entry(e)) === value(e), `the response to entry ${e}`).to.equal(true);
+    }
   });
 
   it('is empty and reusable after a cut at entry 0', () => {

@@ -50,10 +50,12 @@ describe('core, system entries', () => {
       '{"time_ms":"1"}',
       '{"time_ms":-1}',
       '{"time_ms":1.5}',
-    ])
+    ]) {
       expect(parse(text), text).to.equal(undefined);
-    for (const rest of ['"of":3', '"outcome":"perhaps"', '"answer":null', '"begins":-1', '"outcome":null'])
+    }
+    for (const rest of ['"of":3', '"outcome":"perhaps"', '"answer":null', '"begins":-1', '"outcome":null']) {
       expect(parse(`{"time_ms":1,${rest}}`), rest).to.equal(undefined);
+    }
     expect(parse('{"time_ms":1,"colour":"blue"}')).to.deep.equal({ time_ms: 1 });
   });
 });

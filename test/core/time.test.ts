@@ -61,8 +61,9 @@ describe('core, time', () => {
   it('queues system entries until it becomes leader, and drops them on a follower', () => {
     const one = new OneAgent();
     const alarm = decreeOfSystemEntry({ time_ms: 800, of: '0.3af4868b88fae430' });
-    for (const systemDecree of [alarm, at(900), at(1000)])
+    for (const systemDecree of [alarm, at(900), at(1000)]) {
       one.step({ type: 'system-entry', decree: systemDecree });
+    }
     expect(proposed(one)).to.be.empty;
     one.lead();
     expect(proposed(one)).to.deep.equal([`0 ${textOf(alarm.value)}`, '1 {"time_ms":1000}']);

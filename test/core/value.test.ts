@@ -46,12 +46,13 @@ describe('core, values', () => {
   it('compares values by content, regardless of representation', () => {
     fc.assert(
       fc.property(texts, texts, (text, other) => {
-        for (const one of FORMS)
+        for (const one of FORMS) {
           for (const another of FORMS) {
             expect(sameValue(one(text), another(text))).to.equal(true);
             expect(sameValue(one(text), another(other))).to.equal(text === other);
             expect(sameValue(one(`${text}x`), another(`${text}y`))).to.equal(false);
           }
+        }
       }),
     );
   });

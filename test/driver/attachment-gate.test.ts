@@ -134,11 +134,13 @@ describe('attachment gate (spec.md, "Attachments")', () => {
 
   it('bounds the waiting connections and requests, and forgets those of a closed connection', async () => {
     const node = new Harness('replica', 5);
-    for (let connection = 0; connection <= MAX_WAITING_CONNECTIONS; connection++)
+    for (let connection = 0; connection <= MAX_WAITING_CONNECTIONS; connection++) {
       node.request(connection, VALUE);
+    }
     for (let no = 0; no < MAX_REQUESTS_PER_CLIENT; no++) node.request(0, 'later');
-    for (let connection = 0; connection < MAX_WAITING_CONNECTIONS; connection++)
+    for (let connection = 0; connection < MAX_WAITING_CONNECTIONS; connection++) {
       node.gate.closed(connectionId(connection));
+    }
     await node.finish(true);
     expect(node.events).to.deep.equal(['refused attached', 'refused later']);
   });

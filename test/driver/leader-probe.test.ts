@@ -110,7 +110,7 @@ describe('driver, leader probe (spec.md, "Liveness")', () => {
     expect(fixture.gone).to.eql([1]);
   });
 
-  for (const answer of ['listens', 'unknown'] as const)
+  for (const answer of ['listens', 'unknown'] as const) {
     it(`does not report the leader as gone when the port status is ${answer}`, () => {
       fixture.follow(1);
       fixture.pass(300);
@@ -119,6 +119,7 @@ describe('driver, leader probe (spec.md, "Liveness")', () => {
       expect(fixture.checks).to.have.length(2);
       expect(fixture.gone).to.eql([]);
     });
+  }
 
   it('checks the port at most once per second, however often messages stop', () => {
     fixture.follow(1);

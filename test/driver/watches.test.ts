@@ -27,9 +27,9 @@ class FakeClient implements WatchPort {
     if (message.type === MessageType.ClientResponse) {
       expect(message).to.include({ read: true, watch: true });
       this.received.push(`${no}: ${textOf(message.value)} @${message.entry}`);
-    } else if (message.type === MessageType.Error)
+    } else if (message.type === MessageType.Error) {
       this.received.push(`${no}: ${message.error.split(':')[0]}`);
-    else if (message.type === MessageType.ClientConn) this.received.push(`members: ${message.members}`);
+    } else if (message.type === MessageType.ClientConn) this.received.push(`members: ${message.members}`);
     else if (message.type === MessageType.ClientRedirect) this.received.push(`to port ${message.leaderport}`);
   }
 

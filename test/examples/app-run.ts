@@ -62,8 +62,9 @@ export class AppRun {
       node.accept(WAIT_TIMEOUT_MS),
       program.hasEnded.then(() => undefined),
     ]);
-    if (connection === undefined)
+    if (connection === undefined) {
       throw new Error(`the application exited before connecting: ${program.stderr}`);
+    }
     await connection.receive(WAIT_TIMEOUT_MS);
     return new AppRun(program, connection, (await connection.receive(WAIT_TIMEOUT_MS)) as Hello);
   }
@@ -85,8 +86,9 @@ export class AppRun {
         this.#open = this.#open.filter((action) => action.value !== again || action.called !== undefined);
         if (at_ms !== undefined) this.#open.push({ value: again, at_ms });
       }
-      for (const { name: called, value: given = '', until_ms = Infinity } of call)
+      for (const { name: called, value: given = '', until_ms = Infinity } of call) {
         this.#open.push({ value: given, at_ms: until_ms, called });
+      }
       return value;
     } catch (error) {
       const { stderr } = await this.#program.ended();

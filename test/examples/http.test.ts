@@ -55,8 +55,9 @@ describe('examples: the HTTP adapter', function () {
       { path, headers: null },
       { path, body: 5 },
     ];
-    for (const value of [...bad, ...worse.map((more) => ({ method: 'PUT', ...more }))])
+    for (const value of [...bad, ...worse.map((more) => ({ method: 'PUT', ...more }))]) {
       expect(await app.handle(value), JSON.stringify(value)).to.match(/^error: /);
+    }
     expect(await app.read({ method: 'POST', path })).to.match(/^error: /);
     expect(await app.read({ method: 'GET', path })).to.include('4 GET');
     const death = await app.handle({ method: 'POST', path: '/die' }).catch(String);

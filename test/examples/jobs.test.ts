@@ -123,8 +123,9 @@ describe('examples: the job queue', function () {
         { op: 'put', job: 5 },
         { op: 'put', job: 'a', limit: true },
         { op: 'look', id: 1 },
-      ])
+      ]) {
         expect(await app.handle(value), JSON.stringify(value)).to.match(/^error: say /);
+      }
       expect(await app.handle({ op: 'put', job: 'x'.repeat(100_001) })).to.include(
         'at most 100000 characters',
       );

@@ -94,8 +94,9 @@ describe('examples: locks', function () {
         ...bad,
         { op: 'renew', lock: 'a', token: -1 },
         { op: 'acquire', lock: 'a', owner: {} },
-      ])
+      ]) {
         expect(await app.handle(value), JSON.stringify(value)).to.match(/^error: /);
+      }
       expect(await app.read({ op: 'acquire', lock: 'a' })).to.equal('error: only look is a read');
       expect(await app.read({ op: 'look', lock: 'a' })).to.include('"owner":"ann"');
     });

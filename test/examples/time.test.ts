@@ -38,11 +38,12 @@ describe('examples: applications that use log time (docs/applications.md)', func
   };
 
   const locks = { python3: programWith('python', 'del holders'), jq: programWith('bash', 'jq -cn') };
-  for (const [tool, program] of Object.entries(locks))
+  for (const [tool, program] of Object.entries(locks)) {
     itWith(tool)('a lock expires ten seconds after its last renewal', async () => {
       const app = await startProgram(program);
-      for (const incomplete of ['backup', ''])
+      for (const incomplete of ['backup', '']) {
         expect(await app.handle(incomplete)).to.match(/^(usage|nobody)/);
+      }
       expect(await app.read('backup')).to.equal('nobody');
       expect(await app.handle('backup ann')).to.match(/^ann/);
       expect(await app.handle('backup bob')).to.match(/^ann/);
@@ -54,6 +55,7 @@ describe('examples: applications that use log time (docs/applications.md)', func
       expect(await app.read('backup')).to.equal('nobody');
       expect(await app.handle('backup bob')).to.match(/^bob/);
     });
+  }
 
   itWith('python3')("a mail is sent once, at three o'clock", async () => {
     const app = await startProgram(programWith('python', 'def three'));
@@ -70,8 +72,9 @@ describe('examples: applications that use log time (docs/applications.md)', func
 
   itWith('python3')('an order is paid, declined, or refunded after 15 minutes', async () => {
     const app = await startProgram(programWith('python', '"refund"'));
-    for (const order of ['16', '17', '18', '16'])
+    for (const order of ['16', '17', '18', '16']) {
       expect(await app.handle(`pay ${order}`)).to.equal('being paid');
+    }
     await app.called('done', 'ch_1');
     await app.called('refused');
     await app.pass(15 * MINUTE_MS - 1);
@@ -131,10 +134,11 @@ describe('examples: applications that use log time (docs/applications.md)', func
 
     it('a lock is retained and then expires', () => expectLockSurvivesFailover(locks.python3));
 
-    if (EVERY)
+    if (EVERY) {
       itWith('jq')('a lock is retained and then expires in an application without an SDK', () =>
         expectLockSurvivesFailover(locks.jq),
       );
+    }
 
     itSlow("a mail is sent once a day, at three o'clock", async () => {
       const all = await start(programWith('python', 'def three'), ['mail']);

@@ -249,8 +249,9 @@ describe(checkedTitle('faults: bytes'), function () {
       }
       const codes = slow.map((raw) => errorCode(raw.all.at(-1) ?? {}));
       expect(codes.filter((code) => code === 'too-many-connections')).to.have.length.above(0);
-      for (const code of codes)
+      for (const code of codes) {
         expect(code).to.be.oneOf(['too-many-connections', 'idle', 'line-too-long', 'malformed', undefined]);
+      }
       for (let i = 0; i < 10 * SLOW_CONNECTIONS; i++) (await all.connect(leader)).write('{').close();
       await work.more(50);
       await expectFlat([leader], before);

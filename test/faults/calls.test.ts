@@ -59,12 +59,13 @@ describe('faults: calls', function () {
       orders.push(...wanted);
       await killed;
     }
-    for (const order of orders)
+    for (const order of orders) {
       await eventually(
         `the completion of ${order}`,
         async () => ((await client.read(order)).value === `done charged ${order}` ? true : undefined),
         { timeout_ms: RESTART_TIMEOUT_MS },
       );
+    }
     expect([...charges.charged.values()].sort()).to.eql([...orders].sort());
     const again = [...charges.tries.values()].filter((tries) => tries > 1);
     expect(again.length, 'retried calls').to.be.at.least(KILLS / 2);

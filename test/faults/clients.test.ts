@@ -179,8 +179,9 @@ describe(
         };
         const sessions = await Promise.all(Array.from({ length: SESSIONS }, () => all.session()));
         for (const { raw, id } of sessions) {
-          for (let no = 1; no <= MAX_IN_FLIGHT; no++)
+          for (let no = 1; no <= MAX_IN_FLIGHT; no++) {
             raw.request(no, put(`${id}/${no}`, 'x'.repeat(LARGE_LENGTH)));
+          }
         }
         // The requests are still chosen, and queries, which do not need the application, are served.
         const total = SESSIONS * MAX_IN_FLIGHT;
@@ -204,8 +205,9 @@ describe(
         let answered = 0;
         for (const { id } of sessions) {
           const { raw } = await all.session(id);
-          for (let no = 1; no <= MAX_IN_FLIGHT; no++)
+          for (let no = 1; no <= MAX_IN_FLIGHT; no++) {
             raw.request(no, put(`${id}/${no}`, 'x'.repeat(LARGE_LENGTH)));
+          }
           for (const answer of await raw.take(MAX_IN_FLIGHT)) {
             // The oldest responses have been evicted, so the node only reports that those requests were executed.
             if (errorCode(answer) === 'answer-forgotten') continue;

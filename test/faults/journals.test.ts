@@ -191,10 +191,11 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
         if (!(found instanceof JournalError)) {
           expect(found.length).to.be.below(records.length);
           expect(found).to.eql(records.slice(0, found.length));
-        } else
+        } else {
           expect(found.message)
             .to.contain(basename(file))
             .and.match(/offset \d+/);
+        }
         await overwrite(file, sector, new Uint8Array(SECTOR_BYTES));
         if (found instanceof JournalError) return expectRefused(file, 'offset');
         await node.start();

@@ -56,8 +56,9 @@ async function switchOver(all: Cluster, to: TestNode): Promise<void> {
 /** The replica's program has another path in each release, which must not count as another application version. */
 async function expectOneVersion(node: TestNode): Promise<void> {
   const { deciding: active, members } = await membersAt(node);
-  for (const { version, standby } of members)
+  for (const { version, standby } of members) {
     expect({ version, standby }).to.deep.equal({ version: active, standby: undefined });
+  }
 }
 
 async function nodeOf(all: Cluster, release: Release): Promise<TestNode> {
@@ -256,8 +257,9 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
       await primaryAmong(nodes, first);
       await programs.get(first)!.write('before');
       await last.kill();
-      for (const node of [first, second])
+      for (const node of [first, second]) {
         await node.until('no primary', ({ kept }) => kept?.runs_on === null);
+      }
       const { code, stderr } = await all.command('remove', last.name, '--ask', first.name);
       expect(code, stderr).to.equal(0);
       await primaryAmong([first, second], first);
@@ -323,11 +325,12 @@ async function upgradeUnderLoad(
     if (EVERY) await failOver(first);
     await upgradeMachine(second);
     if (EVERY) await failOver(last);
-    if (is_compacting)
+    if (is_compacting) {
       await last.node.until(
         'compaction at the old release',
         ({ snapshots }) => (snapshots?.log_from ?? 0) > 0,
       );
+    }
     await upgradeMachine(last);
     await switchOver(all, last.node);
     await expectAcknowledged(last);
@@ -336,8 +339,9 @@ async function upgradeUnderLoad(
   await expectOneVersion(machines[0].node);
   // Each node of 0.4.0 sets its outdated files aside once, at its upgrade.
   const unexpected = release === '0.4.0' ? 'before-2' : 'before-1';
-  for (const { path } of has_directory ? machines : [])
+  for (const { path } of has_directory ? machines : []) {
     expect(readdirSync(`${path}.paxosd`)).to.not.include(unexpected);
+  }
   return acknowledged;
 }
 

@@ -83,8 +83,9 @@ function inquiring(client: Client): Pick<Client, 'request'> {
   return {
     request: (value, options) =>
       client.request(value, options).catch((error: unknown) => {
-        if (error instanceof UnknownOutcomeError && error.code !== 'closed')
+        if (error instanceof UnknownOutcomeError && error.code !== 'closed') {
           return client.outcome(error, options);
+        }
         throw error;
       }),
   };
@@ -188,8 +189,9 @@ describe(checkedTitle('faults: sessions'), function () {
         raw.close();
         await all.start(followers);
         const client = all.client({ ...SHORT_TIMEOUTS, session: { id, no: 1 } });
-        for (const no of numbers.slice(-RETRIED_EARLY))
+        for (const no of numbers.slice(-RETRIED_EARLY)) {
           await requests.submitUntilAnswered(client, no, request(no));
+        }
         // The remaining follower and the old leader form a quorum that recovers the tail.
         await (await all.leader(followers)).kill();
         await leader.start();

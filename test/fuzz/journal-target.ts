@@ -120,8 +120,9 @@ function checkRefusal({ code, file, offset, message }: JournalError): Outcome {
   const is_named = file !== undefined && message.includes(file);
   const namesOffset = code !== 'corrupt' || offset === undefined || message.includes(`offset ${offset}`);
   const has_offset = code !== 'corrupt' || offset !== undefined || !/\.log$/.test(file ?? '');
-  if (!is_named || !namesOffset || !has_offset)
+  if (!is_named || !namesOffset || !has_offset) {
     throw new Finding('an error lacks the file or offset', message);
+  }
   return {
     codes: [`refused: ${code}`],
     signature: message.replace(/[0-9a-f]+/g, '#').slice(0, 160),
@@ -175,8 +176,9 @@ function* smaller(bytes: Buffer): Generator<Buffer> {
     yield encode({ base, edits: others() });
     for (const [name, n] of Object.entries(edit)) {
       if (typeof n !== 'number' || n < 2) continue;
-      for (const less of [Math.floor(n / 2), n - 1])
+      for (const less of [Math.floor(n / 2), n - 1]) {
         yield encode({ base, edits: others({ ...edit, [name]: less }) });
+      }
     }
   }
 }

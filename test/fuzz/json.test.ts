@@ -39,8 +39,9 @@ function asStream(bytes: Buffer): string {
   const [unsplit, pieces] = [bytes.length || 1, 1].map((size) => {
     const reader = new LineReader({ max_line_bytes: MAX_LINE_BYTES });
     const framed = [];
-    for (let at = 0; at < bytes.length; at += size)
+    for (let at = 0; at < bytes.length; at += size) {
       framed.push(...reader.read(bytes.subarray(at, at + size)));
+    }
     return [...framed, ...reader.end()];
   });
   expect(pieces).to.deep.equal(unsplit);
@@ -128,8 +129,9 @@ describe('fuzz: RFC 8259 conformance (rows 70, 71 and 72)', () => {
       const is_object = typeof value === 'object' && value !== null && !Array.isArray(value);
       const is_accepted = is_object && depth(one) <= MAX_NESTING;
       const decoded = decodeMessage(one.bytes.toString('utf8'));
-      if (splitDatagram(one.bytes).ok || one.verdict !== 'n')
+      if (splitDatagram(one.bytes).ok || one.verdict !== 'n') {
         expect(decoded.ok, one.name).to.equal(is_accepted);
+      }
       asStream(one.bytes);
     }
   });

@@ -35,8 +35,9 @@ function print(report: Report): void {
   printLine(
     `  ${cases} cases in ${(took_ms / 1000).toFixed(1)} s: ${((cases / took_ms) * 1000).toFixed(0)} a second; ${kept} are kept`,
   );
-  if (failure !== undefined)
+  if (failure !== undefined) {
     printLine(`FAILED ${failure.target}: ${failure.message}\n  kept in ${failure.file}`);
+  }
 }
 
 /** Prints each sample immediately, to show the progress of a long run. */
@@ -49,8 +50,9 @@ function printSample({ cases, rss_bytes, heap_bytes, descriptors }: Sample): voi
 
 async function main({ cases, seed, target: only }: Options): Promise<void> {
   const targets = TARGETS.filter(({ name }) => only === undefined || name === only);
-  if (targets.length === 0)
+  if (targets.length === 0) {
     throw new Error(`no target "${only ?? ''}"; there are ${TARGETS.map(({ name }) => name).join(', ')}`);
+  }
   const heading = `${cases} cases for ${targets.map(({ name }) => name).join(', ')}, seed ${seed}`;
   printLine(heading);
   const report = await fuzz(targets, { cases, seed, onSample: printSample });

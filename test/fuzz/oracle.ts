@@ -59,8 +59,9 @@ function expected(parsed: unknown, message: Message, name: string): unknown {
 function plainOf(input: unknown, is: unknown, name: string): unknown {
   const [inner, found] = [own(input, name), own(is, name)];
   if (Array.isArray(found)) return found.map((_one, i) => plainOf(inner, found, String(i)));
-  if (typeof found === 'object' && found !== null)
+  if (typeof found === 'object' && found !== null) {
     return Object.fromEntries(Object.keys(found).map((field) => [field, plainOf(inner, found, field)]));
+  }
   return inner ?? ZEROS[typeof found] ?? 0;
 }
 

@@ -113,8 +113,9 @@ export const output: Target = {
     source.end();
     await closed;
     const bad = lines.find((line) => UNPRINTABLE.test(line));
-    if (bad !== undefined)
+    if (bad !== undefined) {
       throw new Finding('logged output contains unprintable characters', JSON.stringify(bad));
+    }
     const long = lines.find((line) => line.length > MAX_SHOWN_LENGTH * MAX_ESCAPE_LENGTH);
     if (long !== undefined) throw new Finding('logged output is too long', JSON.stringify(long));
     return { codes: ['shown'], signature: `shown ${Math.min(lines.length, 3)}`, isAccepted: true };

@@ -126,7 +126,7 @@ describe('continuous backup of a log that was compacted during an interruption',
     await Promise.all(Array.from({ length: WINDOW_ENTRIES }, () => client.request(request)));
   }
 
-  for (const is_rolled_back of [false, true])
+  for (const is_rolled_back of [false, true]) {
     (is_rolled_back ? itSlow : it)(
       `reports ${is_rolled_back ? 'a conflict after a rollback' : 'a gap'}`,
       async () => {
@@ -149,6 +149,7 @@ describe('continuous backup of a log that was compacted during an interruption',
         expect((await all.command('backup', '--check', storeOf(all))).code).to.equal(is_rolled_back ? 1 : 0);
       },
     );
+  }
 });
 
 describe('continuous backup of a node whose disk is nearly full', function () {
@@ -198,7 +199,7 @@ describeWithMinio('continuous backup to a bucket that is emptied', function () {
   });
 });
 
-for (const release of ['0.4.0', '0.5.0'] as const)
+for (const release of ['0.4.0', '0.5.0'] as const) {
   describeWithReleases(`continuous backup of release ${release} (needs the Git history)`, function () {
     this.timeout(2 * TEST_TIMEOUT_MS);
     const clusters = useClusters();
@@ -254,3 +255,4 @@ for (const release of ['0.4.0', '0.5.0'] as const)
       },
     );
   });
+}

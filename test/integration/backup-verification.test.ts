@@ -23,7 +23,7 @@ describe('the daily verification of a backup', function () {
   this.timeout(2 * TEST_TIMEOUT_MS);
   const clusters = useClusters();
 
-  for (const kind of ['database', 'directory'] as const)
+  for (const kind of ['database', 'directory'] as const) {
     itSlow(`compares a replayed ${kind} with the next snapshot`, async () => {
       const env = { NODE_OPTIONS: '' };
       const cluster = await clusters({ nodes: 1, starting: [], env });
@@ -65,4 +65,5 @@ describe('the daily verification of a backup', function () {
       const options = { history, base: base!, directory: path('verify'), has_program: true };
       expect(await verify(archive, options).catch(describeError)).to.include('differs from the result');
     });
+  }
 });

@@ -21,8 +21,9 @@ async function expectCallReports(leader: TestNode): Promise<void> {
   for (const [name, outcome] of [
     ['mail', 'refused'],
     ['ship', 'unknown'],
-  ])
+  ]) {
     expect(metrics).to.include(`paxosd_calls_total{name="${name}",outcome="${outcome}"} 1`);
+  }
   const own = [...metrics.matchAll(/^# TYPE (paxosd_calls_\w+) (\w+)/gm)].map(([, name, type]) => [
     name,
     type,

@@ -75,9 +75,11 @@ describeWithMinio('continuous backup of running nodes', function () {
     );
     expect(await notesIn(file)).to.deep.equal(['before']);
 
-    for (const name of await readdir(cluster.directory))
-      if (name === '0' || name.startsWith('one.db'))
+    for (const name of await readdir(cluster.directory)) {
+      if (name === '0' || name.startsWith('one.db')) {
         await rm(join(cluster.directory, name), { recursive: true });
+      }
+    }
     await node.start(...flags, '--restore-if-empty', '--listen', node.name);
     await eventually('a write', () => post(notes.url, 'restored'));
     expect(await (await fetch(notes.url)).text()).to.match(/restored.*after.*before/s);
@@ -110,14 +112,16 @@ describeWithMinio('continuous backup of running nodes', function () {
     await succeed('restore', url, '--directory', target);
     expect(await notesIn(join(target, 'data.db'))).to.deep.equal(['one', 'two']);
 
-    for (const name of await readdir(cluster.directory))
+    for (const name of await readdir(cluster.directory)) {
       if (/^(0|tree|tree\.paxosd)$/.test(name)) await rm(join(cluster.directory, name), { recursive: true });
+    }
     await mkdir(join(cluster.directory, 'tree'));
     await node.start(...flags, '--backup-to', url, '--restore-if-empty', '--listen', node.name);
     await eventually('a write', () => post(notes.url, 'three'));
     expect(await (await fetch(notes.url)).text()).to.match(/three.*two.*one/s);
-    for (const directory of [target, join(cluster.directory, 'tree')])
+    for (const directory of [target, join(cluster.directory, 'tree')]) {
       expect((await readFile(join(directory, 'upload'))).equals(upload)).to.equal(true);
+    }
   });
 
   itSlow('verifies a program by replaying it, reports its health, and checks it on request', async () => {
@@ -228,8 +232,9 @@ describeWithMinio('continuous backup of running nodes', function () {
       ];
       const cluster = await clusters({ nodes: 3, starting: [], flags, env: S3_ENV, default_times: true });
       const programs = new Map<TestNode, { flags: string[]; url: string }>();
-      for (const [i, node] of cluster.nodes.entries())
+      for (const [i, node] of cluster.nodes.entries()) {
         programs.set(node, await installNotes(cluster, `n${i}`));
+      }
       const start = (node: TestNode): Promise<void> =>
         node.start(...programs.get(node)!.flags, '--keep-renamed');
       await Promise.all(cluster.nodes.map(start));

@@ -130,8 +130,9 @@ describe('integration: members with a key whose datagrams are replayed', functio
     await makeKeyFile(join(directory, 'cluster.key'));
     relay = new ReplayingRelay();
     await relay.listen();
-    for (const [i, self] of relay.places.entries())
+    for (const [i, self] of relay.places.entries()) {
       await initialise(join(directory, String(i)), { self, listen: relay.homes[i]!, agents: relay.places });
+    }
   });
   afterEach(async () => {
     await Promise.all(agents.splice(0).map((agent) => agent.stop()));

@@ -123,13 +123,15 @@ describe('integration: exactly-once execution', function () {
       const contenders = ['left', 'right'].map((name) => ({ name, client: cluster().client({ session }) }));
       const results = await Promise.all(contenders.map(({ name, client }) => sendInOrder(client, id, name)));
       const [left, right] = results;
-      for (const no of left!.keys())
+      for (const no of left!.keys()) {
         expect(right!.has(no), `number ${no} was answered to both clients`).to.equal(false);
+      }
       const count = await cluster().settled();
       const log = await cluster().log(await cluster().leader(), count);
       const firsts = new Map<number, string>();
-      for (const entry of log)
+      for (const entry of log) {
         if (entry.id === id && !firsts.has(entry.no)) firsts.set(entry.no, entry.value);
+      }
       for (const answers of results) {
         for (const [no, value] of answers) expect(value.split(':')[1]).to.equal(firsts.get(no));
       }
@@ -192,8 +194,9 @@ async function sendInOrder(client: Client, id: number, name: string): Promise<Ma
     const value = `${name} ${no}`;
     const answer = await client.askAgain({ id, no, value }).catch((error: unknown) => {
       if (!(error instanceof RequestError)) throw error;
-      if (error.code !== 'number-reused')
+      if (error.code !== 'number-reused') {
         expect(error, 'any error other than number-reused').to.be.instanceOf(UnknownOutcomeError);
+      }
       return undefined;
     });
     if (answer !== undefined) answers.set(no, answer.value);

@@ -30,8 +30,9 @@ class Machine extends ProgramMachine {
 async function startMachines(all: Cluster, ...flags: readonly string[]): Promise<Machine[]> {
   const machines = await Machine.on(all);
   await startAll(machines, '--front-mode', 'http', ...flags);
-  for (const machine of machines)
+  for (const machine of machines) {
     await eventually('a node to be ready', async () => (await machine.isReady()) || undefined);
+  }
   return machines;
 }
 
@@ -65,10 +66,11 @@ describe('integration: the proxy in HTTP mode', function () {
     const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
     const machines = await startMachines(all, ...keyFlags(all));
     const [primary, replica] = await roles(machines);
-    for (const { proxy_port: port } of machines)
+    for (const { proxy_port: port } of machines) {
       expect((await requestAt(port, { path: '/address', localAddress: '127.0.0.5' })).body).to.equal(
         '127.0.0.5',
       );
+    }
 
     const tunnel = connect(Number(primary.node.port), primary.node.address).end(Buffer.from([2]));
     expect(String((await once(tunnel, 'data'))[0]), 'a tunnel without the key').to.contain('"error"');
@@ -161,10 +163,11 @@ describe('integration: the proxy in HTTP mode', function () {
       expect(code, stderr).to.equal(0);
     };
     const write = async (): Promise<void> => {
-      for (let turn = 0; first.node.running; turn++)
+      for (let turn = 0; first.node.running; turn++) {
         expect((await requestAt(entry.proxy_port, { method: 'POST', path: `/${turn}` })).status).to.equal(
           200,
         );
+      }
     };
     await Promise.all([write(), remove(first)]);
     expect(await first.node.process.ended).to.include({ code: 3 });
@@ -193,7 +196,7 @@ describe('integration: the proxy in HTTP mode', function () {
     expect(await moved).to.include({ code: 0 });
   });
 
-  for (const has_key of [true, false])
+  for (const has_key of [true, false]) {
     itSlow(`forwards requests ${has_key ? 'encrypted with' : 'in plain text without'} a key`, async () => {
       const all = await cluster({ nodes: 3, starting: [] });
       const [, replica] = await roles(await startMachines(all, ...(has_key ? keyFlags(all) : [])));
@@ -225,4 +228,5 @@ describe('integration: the proxy in HTTP mode', function () {
       expect(written).to.contain('HTTP/1.1 200');
       expect(written.includes('confidential')).to.equal(!has_key && testKey().key === undefined);
     });
+  }
 });

@@ -79,7 +79,7 @@ describe('integration: the volume and the readiness of a replicated program', fu
     [itSlow, 'is frozen', 'FILE', 'replica', FROZEN],
     [itSlow, 'has failed', 'DIR', 'primary', FAILED],
     [itSlow, 'has failed', 'FILE', 'primary', FAILED],
-  ] as const)
+  ] as const) {
     (can_mount ? declare : it.skip)(
       `serves elsewhere if the volume of a ${role} ${title} (--keep ${keep}; needs root)`,
       async () => {
@@ -124,6 +124,7 @@ describe('integration: the volume and the readiness of a replicated program', fu
         if (repair !== undefined) await broken.untilReady();
       },
     );
+  }
 
   it('reports a replica as ready only when its directory is complete, also after a switchover', async () => {
     const FILES = 1_500;

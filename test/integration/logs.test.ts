@@ -20,8 +20,9 @@ describe('integration: logs', function () {
       steps: readonly ((line: LogLine) => boolean)[],
     ): number[] => {
       const places: number[] = [];
-      for (const is of steps)
+      for (const is of steps) {
         places.push(lines.findIndex((line, i) => i > (places.at(-1) ?? -1) && is(line)));
+      }
       return places;
     };
     const of = (code: string, text: string) => (line: LogLine) =>

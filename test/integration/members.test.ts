@@ -104,10 +104,11 @@ describe('integration: membership changes', function () {
     const given = answers.filter(({ code }) => code === 0).map(({ stdout }) => stdout);
     expect(given).to.not.be.empty;
     expect(new Set(given).size).to.equal(given.length);
-    for (const { stderr } of answers.filter(({ code }) => code !== 0))
+    for (const { stderr } of answers.filter(({ code }) => code !== 0)) {
       expect(stderr).to.equal(
         'paxosd: change-refused: another membership change was applied first; try again\n',
       );
+    }
     const { stdout } = await all.command('members', first!.name);
     expect(stdout.match(/ learner /g)).to.have.length(given.length);
   });

@@ -33,8 +33,9 @@ class Machines {
   }
 
   async initialise(agents: readonly Address[]): Promise<void> {
-    for (const [i, self] of agents.entries())
+    for (const [i, self] of agents.entries()) {
       await initialise(join(this.directory, NAMES[i]!), { self, agents });
+    }
   }
 
   async start(name: string, listen?: Address): Promise<Agent> {

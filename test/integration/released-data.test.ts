@@ -101,8 +101,9 @@ describe('integration: a directory replicated by release 0.4.0 (test/journal/rel
     const node = await unpack(all, '0.4.0-directory.tar.gz');
     expect(await readIdentity(node.directory)).to.include({ format: 4 });
     const [machine] = await FilesMachine.on(all);
-    for (const suffix of ['', '.paxosd'])
+    for (const suffix of ['', '.paxosd']) {
       await rename(join(all.directory, `files${suffix}`), machine.path + suffix);
+    }
     await start(node, ...machine.flags());
     await expectDirectory(all, machine);
     expect(existsSync(`${machine.path}.paxosd/before-1`), 'files moved aside').to.equal(false);
@@ -208,8 +209,9 @@ describe('integration: data written by release 0.5.0 (test/journal/released/READ
       const node = await unpack(all, `0.5.0-${kind}.tar.gz`);
       expect(await readIdentity(node.directory)).to.include({ format: 5 });
       const [machine] = await FilesMachine.on(all);
-      for (const suffix of has_files ? ['', '.paxosd'] : [])
+      for (const suffix of has_files ? ['', '.paxosd'] : []) {
         await rename(join(all.directory, `files${suffix}`), machine.path + suffix);
+      }
       await start(node, ...(kind === 'pinned' ? machine.flagsWithDatabase() : machine.flags()));
       await expectDirectory(all, machine);
       expect(existsSync(`${machine.path}.paxosd/before-1`), 'files moved aside').to.equal(false);

@@ -35,8 +35,9 @@ describe('integration: the backup of a directory with restrictive modes', functi
       join(all.directory, 'volume'),
     ];
     const archive = join(machine.path, 'archive');
-    for (const path of [archive, store, scratch, join(volume, 'lost+found')])
+    for (const path of [archive, store, scratch, join(volume, 'lost+found')]) {
       fs.mkdirSync(path, { recursive: true });
+    }
     execFileSync('python3', ['-c', CREATE_DATABASE], { cwd: archive });
     fs.rmSync(join(archive, 'notes.db-shm'));
     fs.copyFileSync(join(archive, 'notes.db'), raw(`${archive}/caf\xe9.db`));

@@ -239,8 +239,9 @@ describe('integration: rollouts that go wrong', function () {
       code: 'answer-too-large',
     });
     // More requests than the session table remembers for one client.
-    for (let batch = 0; batch < 4; batch++)
+    for (let batch = 0; batch < 4; batch++) {
       await Promise.all(Array.from({ length: 100 }, () => client.request('x')));
+    }
     await Promise.all(all.nodes.map((node) => node.kill()));
     for (const node of all.nodes) rmSync(join(node.directory, 'answers'));
     await Promise.all(all.nodes.map((node) => node.start()));

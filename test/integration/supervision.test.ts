@@ -55,8 +55,9 @@ function primaryOf(machines: readonly Machine[], old_pid?: number): Promise<Mach
         kept?.runs_on === machine.node.name &&
         kept.pid !== undefined &&
         kept.pid !== old_pid
-      )
+      ) {
         return { ...machine, pid: kept.pid };
+      }
     }
     return undefined;
   });
@@ -149,8 +150,9 @@ describe('integration: supervision and administration', function () {
       // The command finishes regardless, as one does that exits just before the pause.
       writeFileSync(join(first.directory, 'continue'), '');
       await eventually('the command to exit', () => {
-        if (first.node.process.log('keep-exec').some(({ msg }) => msg.includes('exited with code 0')))
+        if (first.node.process.log('keep-exec').some(({ msg }) => msg.includes('exited with code 0'))) {
           return true;
+        }
         try {
           process.kill(-pid, 'SIGCONT');
         } catch {

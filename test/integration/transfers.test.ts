@@ -25,8 +25,9 @@ const CONCURRENT_REQUESTS = 20;
 /** Sends requests until `isEnough` is true. */
 async function logUntil(all: Cluster, isEnough: () => boolean | Promise<boolean>): Promise<void> {
   const client = all.client();
-  while (!(await isEnough()))
+  while (!(await isEnough())) {
     await Promise.all(Array.from({ length: CONCURRENT_REQUESTS }, () => client.request('x')));
+  }
 }
 
 const countOf = (node: TestNode, code: string): number => node.process.log(code).length;

@@ -180,7 +180,7 @@ describeWithMinio('two machines and a bucket', function () {
     expect(await uploaded()).to.be.above(entry);
   });
 
-  if (HAS_RELEASES)
+  if (HAS_RELEASES) {
     itSlow('log nothing new until the member of release 0.3.0 is upgraded', async () => {
       const flags = flagsFor((await store()).url('upgrade'));
       const all = await cluster({ nodes: 2, starting: [], env: S3_ENV, default_times: true });
@@ -194,11 +194,13 @@ describeWithMinio('two machines and a bucket', function () {
       await eventually('a missing quorum', async () =>
         (await members(all, current)).may_fail < 0 ? true : undefined,
       );
-      for (const { directory } of all.nodes)
+      for (const { directory } of all.nodes) {
         expect((await readIdentity(directory)).format ?? 1).to.be.below(4);
+      }
       old.script = PAXOSD;
       await old.start(...flags);
       await untilPair(old, 'protected');
       expect(await readIdentity(old.directory)).to.include({ format: 4 });
     });
+  }
 });

@@ -76,8 +76,9 @@ describe('integration: applications on every node', function () {
         await Promise.all(named);
         await writeFile(cure, '');
         expect((await answer).value).to.equal('survived');
-        for (const [i, node] of all.nodes.entries())
+        for (const [i, node] of all.nodes.entries()) {
           expect(stepDowns(node) - before[i]!, node.name).to.be.at.most(1);
+        }
       },
     );
   });

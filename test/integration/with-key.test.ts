@@ -80,12 +80,13 @@ describe('integration: with a key', function () {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     let output = '';
-    for (const stream of [running.stdout, running.stderr])
+    for (const stream of [running.stdout, running.stderr]) {
       stream?.on('data', (chunk: Buffer) => {
         output += String(chunk);
         // Show progress, because the full run takes an hour.
         if (IS_ALL) process.stdout.write(chunk);
       });
+    }
     const [code] = (await once(running, 'close')) as [number | null];
     expect(code, IS_ALL ? 'see above' : output).to.equal(0);
     expect(output).to.not.match(/px[kt]1\.[\w.-]{20}/);

@@ -204,9 +204,9 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
       await writeFile(path, changed);
       const error = await readIdentity(directory).catch((why: unknown) => why as Error);
       /* Replacing one white space character with another does not change the content. */
-      if (error instanceof Error)
+      if (error instanceof Error) {
         expect(error.message).to.match(/is damaged|was written by an incompatible release/);
-      else expect(String.fromCharCode(text[at]!)).to.match(/\s/);
+      } else expect(String.fromCharCode(text[at]!)).to.match(/\s/);
     }
     for (const cut of [
       Buffer.alloc(0),

@@ -17,8 +17,9 @@ function modelOf(records: readonly JournalRecord[]): Model {
   const model = new Map<number, StoredEntry>();
   for (const record of records) {
     if (record.verdict === 'accepted') model.set(record.entry, record);
-    if (record.verdict === 'learnt')
+    if (record.verdict === 'learnt') {
       model.set(record.entry, { entry: record.entry, round: NO_ROUND, decree: record.decree });
+    }
   }
   return model;
 }
@@ -31,8 +32,9 @@ function rangeOf(model: Model, first: number): StoredEntry[] {
 
 /** Asserts that the journal and the model return the same range from each first entry. */
 async function compare(journal: Journal, model: Model, firsts: Iterable<number>): Promise<void> {
-  for (const first of firsts)
+  for (const first of firsts) {
     expect(await journal.readRange(entry(first), NO_LIMIT)).to.deep.equal(rangeOf(model, first));
+  }
 }
 
 /** Values that resemble an entry field, and long values that separate neighbouring records. */

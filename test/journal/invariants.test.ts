@@ -19,13 +19,14 @@ describe('the invariants of the journal', () => {
     'is cut short': () => breakMethod(GroupBuilder.prototype, 'finish', () => Buffer.alloc(1)),
   };
 
-  for (const [bug, introduce] of Object.entries(BUGS))
+  for (const [bug, introduce] of Object.entries(BUGS)) {
     it(`fail the journal before it reports a group that ${bug}`, async () => {
       const opened = await Opened.on(await newDisk());
       introduce();
       expect(await opened.write(accepted(0)).catch(String)).to.include('invariant broken');
       expect(opened.durable).to.be.empty;
     });
+  }
 
   it('fail the journal before a compaction removes a needed segment', async () => {
     const storage = await newDisk();

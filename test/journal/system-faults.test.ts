@@ -78,7 +78,7 @@ describe('the journal, when a system call fails', () => {
     });
   }
 
-  for (const is_torn of [false, true])
+  for (const is_torn of [false, true]) {
     sweep(
       `recovers all records or none after a ${is_torn ? 'torn write' : 'stop'}`,
       29,
@@ -101,6 +101,7 @@ describe('the journal, when a system call fails', () => {
         await expectRecovery(directory, 0, count);
       },
     );
+  }
 
   sweep('is not mistaken for the remains of an initialisation', 2, async ({ directory, withFault }) => {
     await create(directory, 1);

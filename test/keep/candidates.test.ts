@@ -52,7 +52,7 @@ describe('keep, candidates for primary', () => {
   for (const [title, runs, epoch] of [
     ['its successor serves, and the local replica lags', 4, 3],
     ['its successor is still starting', 0, 4],
-  ] as const)
+  ] as const) {
     it(`ignores a former primary that resumes and reports its epoch while ${title}`, () => {
       const events: unknown[] = [];
       const members = [PRIMARY, { ...PRIMARY, node: 3, runs }].map((one) => ({ ...one, idle_ms: 0 }));
@@ -72,6 +72,7 @@ describe('keep, candidates for primary', () => {
       }
       expect(events).to.deep.equal([]);
     });
+  }
 
   it('transfers the leadership to a primary that cannot reach the log, once the log is idle', () => {
     const transfers = (

@@ -16,8 +16,9 @@ describe('keep, database names', () => {
     expect([names('b.db', 'a.db').fault, hasReplicated(directory)]).to.deep.equal([undefined, false]);
     names('a.db', 'b.db').confirm();
     expect([names('a.db', 'b.db').fault, hasReplicated(directory)]).to.deep.equal([undefined, true]);
-    for (const wrong of [names('b.db', 'a.db'), names('new/b.db', 'new/a.db'), names('a.db', 'c.db')])
+    for (const wrong of [names('b.db', 'a.db'), names('new/b.db', 'new/a.db'), names('a.db', 'c.db')]) {
       expect(wrong.fault).to.match(/has replicated a\.db, b\.db, in that order\..*--keep-renamed/);
+    }
   });
 
   it('are not accepted in another order because their record is unreadable', () => {

@@ -54,8 +54,9 @@ class Primary {
 
   dispatch(event: ProgramEvent): void {
     this.#events.push(event);
-    for (let next; (next = this.#events.shift()) !== undefined;)
+    for (let next; (next = this.#events.shift()) !== undefined;) {
       for (const effect of step(this.#state, next)) this.#execute(effect);
+    }
   }
 
   #execute(effect: ProgramEffect): void {

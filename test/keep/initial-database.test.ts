@@ -22,8 +22,9 @@ describe('keep, an initial database', () => {
     digestOf(join(directory, name), abort_signal);
 
   it('has a digest of its contents, which is empty for a missing or empty file', async () => {
-    for (const [name, text] of Object.entries({ one: 'a', same: 'a', other: 'b', empty: '' }))
+    for (const [name, text] of Object.entries({ one: 'a', same: 'a', other: 'b', empty: '' })) {
       writeFileSync(join(directory, name), text);
+    }
     const [one, same, other] = [await digest('one'), await digest('same'), await digest('other')];
     expect(one).to.match(/^[0-9a-f]{16}$/);
     expect([same, other === one]).to.deep.equal([one, false]);

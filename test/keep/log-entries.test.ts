@@ -72,8 +72,9 @@ describe('keep, log entries', () => {
       '{"hold":2,"no":17,"pages":"',
       '{"hold":2,"no":17,"pages":"}',
     ];
-    for (const text of others)
+    for (const text of others) {
       expect([parsePromotion(text), parseChunk(text)], text).to.deep.equal([undefined, undefined]);
+    }
   });
 
   it('fit into the log at the maximum content length', () => {
@@ -205,7 +206,8 @@ describe('keep, epochs', () => {
       '{"epoch":-1}',
       '{"epoch":1,"has_files":1}',
       saveEpochs(epochs).slice(1),
-    ])
+    ]) {
       expect(() => loadEpochs(text), text).to.throw(RangeError, 'cannot parse the saved epoch state');
+    }
   });
 });

@@ -69,8 +69,9 @@ describe('keep, model', function () {
     const counters = new Counters();
     for (let seed = 1; seed <= ENOUGH_SEEDS; seed++) {
       const { violation, counters: seen } = run(seed);
-      if (violation !== undefined)
+      if (violation !== undefined) {
         expect.fail(`npm run sim:keep -- --seed ${seed} shows how it fails: ${violation.message}`);
+      }
       counters.merge(seen);
     }
     expect(unseen(counters, ENOUGH_SEEDS), 'situations that no run reached').to.deep.equal([]);
@@ -90,13 +91,14 @@ describe('keep, model', function () {
     itWithMutants(`detects ${mutant}`, () => {
       const seed = withMutant(mutant, () => findSeed(rule));
       if (seed === undefined) expect.fail(`${mutant} breaks ${rule} in none of ${CANDIDATES} runs`);
-      if (ASSERTED.includes(mutant))
+      if (ASSERTED.includes(mutant)) {
         expect(withMutant(mutant, () => run(seed)).has_false_assertion).to.equal(true);
+      }
       expect(run(seed).violation?.message).to.equal(undefined);
     });
   }
 
-  if (EVERY)
+  if (EVERY) {
     itWithMutants('detects most mutants from the observations of clients alone', () => {
       const easy = namesOf(REPLICATION_MUTANTS).filter((mutant) => !HARDLY_SEEN.includes(mutant));
       const unnoticed = easy.filter(
@@ -104,6 +106,7 @@ describe('keep, model', function () {
       );
       expect(unnoticed).to.deep.equal([]);
     });
+  }
 });
 
 await loadMutantTests(import.meta.url);

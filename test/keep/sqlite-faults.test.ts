@@ -49,8 +49,9 @@ describe('keep, SQLite files under failing system calls', function () {
     await faults.sweep(
       async (fault) => {
         const path = join(fs.mkdtempSync(`${source}.trial`), 'data.db');
-        for (const suffix of mode === 'wal' ? ['', '-wal'] : [''])
+        for (const suffix of mode === 'wal' ? ['', '-wal'] : ['']) {
           fs.copyFileSync(source + suffix, path + suffix);
+        }
         faults.arm(fault);
         const [outcome] = await Promise.allSettled([Promise.resolve(path).then(act)]);
         faults.disarm();

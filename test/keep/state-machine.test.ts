@@ -338,8 +338,9 @@ describe('keep, the state machine of the primary', () => {
       false,
     ]);
     // Any number of retries is allowed, because the program itself has not failed.
-    for (let i = 0; i < 5; i++)
+    for (let i = 0; i < 5; i++) {
       apply(state, { type: 'unprepared', epoch: 1 }, { type: 'timer', timer: 'prepare' });
+    }
     apply(state, { type: 'prepared', epoch: 1 }, polled());
     expect([apply(state, responded()), isFailing(state)]).to.deep.equal([[{ type: 'start' }], false]);
   });

@@ -26,8 +26,9 @@ describe('keep, a database that the program writes instead of the replicated one
     });
     strays.started();
     const create = async (name: string, ...tables: string[]): Promise<string> => {
-      for (const table of tables)
+      for (const table of tables) {
         await sqlite.program.run(join(directory, name), `create table ${table} (v)`);
+      }
       return join(directory, name);
     };
     return { strays, create, find: () => strays.find([database], true)?.path };

@@ -163,8 +163,9 @@ describe('keep, the supervisor', () => {
         await once(node, 'message');
         const { pid } = await listening();
         // Only a scan by the node finds a process that has neither a parent nor the tag.
-        if (name.includes('environment'))
+        if (name.includes('environment')) {
           await new Promise((resolve) => node.once('message', resolve).send(''));
+        }
         node.kill('SIGKILL');
         await gone(pid);
       });

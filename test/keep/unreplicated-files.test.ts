@@ -133,8 +133,9 @@ describe('keep: the warning about unreplicated data', () => {
 
   for (const cwd of ['project', 'elsewhere']) {
     it(`covers files outside the directory of --keep DIR, with the working directory ${cwd}`, async () => {
-      for (const name of ['project/files', 'project/media', 'elsewhere'])
+      for (const name of ['project/files', 'project/media', 'elsewhere']) {
         mkdirSync(file(name), { recursive: true });
+      }
       const databases = ['project/files/kept.db', 'outside.db', 'read-only.db'];
       for (const name of databases) writeFileSync(file(name), 'SQLite format 3\0');
       await withOpen(databases, cwd, async () => {
@@ -143,8 +144,9 @@ describe('keep: the warning about unreplicated data', () => {
           ...databases.map((one) => `${one}-wal`),
           'project/media/photo',
           'project/app.log',
-        ])
+        ]) {
           write(name);
+        }
         await unreplicated.poll(Date.now() + MINUTE_MS);
       });
       const reported = [...(cwd === 'project' ? ['project/media/photo'] : []), 'outside.db'];
@@ -252,8 +254,9 @@ describe('keep: the warning about unreplicated data', () => {
     mkdirSync(file('tenants/eu'), { recursive: true });
     unreplicated.started(false);
     const own = ['data.db', 'log.db', 'data.db.before-12-wal', 'data.db.discarded'];
-    for (const name of [...own, 'data.db2', 'data.db.tenant7', 'tenants/eu/a.db', 'tenants/eu/b.db'])
+    for (const name of [...own, 'data.db2', 'data.db.tenant7', 'tenants/eu/a.db', 'tenants/eu/b.db']) {
       write(name);
+    }
     await unreplicated.poll(Date.now());
     expect(lines.map((line) => line.split(' ')[0])).to.have.members([
       'notes/data.db2',

@@ -48,7 +48,7 @@ describe('keep: the volume monitor', () => {
     ['write', 'EDQUOT', 'quota'],
     ['flush', 'EIO', 'kernel log'],
     ['create', 'EMFILE', undefined],
-  ] as const)
+  ] as const) {
     it(`${remedy === undefined ? 'ignores' : 'reports once'} ${code}`, async () => {
       let is_broken = true;
       const [monitor, logged] = monitorWith((one) =>
@@ -61,6 +61,7 @@ describe('keep: the volume monitor', () => {
       expect(monitor.problem).to.equal(undefined);
       expect(logged).to.deep.equal(remedy === undefined ? [] : ['error keep-volume', 'info keep-volume']);
     });
+  }
 
   it('tolerates slow calls, and reports one that hangs without starting another', async () => {
     const waiting: (() => void)[] = [];

@@ -35,10 +35,12 @@ describe('keys, certificates', () => {
     expect(certificate.checkIssued(authority)).to.equal(true);
     expect(certificate.verify(authority.publicKey)).to.equal(true);
     expect(certificate.verify(createPublicKey(newKey().authority))).to.equal(false);
-    for (const host of ['paxosd', 'localhost', 'db-1.example'])
+    for (const host of ['paxosd', 'localhost', 'db-1.example']) {
       expect(certificate.checkHost(host), host).to.equal(host);
-    for (const address of ['127.0.0.1', '10.0.0.1', '2001:db8::7', '::ffff:1.2.3.4', '::'])
+    }
+    for (const address of ['127.0.0.1', '10.0.0.1', '2001:db8::7', '::ffff:1.2.3.4', '::']) {
       expect(certificate.checkIP(address), address).to.equal(address);
+    }
     expect(certificate.checkIP('10.0.0.2')).to.equal(undefined);
     expect(new Date(certificate.validFrom).toISOString()).to.equal('2027-01-01T00:00:00.000Z');
     expect(new Date(certificate.validTo).toISOString()).to.equal('2028-01-31T00:00:00.000Z');

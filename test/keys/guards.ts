@@ -180,8 +180,9 @@ export function everyCounterOnce(keys: Keys): void {
   const seen = new Set<string>();
   const [remote, local] = sealPair(keys);
   for (let i = 0; i < 5_000; i++) {
-    for (const [side, seal] of [remote, local].entries())
+    for (const [side, seal] of [remote, local].entries()) {
       seen.add(`${side} ${seal.seal(TEXT)[0].toString('hex')}`);
+    }
   }
   expect(seen.size).to.equal(10_000);
 }

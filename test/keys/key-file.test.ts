@@ -60,9 +60,11 @@ describe('keys, the key file', () => {
   it('rejects a key with any character changed, removed or added', () => {
     const line = newKeyLine();
     for (const at of Array.from(line).keys()) {
-      for (const other of ['A', 'B', '.', ''])
-        if (line[at] !== other)
+      for (const other of ['A', 'B', '.', '']) {
+        if (line[at] !== other) {
           expect(readKeyLine(line.slice(0, at) + other + line.slice(at + 1)), `${at}`).to.equal(undefined);
+        }
+      }
     }
     expect(readKeyLine(`${line}A`)).to.equal(undefined);
     expect(readKeyLine(line)).to.have.property('name', line.slice(5, 13));
@@ -113,15 +115,17 @@ describe('keys, the key file', () => {
     expect(await refusal(readKeyring(directory))).to.equal(`${directory} is not a file`);
     expect(await refusal(readKeyring(join(directory, 'none')))).to.include(': no such file');
     const fifo = join(directory, 'fifo');
-    if (spawnSync('mkfifo', [fifo]).status === 0)
+    if (spawnSync('mkfifo', [fifo]).status === 0) {
       expect(await refusal(readKeyring(fifo))).to.include('is not a file');
+    }
     await write('#'.repeat(70_000));
     expect(await refusal(readKeyring(path))).to.include('too large');
   });
 
   it('rejects a key that is passed instead of a file name', async () => {
-    for (const act of [readKeyring, makeKeyFile])
+    for (const act of [readKeyring, makeKeyFile]) {
       expect(await refusal(act(KNOWN))).to.include('pass the file name');
+    }
     expect(await readdir(directory)).to.deep.equal([]);
   });
 

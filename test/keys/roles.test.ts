@@ -43,8 +43,9 @@ describe('keys, roles', () => {
     const known = new Set(PERMISSIONS.map(([text]) => (JSON.parse(text) as { type: number }).type));
     const others = messagesByType.filter((_, type) => !known.has(type));
     expect(others.length + known.size).to.equal(MESSAGE_NAMES.length);
-    for (const message of others.flatMap((some) => fc.sample(some, 5)))
+    for (const message of others.flatMap((some) => fc.sample(some, 5))) {
       expect(permittedRoles(message)).to.deep.equal(['operate']);
+    }
   });
 
   it('grants no role without a token', () => {

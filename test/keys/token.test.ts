@@ -73,14 +73,16 @@ describe('keys, tokens', () => {
       '',
       `${token}\n`,
     ];
-    for (const text of presented)
+    for (const text of presented) {
       expect(refusalOf(ring, text)).to.match(/^the token (is malformed|has an invalid signature)[^.]*$/);
+    }
     const later = makeToken(ring, { ...BILLING, role: 'audit' as 'read' });
     expect(refusalOf(ring, later)).to.equal('this release does not support the role "audit"');
   });
 
   it('is not issued for an invalid name', () => {
-    for (const name of ['', 'a.b', 'a b', 'é', 'a'.repeat(65)])
+    for (const name of ['', 'a.b', 'a b', 'é', 'a'.repeat(65)]) {
       expect(() => makeToken(newKeyring(), { ...BILLING, name })).to.throw(RangeError, 'up to 64 letters');
+    }
   });
 });

@@ -116,8 +116,9 @@ describe('laboratory', () => {
     const lab = opened(`${FREE}> elect 0\n`);
     lab.do('crash 2');
     const before = seen(lab);
-    for (const command of ['start all', 'constructor', 'timer 0 leader', 'deliver 0->1', 'pause 9'])
+    for (const command of ['start all', 'constructor', 'timer 0 leader', 'deliver 0->1', 'pause 9']) {
       expect(() => lab.do(command), command).to.throw(`"> ${command}": `);
+    }
     expect(seen(lab)).to.equal(before);
   });
 

@@ -51,8 +51,9 @@ describe(promtoolTitle('monitoring'), function () {
       [...samples].reduce((sum, [series, value]) => sum + (series.startsWith(start) ? value : 0), 0);
     expect(total('paxosd_requests_total{kind="write"')).to.be.at.least(3);
     expect(total('paxosd_answers_total')).to.be.at.least(3);
-    for (const stage of ['request', 'quorum', 'application', 'flush'])
+    for (const stage of ['request', 'quorum', 'application', 'flush']) {
       expect(total(`paxosd_${stage}_duration_seconds_count`), stage).to.be.at.least(3);
+    }
   });
 
   it('documents every metric and its type in docs/metrics-and-log-codes.md', async () => {

@@ -256,8 +256,9 @@ describe('mutants', function () {
       Object.keys(some),
     );
     expect(found).to.have.members(namesOf(PROTOCOL_MUTANTS));
-    for (const [mutant, test] of Object.entries(ELSEWHERE))
+    for (const [mutant, test] of Object.entries(ELSEWHERE)) {
       expect(readFileSync(urlOf(test), 'utf8'), test).to.include(`'${mutant}'`);
+    }
     expect(readdirSync(PLANS)).to.have.members(Object.keys(SIMULATED).map((mutant) => `${mutant}.json`));
     const fails = (): never => withMutant('quorum_one_short', () => expect.fail('on purpose'));
     expect(fails).to.throw('on purpose');

@@ -31,8 +31,9 @@ describe('the table of mutants', () => {
   it('produces code that passes the type check', () => {
     const copy = mkdtempSync(`${tmpdir()}/paxosd-mutants-`);
     try {
-      for (const path of ['src', 'tools/mutants', 'schema', 'package.json'])
+      for (const path of ['src', 'tools/mutants', 'schema', 'package.json']) {
         cpSync(`${PROJECT}${path}`, `${copy}/${path}`, { recursive: true });
+      }
       symlinkSync(`${PROJECT}node_modules`, `${copy}/node_modules`);
       for (const file of INSTRUMENTED_FILES) writeFileSync(`${copy}/${file}`, instrument(file, read(file)));
       const config = {

@@ -318,8 +318,9 @@ describe('net: UDP between agents', () => {
         'all 150',
       );
       expect(peer.datagrams.all.slice(2)).to.have.length.below(20);
-      for (const datagram of peer.datagrams.all)
+      for (const datagram of peer.datagrams.all) {
         expect(Buffer.byteLength(datagram)).to.be.at.most(MAX_DATAGRAM_BYTES);
+      }
     });
 
     it('grows datagrams while they arrive, and limits responses to the size received', async () => {

@@ -225,8 +225,9 @@ describe('log readers on a port (spec.md, "Applications")', () => {
     readers.handle(app, { ...clientApp(), reads: true });
     await settle();
     app.got.length = 0;
-    for (const index of [9, 2, 3])
+    for (const index of [9, 2, 3]) {
       readers.read(entry(index), [{ ticket: readTicket(index), request: NO_REQUEST, value: 'get x' }]);
+    }
     expect(app.entries).to.deep.equal(['2!', '3!']);
     readers.stop();
   });

@@ -87,8 +87,9 @@ describe('attachments between two nodes (spec.md, "Attachments")', () => {
     const names = [1, 2, 3, 4, 5, 6].map((length) => writeDraft(sender_dir, BYTES.subarray(length)));
     await sender.obtain(names[0]!);
     await Promise.all(names.map((name) => receiver.obtain(name)));
-    for (const [i, name] of names.entries())
+    for (const [i, name] of names.entries()) {
       expect(readAttachmentSync(receiver_dir, name).equals(BYTES.subarray(i + 1))).to.equal(true);
+    }
     expect(connections.size).to.equal(1);
   });
 

@@ -105,8 +105,9 @@ describe('net: catch-up throttle', () => {
       now_ms: () => fixture.now_ms,
     });
     const began_ms = fixture.now_ms;
-    for (let i = 0; i < 1_000; i++)
+    for (let i = 0; i < 1_000; i++) {
       fixture.now_ms += 1 + pace.wait_ms(FULL_BATCH, (fixture.lacking -= FULL_BATCH.entries));
+    }
     expect(fixture.now_ms - began_ms).to.be.within(500 * BATCH_MS, 1_005 * BATCH_MS);
   });
 

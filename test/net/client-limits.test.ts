@@ -152,8 +152,9 @@ describe('net: limits of TCP connections', () => {
       const peer = await connect();
       peer.write(HELLO);
       await messages.next();
-      for (const client of idle)
+      for (const client of idle) {
         expect(isError(await client.lines.next(), 'too-many-connections')).to.be.true;
+      }
     });
 
     it("denies the reserved slots to addresses that are not a peer's", async () => {

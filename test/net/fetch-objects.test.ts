@@ -81,7 +81,7 @@ describe('net: fetching sparse snapshot objects (spec.md, "Snapshot objects")', 
     expect(await transfer([5, 9_000, SPARSE_BYTES, MIB + 3, 1, 2 * MIB + 1], true)).to.be.below(64 * 1024);
   });
 
-  for (const piece_bytes of [1, 7, 1_000])
+  for (const piece_bytes of [1, 7, 1_000]) {
     it(`separates lines from raw bytes that arrive in pieces of ${piece_bytes}`, async () => {
       const chunk = (offset: number, text: string): string =>
         `{"type":12,"snapshot":"s","file":"objects","offset":${offset},"raw_bytes":${text.length}}\n${text}`;
@@ -110,6 +110,7 @@ describe('net: fetching sparse snapshot objects (spec.md, "Snapshot objects")', 
         [6, ' '],
       ]);
     });
+  }
 
   it('receives all bytes from a peer that sends only base64', async () => {
     expect(await transfer([5, 2 * MIB], false)).to.equal(2 * MIB + 5);

@@ -137,8 +137,9 @@ describe('net: messages larger than a frame', () => {
       const invalid_clients = await Promise.all(
         ['', 'x', ticket.toUpperCase(), `${ticket} `].map((one) => presentTicket(one)),
       );
-      for (const unknown_sender of invalid_clients.slice(1))
+      for (const unknown_sender of invalid_clients.slice(1)) {
         await within(unknown_sender.ended, 'the close after an invalid ticket');
+      }
       await (await presentTicket()).lines.next();
       const second = await presentTicket();
       await within(second.ended, 'the close after a reused ticket');

@@ -38,8 +38,9 @@ export const values = (lines: Record<string, unknown>[]): unknown[] => lines.map
 /** Responds to every ClientRequest with its value, and closes the connection when the client ends it. */
 export const echo: Partial<ListenerOptions> = {
   onMessage: (connection, message) => {
-    if (message.type === MessageType.ClientRequest)
+    if (message.type === MessageType.ClientRequest) {
       connection.send(response(message.request.no, textOf(message.value)));
+    }
   },
   onEnded: (connection) => connection.close(),
 };

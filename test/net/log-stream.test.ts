@@ -195,8 +195,9 @@ describe('streaming the log', () => {
       seen.push(sink.got.length);
       await settle(1);
     }
-    for (let i = 1; i < seen.length; i++)
+    for (let i = 1; i < seen.length; i++) {
       expect(seen[i]! - seen[i - 1]!).to.be.at.most(SHORT_READ_AHEAD_ENTRIES);
+    }
     await settle(20);
     expect(sink.got).to.have.length(10 * SHORT_READ_AHEAD_ENTRIES);
   });

@@ -79,14 +79,16 @@ function appendRequest(state: ModelState, { later = [], call = [] }: RequestedAc
   let { seen } = state;
   for (const { value, at_ms } of later) {
     seen = seen.map((one) => (one.description === ` ${value} ` ? { ...one, is_over: true } : one));
-    if (at_ms !== undefined)
+    if (at_ms !== undefined) {
       seen = [...seen, { key: keyOf(value), description: ` ${value} `, at_ms, is_over: false }];
+    }
   }
-  for (const { value, name, until_ms = Infinity } of call)
+  for (const { value, name, until_ms = Infinity } of call) {
     seen = [
       ...seen,
       { key: keyOf(value, name), description: `${name} ${value} `, at_ms: until_ms, is_over: false },
     ];
+  }
   return { ...state, log, seen, delivered: [...state.delivered, undefined] };
 }
 

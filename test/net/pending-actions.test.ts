@@ -78,8 +78,9 @@ describe('pending actions (spec.md, "Alarms")', () => {
     const actions = new PendingActions();
     actions.answered(entry(0), { call: [{ name: 'pay', value: '17', until_ms: 5 }] });
     const [of = ''] = keysOf(actions);
-    for (const begins of [7, 9])
+    for (const begins of [7, 9]) {
       expect(actions.applySystemEntry({ time_ms: 1, of, begins }, 1)).to.equal(undefined);
+    }
     expect(actions.open.get(of)).to.include({ begun: 7, until_ms: 5 });
     expect(actions.due(5, 9).due).to.deep.equal([actions.open.get(of)]);
   });
@@ -102,8 +103,9 @@ describe('pending actions (spec.md, "Alarms")', () => {
 
   it('uses bounded memory for an alarm that is rescheduled repeatedly', () => {
     const actions = new PendingActions();
-    for (let i = 0; i < 5_000; i++)
+    for (let i = 0; i < 5_000; i++) {
       actions.answered(entry(i), { later: [{ value: 'a', at_ms: 10_000 + i }] });
+    }
     expect(actions.deadlines).to.be.below(300);
     expect(actions.due(20_000, 9).due.map((action) => 'at_ms' in action && action.at_ms)).to.deep.equal([
       14_999,

@@ -86,8 +86,9 @@ export const everyTypeByEveryRole: PortGuard = async (open, call) => {
         expect(shown).to.eql(['received']);
       }
       expect(await responsesTo(caller, { type: 0 })).to.eql([]);
-      for (const [message, ...roles] of PERMISSIONS)
+      for (const [message, ...roles] of PERMISSIONS) {
         await request(message, role !== undefined && roles.includes(role));
+      }
       for (const message of NEVER) await request(message, false);
     }
   }
@@ -141,8 +142,9 @@ export const revokedMeanwhile: PortGuard = async (open, call) => {
     [idle, 'billing'],
     [busy, 'billing'],
     [other, 'shop'],
-  ] as const)
+  ] as const) {
     expect(await responsesTo(one, { ...QUERY, token: tokenFor(guard, 'read', name) })).to.eql(['received']);
+  }
   received.length = 0;
   guard.keyring = { ...guard.keyring, revoked: new Set(['billing']) };
   busy.send(QUERY);

@@ -12,8 +12,9 @@ describe('net: throttle for unreachable peers', () => {
   /** Offers 100 messages every 10 ms for `ms` milliseconds, and returns the bytes admitted. */
   function sentIn(throttle: UnreachablePeerThrottle, clock: ManualClock, ms: number): number {
     let bytes = 0;
-    for (const end_ms = clock.time_ms + ms; clock.time_ms < end_ms; clock.time_ms += 10)
+    for (const end_ms = clock.time_ms + ms; clock.time_ms < end_ms; clock.time_ms += 10) {
       for (let i = 0; i < 100; i++) if (throttle.admits(MESSAGE_BYTES)) bytes += MESSAGE_BYTES;
+    }
     return bytes;
   }
 

@@ -30,7 +30,7 @@ export async function awaitRecovery(deployment: Deployment): Promise<void> {
     );
     return;
   }
-  for (const machine of model.healthy)
+  for (const machine of model.healthy) {
     await within(
       'recovery',
       `${machine.name} is configured correctly but does not become ready`,
@@ -40,13 +40,15 @@ export async function awaitRecovery(deployment: Deployment): Promise<void> {
         return (await onlyForwards(deployment, machine)) && deployment.write(machine);
       },
     );
+  }
 }
 
 /** With `--keep FILE`, a node of a release before 0.5.0 is not ready once an upgraded one is the primary (docs/operate.md). */
 async function onlyForwards(deployment: Deployment, { build }: Machine): Promise<boolean> {
   const { service } = deployment;
-  if (!build.logs_changesets || !(service instanceof SqliteService) || service.kept !== 'database')
+  if (!build.logs_changesets || !(service instanceof SqliteService) || service.kept !== 'database') {
     return false;
+  }
   return (await deployment.findPrimary())?.build === BUILD_UNDER_TEST;
 }
 
@@ -87,21 +89,24 @@ async function checkData(deployment: Deployment): Promise<void> {
   });
   if (present !== 'unavailable') {
     const lost = acknowledged.filter((id) => !present.has(id));
-    if (lost.length > 0)
+    if (lost.length > 0) {
       throw new Violation(
         'lost-write',
         `${lost.length} of ${acknowledged.length} acknowledged writes are missing, starting with ${lost[0]!}`,
       );
+    }
     const revived = [...model.rolled_back].find((id) => present.has(id));
-    if (revived !== undefined)
+    if (revived !== undefined) {
       throw new Violation('procedure', `${revived} is present, but is newer than the restored backup`);
+    }
   }
   for (const file of model.user_files) {
     // Data that paxosd has taken into the replicated database is safe without the file.
     if (present !== 'unavailable' && present.has(file.marker)) continue;
     // A scan can miss a file that is being renamed.
-    if ((await poll(() => isOnDisk(file), DETECTION_TIMEOUT_MS)) === undefined)
+    if ((await poll(() => isOnDisk(file), DETECTION_TIMEOUT_MS)) === undefined) {
       throw new Violation('destroyed-file', `${file.marker}, written to ${file.path}, is in no file there`);
+    }
   }
 }
 
@@ -194,13 +199,13 @@ export async function settledTolerance(deployment: Deployment, reporter: Machine
   const tolerance = old > 0 ? Math.min(model.tolerance, old - 1) : model.tolerance;
   // A follower of 0.1.0 sends messages only to the leader, so another follower cannot count it.
   if (model.members.some(({ build }) => !build.has_member_commands)) await read();
-  else if (model.mistake === undefined)
+  else if (model.mistake === undefined) {
     await within(
       'recovery',
       `${reporter.name} does not report that ${tolerance} of ${model.members.length} healthy members may fail`,
       async () => (await read()) >= tolerance,
     );
-  else await poll(async () => (await read()) <= model.tolerance, remainingDetectionTime(deployment));
+  } else await poll(async () => (await read()) <= model.tolerance, remainingDetectionTime(deployment));
   return reported;
 }
 

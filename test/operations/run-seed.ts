@@ -91,8 +91,9 @@ async function failureReport(error: unknown): Promise<string> {
     const readiness = machine.running ? await machine.request('/readyz') : undefined;
     const state = machine.running ? `/readyz: ${JSON.stringify(readiness)}` : 'not running';
     lines.push('', `${machine.name} at ${machine.address}, ${state}`);
-    if (machine.running)
+    if (machine.running) {
       lines.push(`last write: ${JSON.stringify(machine.last_write ?? null).slice(0, 500)}`);
+    }
     lines.push(...log.trimEnd().split('\n').slice(-REPORTED_LOG_LINES));
   }
   const variables = Object.entries(process.env)
@@ -117,8 +118,9 @@ async function exit(code: number, report: string): Promise<void> {
   process.exit(code);
 }
 
-for (const signal of ['SIGINT', 'SIGTERM'])
+for (const signal of ['SIGINT', 'SIGTERM']) {
   process.once(signal, () => void exit(1, `${title} interrupted at ${steps.join(',')}`));
+}
 
 try {
   await runSteps();

@@ -88,8 +88,9 @@ class Deployment {
 
   primary(): Promise<System> {
     const find = async (): Promise<System | undefined> => {
-      for (const system of this.systems)
+      for (const system of this.systems) {
         if ((await system.attempt('curl --fail 127.0.0.1:8001/primary')).code === 0) return system;
+      }
       return undefined;
     };
     return eventually('a primary', find, WAIT);
@@ -110,8 +111,9 @@ describeSystems('the deployment guide under systemd', () => {
     expect(await first.run('command -v node nodejs npm paxosd')).to.equal('/usr/bin/paxosd\n');
     expect(await first.run('systemctl list-units --no-legend "paxosd*"')).to.equal('');
     const licenses = await first.run('cat /usr/share/doc/paxosd/copyright');
-    for (const name of ['paxosd', 'koffi', 'fs-native-extensions', 'nodejs', 'openssl'])
+    for (const name of ['paxosd', 'koffi', 'fs-native-extensions', 'nodejs', 'openssl']) {
       expect(licenses).to.include(`======== ${name} `);
+    }
   });
 
   it('replicates the program, and switches over to each machine', async () => {

@@ -52,8 +52,9 @@ describePages(browserTitle('pages: laboratory'), function () {
     page.on('console', (line) => errors.push(line.text()));
     page.on('pageerror', (error) => errors.push(error.message));
     page.on('request', (request) => {
-      if (!request.url().startsWith(url.replace(/#.*/, '')))
+      if (!request.url().startsWith(url.replace(/#.*/, ''))) {
         errors.push(`unexpected request for ${request.url()}`);
+      }
     });
     await page.goto(url);
     return page;

@@ -37,8 +37,9 @@ function opened(browser: Browser, url: string): Promise<Named[]> {
 }
 
 async function save(name: string, pages: readonly Named[]): Promise<void> {
-  for (const [size, page] of pages)
+  for (const [size, page] of pages) {
     await page.screenshot({ path: `${DIRECTORY}/${name}-${size}.png`, fullPage: true });
+  }
 }
 
 async function live(browser: Browser): Promise<void> {

@@ -56,8 +56,9 @@ describe('recordings', () => {
       const replayed = replayAll(recording);
       expect(replayed.differences, `seed ${seed}`).to.deep.equal([]);
       expect([...replayed.states.keys()].sort()).to.deep.equal([...states.keys()].sort());
-      for (const [name, state] of replayed.states)
+      for (const [name, state] of replayed.states) {
         expect(textOf(state) === textOf(states.get(name)!), `seed ${seed}, ${name}`).to.equal(true);
+      }
       expect(writeRecording(recording).split('\n').sort().join() === text.split('\n').sort().join()).to.equal(
         true,
       );

@@ -35,7 +35,7 @@ function replay(text: string): string {
   return lines.join('\n');
 }
 
-for (const [title, directory] of Object.entries(DIRECTORIES))
+for (const [title, directory] of Object.entries(DIRECTORIES)) {
   describe(title, () => {
     const names = readdirSync(directory).filter((name) => name.endsWith('.txt'));
 
@@ -54,5 +54,6 @@ for (const [title, directory] of Object.entries(DIRECTORIES))
       });
     }
   });
+}
 
 await loadMutantTests(import.meta.url);

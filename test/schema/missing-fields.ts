@@ -26,8 +26,9 @@ export function addMissingFields(): void {
   for (const name of MESSAGE_NAMES) {
     const fields: Fields = MESSAGES[name];
     addTo(schemaFileOf(name), (schema) => schema, fields, name);
-    for (const [object, field] of Object.entries(fields))
+    for (const [object, field] of Object.entries(fields)) {
       if (field.kind === 'object') addTo('envelope.json', ({ $defs }) => $defs?.[object], field.fields);
+    }
   }
 }
 
@@ -43,8 +44,9 @@ function addTo(
   const missing = Object.entries(fields).filter(([field]) => !(field in properties));
   if (missing.length === 0) return;
   const envelope = message === undefined ? '' : 'envelope.json';
-  for (const [field, described] of missing)
+  for (const [field, described] of missing) {
     properties[field] = { description: sentenceOf(field, message), ...schemaOf(field, described, envelope) };
+  }
   // Keeps short lists on one line, as in the existing files.
   const text = JSON.stringify(schema, null, 2).replace(/\[\s+([^[\]{}]*?)\s+\]/g, (_, items: string) => {
     return `[${items.replace(/\n\s+/g, ' ')}]`;

@@ -59,11 +59,12 @@ describe('simulated clusters with attachments', function () {
       expect(result.failure?.message, `seed ${seed}`).to.equal(undefined);
       counters.merge(result.counters);
     }
-    for (const action of ['proposes', 'accepts', 'learns'])
+    for (const action of ['proposes', 'accepts', 'learns']) {
       expect(counters.get(`attachments: a node ${action} one`), action).to.be.greaterThan(0);
+    }
   });
 
-  for (const [mutant, violation, actions, raise_ms, first = 1] of DETECTED)
+  for (const [mutant, violation, actions, raise_ms, first = 1] of DETECTED) {
     itWithMutants(`detect ${mutant}`, async () => {
       for (let seed = first; seed < first + CANDIDATES; seed++) {
         const plan = planWith(seed, actions, raise_ms);
@@ -74,6 +75,7 @@ describe('simulated clusters with attachments', function () {
       }
       expect.fail(`survives ${CANDIDATES} seeds`);
     });
+  }
 });
 
 await loadMutantTests(import.meta.url);

@@ -13,8 +13,9 @@ export function changeVersion(
   const { incarnation, world } = node;
   node.app_version = version;
   const restart = (): void => {
-    if (node.incarnation === incarnation && incarnation !== undefined)
+    if (node.incarnation === incarnation && incarnation !== undefined) {
       node.crashFor(how === 'power', down_ms);
+    }
   };
   if (incarnation === undefined || how !== 'stop') return restart();
   world.schedule.after(TIMEOUT_MS, restart);

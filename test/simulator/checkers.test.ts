@@ -182,9 +182,9 @@ describe("the simulator's checkers", () => {
         const delivered = (): LogModel => {
           const model = newModel();
           model.fold(decree(1));
-          if (is_read)
+          if (is_read) {
             model.responses.recordRead(`${model.responseTo(0)?.replace(/:[^:]*$/, '') ?? ''}?what`);
-          else model.responses.recordResponse(0, model.responseTo(0) ?? '');
+          } else model.responses.recordResponse(0, model.responseTo(0) ?? '');
           return model;
         };
         const change = { version: 'v1', from: entry(0) };

@@ -57,8 +57,9 @@ function generatePairActions(random: Random, nodes: number, machines: number): T
   const actions: TimedAction[] = [];
   const first_ms = random.between(1_000, 5_000);
   if (nodes === 1) actions.push({ kind: 'add', node: 'leader', at_ms: first_ms });
-  if (nodes === 3)
+  if (nodes === 3) {
     actions.push({ kind: 'remove', node: 'leader', member: random.integer(1, 3), at_ms: first_ms });
+  }
   const mean_ms = random.spread(2_000, 15_000);
   for (let at_ms = first_ms; at_ms < DURATION_MS; at_ms += random.interval(mean_ms)) {
     const node = random.below(machines);
@@ -86,8 +87,9 @@ function generatePairActions(random: Random, nodes: number, machines: number): T
     ]);
     if (first.kind !== 'remove' || machines > 2) actions.push({ ...first, at_ms });
     // Bugs appear when a second fault interrupts a change of voters.
-    if (random.chance(0.5))
+    if (random.chance(0.5)) {
       actions.push({ kind: 'cut-at-change', node: 'leader', steps: random.below(24), for_ms, at_ms });
+    }
   }
   return actions;
 }

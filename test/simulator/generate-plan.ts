@@ -100,8 +100,9 @@ function generateChanges(plan: Plan, longest_ms: number): Partial<Plan> {
     return { actions, clients: { ...clients, readers: new Random(seed, 'readers').integer(1, 4) } };
   }
   const members = generateMembers(new Random(seed, 'members'), nodes, duration_ms);
-  if (members !== undefined && plan.prehistory === 0)
+  if (members !== undefined && plan.prehistory === 0) {
     return { ...members, actions: [...plan.actions, ...members.actions] };
+  }
   // A node that stays on the first release cannot follow a log with large values.
   if (clients.large_values !== undefined || snapshots === undefined) return {};
   return {
@@ -182,8 +183,9 @@ function generateVoters(random: Random, nodes: number, duration_ms: number): Tim
   const mean_ms = random.spread(200, 5_000);
   const actions: TimedAction[] = [];
   if (nodes === 1 || random.chance(0.7)) return actions;
-  for (let at_ms = random.interval(mean_ms); at_ms < duration_ms; at_ms += random.interval(mean_ms))
+  for (let at_ms = random.interval(mean_ms); at_ms < duration_ms; at_ms += random.interval(mean_ms)) {
     actions.push({ kind: 'voters', node: 'leader', voter: random.below(nodes), at_ms });
+  }
   return actions;
 }
 
@@ -238,8 +240,9 @@ function generateLateLinks(random: Random, nodes: number): Record<number, number
   const late: Record<number, number> = {};
   if (random.chance(0.7)) return late;
   const share = random.between(0.1, 0.5);
-  for (let link = 0; link < nodes * nodes; link++)
+  for (let link = 0; link < nodes * nodes; link++) {
     if (random.chance(share)) late[link] = random.spread(20, 3_000);
+  }
   return late;
 }
 
@@ -392,9 +395,11 @@ function generateCut(random: Random, nodes: number): Action {
       // Two partitions that only one node connects.
       const [bridge = 0, ...others] = random.shuffle(all);
       const camp = new Set(others.slice(0, others.length >> 1));
-      for (const a of all)
-        for (const b of all)
+      for (const a of all) {
+        for (const b of all) {
           if (a !== bridge && b !== bridge && camp.has(a) !== camp.has(b)) cuts.push([a, b]);
+        }
+      }
     }
   }
   return { kind: 'cut', cuts, for_ms };

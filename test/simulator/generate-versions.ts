@@ -19,8 +19,9 @@ export function generateVersions(random: Random, plan: Plan): Partial<Plan> {
   const rules = generateRules(random);
   const changes: TimedAction[] = [];
   const mean_ms = random.spread(2_000, 20_000);
-  for (let at_ms = random.interval(mean_ms); at_ms < duration_ms; at_ms += random.interval(mean_ms))
+  for (let at_ms = random.interval(mean_ms); at_ms < duration_ms; at_ms += random.interval(mean_ms)) {
     changes.push(...generateChange(random, nodes, rules.length, at_ms));
+  }
   const deaths = random.chance(0.5) ? random.spread(0.01, 0.5) : 0;
   // Without snapshots, every crash replays the entire log, which is slow to simulate.
   const is_deadly = plan.snapshots !== undefined && random.chance(0.4);

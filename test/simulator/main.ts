@@ -112,10 +112,12 @@ async function explain(result: RunResult, options: Options): Promise<Plan> {
 /** The plan from a file, or those of the seeds. */
 function* plansOf(options: Options, first: number, count: number): Generator<Plan> {
   if (options.plan !== undefined) yield JSON.parse(readFileSync(options.plan, 'utf8')) as Plan;
-  else
-    for (let seed = first; seed < first + count; seed++)
+  else {
+    for (let seed = first; seed < first + count; seed++) {
       if (options.attachments === true) yield generateAttachmentsPlan(seed);
       else yield (options.pair === true ? generatePairPlan : generatePlan)(seed);
+    }
+  }
 }
 
 /** Prints the statistics. Returns the required events that never occurred. */
@@ -158,8 +160,9 @@ async function main(options: Options): Promise<void> {
   for (const plan of plansOf(options, first, count)) {
     const result = await runOne(plan, options);
     counters.merge(result.counters);
-    if (result.healed_ms > SLOW_HEALING_MS)
+    if (result.healed_ms > SLOW_HEALING_MS) {
       printLine(`seed ${plan.seed} takes ${result.healed_ms.toFixed(0)} ms to elect a leader`);
+    }
     results.push(result);
     if (result.failure && options.bail) break;
     if (count === 1) printLine(`hash ${result.hash}`);

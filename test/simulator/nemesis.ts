@@ -148,9 +148,10 @@ export class Nemesis {
     const { checker, trace, random } = this.world;
     if (checker.model.responses.version === undefined) return;
     trace.note('act', 'version', node, version, how);
-    for (const one of this.nodes)
+    for (const one of this.nodes) {
       if (node === 'all') changeVersion(one, version, how, down_ms + random.between(0, 500));
       else if (node === one.index) changeVersion(one, version, how, down_ms);
+    }
   }
 
   /**

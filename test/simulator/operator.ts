@@ -103,8 +103,9 @@ export class Operator {
       here.some(
         ({ incarnation }) => incarnation?.versioned && versionName(incarnation.versioned.version) === version,
       )
-    )
+    ) {
       return;
+    }
     const old = plan.versions?.rules.findIndex((_rules, i) => versionName(i) === version) ?? 0;
     const [own, active] = [leader.incarnation?.versioned?.version ?? 0, old].map((each) =>
       JSON.stringify(plan.versions?.rules[each]),

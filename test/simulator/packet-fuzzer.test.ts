@@ -33,8 +33,9 @@ function packets(outcome: Outcome): FuzzedPackets {
 
 function persists(verdict: 'used' | 'committed' | 'promised'): Effect {
   const at = position(1);
-  if (verdict === 'committed')
+  if (verdict === 'committed') {
     return { type: 'persist', position: at, record: { verdict, committed: entry(1) } };
+  }
   const owner = agentIndex(0);
   return { type: 'persist', position: at, record: { verdict, round: round(1), owner, entry: entry(0) } };
 }
@@ -67,8 +68,9 @@ describe('fuzzed datagrams (test/faults/README.md, invariant 11)', function () {
       };
       const { failure, counters } = await simulate(plan);
       expect(failure?.message, `seed ${seed}`).to.equal(undefined);
-      for (const name of counters.counts.keys())
+      for (const name of counters.counts.keys()) {
         if (name.startsWith('hostile, ')) seen.add(name.slice('hostile, '.length));
+      }
     }
     expect([...seen].sort()).to.deep.equal([...KINDS].sort());
   });

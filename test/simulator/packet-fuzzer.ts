@@ -200,8 +200,9 @@ const KINDS: readonly Kind[] = [
     const source = fuzzer.address(peer);
     const datagram = garbage(fuzzer, state, peer);
     // The mutation may have left a valid message.
-    if (readDatagram(state.config.agents, state.config.self, source, datagram).messages.length > 0)
+    if (readDatagram(state.config.agents, state.config.self, source, datagram).messages.length > 0) {
       return undefined;
+    }
     return { kind: 'garbage', outcome: 'refused', source, datagrams: [datagram] };
   },
   (fuzzer, state, peer) => {

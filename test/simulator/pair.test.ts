@@ -65,11 +65,12 @@ const OUTAGE: Plan = {
 describe('simulator: two machines', function () {
   this.timeout(120_000);
 
-  for (let seed = 1; seed <= (EVERY ? 50 : 1); seed++)
+  for (let seed = 1; seed <= (EVERY ? 50 : 1); seed++) {
     it(`is safe and recovers with seed ${seed}`, async () => {
       const { failure } = await simulate(generatePairPlan(seed));
       expect(failure?.message, `npm run sim -- --pair --seed ${seed}`).to.equal(undefined);
     });
+  }
 
   it('lets one side of a partition continue, and renews a claim that was attempted', async () => {
     const partition = await simulate(PARTITION);
@@ -84,10 +85,11 @@ describe('simulator: two machines', function () {
     ['claim_deleted', PARTITION, /^18 claim/],
     ['spent_claim_stays', OUTAGE, /^liveness.*must be renewed/],
     ['sole_voter_must_be_armed', OUTAGE, /^liveness.*at its readmission/],
-  ] as const)
+  ] as const) {
     itWithMutants(`fails with ${mutant}`, async () => {
       expect((await withMutantAsync(mutant, () => simulate(plan))).failure?.message).to.match(failure);
     });
+  }
 });
 
 await loadMutantTests(import.meta.url);

@@ -51,8 +51,9 @@ class Shrinker {
   }
 
   async #try(plan: Plan): Promise<boolean> {
-    if (this.#tries >= this.max_tries || JSON.stringify(plan) === JSON.stringify(this.#best.plan))
+    if (this.#tries >= this.max_tries || JSON.stringify(plan) === JSON.stringify(this.#best.plan)) {
       return false;
+    }
     this.#tries++;
     const result = await this.simulate(plan);
     if (result.failure?.kind !== this.failing.failure?.kind) return false;

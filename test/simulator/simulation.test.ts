@@ -247,10 +247,12 @@ describe('simulated clusters', function () {
     for (const name of [
       'intruder',
       ...['twice', 'never-sent', 'out-of-order'].map((oddity) => `invalid application response, ${oddity}`),
-    ])
+    ]) {
       expect(counters.get(`fault: ${name}`), name).to.be.greaterThan(10);
-    for (const code of ['no-such-session', 'not-connected', 'foreign-id', 'session-taken-over'])
+    }
+    for (const code of ['no-such-session', 'not-connected', 'foreign-id', 'session-taken-over']) {
       expect(counters.get(`reply: ${code}`), code).to.be.greaterThan(0);
+    }
   });
 
   for (const name of readdirSync(REGRESSIONS).filter((each) => each.endsWith('.json'))) {

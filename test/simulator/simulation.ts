@@ -237,8 +237,9 @@ class Simulation {
     for (const when of ['while armed', 'at its readmission']) {
       victim.crash(true);
       await this.#advance(schedule.now_ms + FAILOVER_LIMIT_MS);
-      if (votersOf(survivor).length > 1)
+      if (votersOf(survivor).length > 1) {
         throw new SimulationFailure('liveness', `node ${victim.index} failed ${when}, and was not demoted`);
+      }
       counters.add('failovers of a healed pair');
       for (const client of this.#clients) client.requestOnce();
       victim.start();
@@ -265,8 +266,9 @@ class Simulation {
     await this.#advance(schedule.now_ms + QUIET_MS);
     // A membership change may still have been in progress, and new voters need a new round.
     if (changesOf(majority) > changes) return this.#expectQuiet(majority);
-    if (counters.get('sent: Prepare') !== prepares || counters.get('terms') !== terms)
+    if (counters.get('sent: Prepare') !== prepares || counters.get('terms') !== terms) {
       throw new SimulationFailure('unrest', 'an election in a healthy, idle cluster');
+    }
     const lack = this.#lacks(majority);
     if (lack !== undefined) throw new SimulationFailure('unrest', lack);
   }
@@ -319,8 +321,9 @@ class Simulation {
     for (const { index, incarnation } of this.#has_mismatched_lists ? [] : majority) {
       const known = incarnation?.state.learner.committed;
       if (index === this.#world.older && isCompactedAmong(majority, known ?? 0)) continue;
-      if (known !== committed)
+      if (known !== committed) {
         return `node ${index} has commit index ${known ?? 0} instead of ${committed ?? 0}`;
+      }
     }
     if ((leader?.proposer.term?.in_flight.size ?? 0) > 0) return 'entries are in flight';
     const damaged = majority.find(

@@ -39,8 +39,9 @@ describe('attachment names', () => {
 
   it('exclude paths, inline content and sizes beyond the limit', () => {
     const tail = NAME.slice(NAME.indexOf('.'));
-    for (const content of [`../${NAME}`, NAME.replaceAll('.', '-'), `0${tail}`, `99999999${tail}`])
+    for (const content of [`../${NAME}`, NAME.replaceAll('.', '-'), `0${tail}`, `99999999${tail}`]) {
       expect(attachmentOf(chunk(content), ATTACHMENTS_FORMAT), content).to.equal(undefined);
+    }
   });
 });
 

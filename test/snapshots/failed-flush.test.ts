@@ -34,7 +34,7 @@ describe('a received snapshot object whose flush failed', () => {
     ['its last flush', 1, 8],
     ['an intermediate flush', 1, 16 * 2 ** 20],
     ['the flush of a batch', 200, 8],
-  ] as const)
+  ] as const) {
     it(`is downloaded again after a failure of ${flush}`, async () => {
       const bytes = Buffer.alloc(size, 'x');
       const checksum = checksumOfBlocks(bytes, 0);
@@ -51,4 +51,5 @@ describe('a received snapshot object whose flush failed', () => {
       expect(downloads).to.equal(2);
       expect(fs.readdirSync(top)).to.have.members(objects.map(objectName));
     });
+  }
 });

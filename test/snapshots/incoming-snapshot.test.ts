@@ -48,8 +48,9 @@ async function receive(arrival: IncomingSnapshot, { node }: Sent): Promise<void>
     await arrival.take('node', 0, node);
     await arrival.take('node', node.length, Buffer.alloc(0));
   }
-  for (let at = arrival.app_bytes; at < STATE.length; at += PART_BYTES)
+  for (let at = arrival.app_bytes; at < STATE.length; at += PART_BYTES) {
     expect(await arrival.take('app', at, STATE.subarray(at, at + PART_BYTES))).to.equal(false);
+  }
   expect(await arrival.take('app', STATE.length, Buffer.alloc(0))).to.equal(true);
 }
 

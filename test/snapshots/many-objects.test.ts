@@ -19,7 +19,7 @@ describe('a download of many small snapshot objects', () => {
   beforeEach(() => (top = fs.mkdtempSync(join(tmpdir(), 'paxosd-objects-'))));
   afterEach(() => fs.rmSync(top, { recursive: true }));
 
-  for (const can_sync of [true, false])
+  for (const can_sync of [true, false]) {
     it(`names them only after a flush of each, if that of the file system ${can_sync ? 'succeeds' : 'fails'}`, async () => {
       const durable = new Set<string>();
       let single_flushes = 0;
@@ -43,4 +43,5 @@ describe('a download of many small snapshot objects', () => {
       expect(fs.readdirSync(top)).to.have.members(objects.map(objectName));
       expect(single_flushes).to.equal(objects.length);
     });
+  }
 });

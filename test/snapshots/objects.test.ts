@@ -79,8 +79,9 @@ class Node {
 
   async link(...files: File[]): Promise<void> {
     await this.storage.makeDirectory(OBJECTS);
-    for (const { name, bytes } of files)
+    for (const { name, bytes } of files) {
       if (!this.objects.includes(name)) this.storage.put(`${OBJECTS}/${name}`, bytes);
+    }
   }
 
   async save(at: number, ...files: File[]): Promise<StoredSnapshot> {
@@ -116,8 +117,9 @@ class Node {
 
   async expectIntact(...files: File[]): Promise<void> {
     expect(await this.snapshots.newestLoadable()).not.to.equal(undefined);
-    for (const { name, bytes } of files)
+    for (const { name, bytes } of files) {
       expect(this.storage.bytes(`${OBJECTS}/${name}`).equals(bytes), name).to.equal(true);
+    }
   }
 }
 
@@ -128,17 +130,19 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
       fc.property(sizes, (lengths) => {
         const chunks = lengths.map((length, i) => Buffer.alloc(length, i % 3 === 0 ? 0 : `chunk ${i}`));
         const running = new RunningChecksum();
-        for (const [i, chunk] of chunks.entries())
+        for (const [i, chunk] of chunks.entries()) {
           if (i === 3) running.skip(chunk.length);
           else running.add(chunk);
+        }
         expect(running.checksum).to.equal(checksumOfBlocks(Buffer.concat(chunks), 0));
       }),
     );
   });
 
   it('have exactly one name, which is never a path', () => {
-    for (const name of ['', '..', `../${A.name}`, `${A.name}.bad`, `0${A.name}`, `${A.name}\n`])
+    for (const name of ['', '..', `../${A.name}`, `${A.name}.bad`, `0${A.name}`, `${A.name}\n`]) {
       expect(() => parseObjectNames([name]), name).to.throw('is not an object name');
+    }
     expect(() => parseObjectNames(Array.from({ length: 1_001 }, () => A.name))).to.throw('at most 1000');
   });
 
@@ -158,10 +162,11 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
       expect((await failureOf(node.saveText(3, formatObjectList([C.name])))).message).to.contain(
         'is missing',
       );
-      for (const list of [`${A.name}\n`, 'x\n\n', 'x'.repeat(100_000)])
+      for (const list of [`${A.name}\n`, 'x\n\n', 'x'.repeat(100_000)]) {
         expect((await failureOf(node.saveText(4, OBJECT_LIST_MAGIC + list))).message).to.contain(
           'is invalid',
         );
+      }
       expect((await Node.open(node.storage)).snapshots.complete).to.have.length(1);
     });
 
@@ -185,8 +190,9 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
 
     it('remain if any snapshot refers to them, as do unrelated files', async () => {
       const node = await withGarbage();
-      for (const name of [`${LARGE.name}.part`, `${A.name}.bad`, 'notes'])
+      for (const name of [`${LARGE.name}.part`, `${A.name}.bad`, 'notes']) {
         node.storage.put(`${OBJECTS}/${name}`, A.bytes);
+      }
       await node.snapshots.prune(entry(0), (at) => at === 1);
       expect(node.objects).to.include(A.name);
       await node.snapshots.prune(entry(0));
@@ -206,13 +212,14 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
         };
       },
     };
-    for (const [title, arrange] of Object.entries(conditions))
+    for (const [title, arrange] of Object.entries(conditions)) {
       it(`all remain while ${title}`, async () => {
         const node = await withGarbage();
         await arrange(node);
         await node.snapshots.prune(entry(0));
         expect(node.objects).to.deep.equal(namesOf(A, B, C));
       });
+    }
   });
 
   describe('when transferred', () => {
@@ -259,7 +266,7 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
       await receiver.expectIntact(A);
     });
 
-    for (const is_torn of [false, true])
+    for (const is_torn of [false, true]) {
       it(`resume within a large object after a crash${is_torn ? ' that tears it' : ''}`, async () => {
         const sender = await Node.with(1, LARGE);
         const receiver = await Node.open();
@@ -273,6 +280,7 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
         expect(sender.requests.map(({ offset }) => offset)).to.deep.equal(is_torn ? [5_000, 0] : [5_000]);
         await restarted.expectIntact(LARGE);
       });
+    }
 
     it('leave a complete snapshot or none after a crash at any step', async () => {
       const sender = await Node.with(1, A, B, EMPTY, C);

@@ -33,8 +33,9 @@ function throughText(table: SessionTable): SessionTable {
     answers: [],
   };
   const reader = new SnapshotReader();
-  for (const line of linesOf({ snapshot, app_bytes: 0, parts: [] }))
+  for (const line of linesOf({ snapshot, app_bytes: 0, parts: [] })) {
     expect(reader.take(line)).to.equal(undefined);
+  }
   return restoreTable(reader.contents!.snapshot);
 }
 

@@ -108,8 +108,9 @@ describe('sparse snapshot objects (spec.md, "Snapshot objects")', function () {
   it('stay sparse if the source sends the zeros', async () => {
     await save(object);
     await receive(async ({ onBytes }) => {
-      for await (const bytes of fs.createReadStream(pathAt('sender'), { highWaterMark: MIB + 1 }))
+      for await (const bytes of fs.createReadStream(pathAt('sender'), { highWaterMark: MIB + 1 })) {
         await onBytes(bytes as Buffer);
+      }
     });
     await expectSparse(pathAt('receiver'), object);
   });

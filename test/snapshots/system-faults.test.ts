@@ -187,8 +187,9 @@ describe('snapshots, when a system call fails', () => {
     await sender.save(20, (path) => writeFileSync(path, 'state'));
     writeFileSync(sender.snapshots.newest!.app_file, 'stale');
     const node = await Node.open(newDirectory());
-    for (let attempt = 0; attempt < 2; attempt++)
+    for (let attempt = 0; attempt < 2; attempt++) {
       expect(await node.receive(sender).catch(String)).to.include('damaged when received');
+    }
     await eventually('the quarantine', () => sender.snapshots.newest?.entry === 10 || undefined);
     await node.receive(sender);
     await node.expectLoadable(10);
@@ -210,7 +211,7 @@ describe('attachments, when a system call fails', () => {
     return store;
   }
 
-  for (const source of ['a draft', 'a peer'])
+  for (const source of ['a draft', 'a peer']) {
     sweep(`are stored durably from ${source}`, 5, async (trial) => {
       const store = await openStore(trial, source === 'a peer');
       const name = source === 'a peer' ? newAttachmentName(LARGE) : writeDraft(trial.directory, LARGE);
@@ -218,6 +219,7 @@ describe('attachments, when a system call fails', () => {
       await store.obtain(name);
       expectFile(join(attachmentsPath(trial.directory), name), LARGE);
     });
+  }
 
   sweep('are sent intact, and survive a verification without peers', 7, async (trial) => {
     const store = await openStore(trial, false);

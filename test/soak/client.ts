@@ -47,8 +47,9 @@ export class SoakClient {
       // A reconnect cancelled the request before it was sent.
       if (error instanceof DefiniteError && error.code === 'closed') return this.request(value);
       if (!(error instanceof UnknownOutcomeError)) throw error;
-      if (error.code === 'closed' || this.random?.chance(ABANDON_PROBABILITY) !== true)
+      if (error.code === 'closed' || this.random?.chance(ABANDON_PROBABILITY) !== true) {
         return this.#resolve(error);
+      }
       this.unresolved.abandoned++;
       this.#reconnect(undefined);
       throw error;

@@ -33,8 +33,9 @@ async function main(options: Options): Promise<void> {
   const heading = `soak of ${options.minutes} min, ${nodes} nodes, seed ${seed}, commit ${commit()}`;
   print(heading);
   const missing = porcupineMissing();
-  if (missing !== undefined)
+  if (missing !== undefined) {
     print(`skipped: the linearizability check, because Porcupine is not available (${missing})`);
+  }
   const began_ms = performance.now();
   try {
     const totals = await soak({

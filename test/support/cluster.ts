@@ -198,8 +198,9 @@ export class Cluster {
       this.nodes.push(node);
       return node;
     };
-    for (let i = 0; i < options.nodes; i++)
+    for (let i = 0; i < options.nodes; i++) {
       this.#make(ports[i]!, ports[options.nodes + i]!, options.hosts?.[i]);
+    }
   }
 
   /** Initializes the data directories without starting any node. */

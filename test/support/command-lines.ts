@@ -35,8 +35,12 @@ export async function usageErrorOf(line: string, is_complete: boolean): Promise<
     await program.parseAsync(words, { from: 'user' });
     return undefined;
   } catch (error) {
-    if (error instanceof CommanderError && (error.exitCode === 0 || (is_fragment && LACKING.has(error.code))))
+    if (
+      error instanceof CommanderError &&
+      (error.exitCode === 0 || (is_fragment && LACKING.has(error.code)))
+    ) {
       return undefined;
+    }
     return `${line}: ${error instanceof Error ? error.message : String(error)}`;
   }
 }

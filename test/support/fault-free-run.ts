@@ -43,8 +43,9 @@ export class FaultFreeRun {
   begin(): void {
     for (const node of this.nodes) {
       if (!node.up) continue;
-      if (this.older !== undefined && node.self !== this.older)
+      if (this.older !== undefined && node.self !== this.older) {
         this.applyEffects(node, node.step({ type: 'older', members: [this.older] }));
+      }
       for (const timer of node.timers.keys()) this.#arm(node, timer);
       this.#flushSoon(node);
       if (node.state.catchup.source !== undefined) this.#streamSoon(node);

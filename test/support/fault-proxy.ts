@@ -60,8 +60,9 @@ export class FaultProxy {
     const fault = await this.fault({ method, url, headers });
     if (fault === 'hang') return;
     if (fault === 'drop-request') return void outgoing.destroy();
-    if (typeof fault === 'object')
+    if (typeof fault === 'object') {
       return void outgoing.writeHead(fault.status).end(`<Error><Code>${fault.code}</Code></Error>`);
+    }
     // The Host header is signed, so it is forwarded unchanged.
     const forwarded = request({
       host: LOOPBACK,

@@ -52,11 +52,12 @@ export async function underLoad(
 ): Promise<void> {
   const load = { is_over: false };
   const clients = machines.map(async (machine) => {
-    while (!load.is_over)
+    while (!load.is_over) {
       await machine.upload(acknowledged).then(
         () => pause(pause_ms),
         () => pause(RETRY_PAUSE_MS),
       );
+    }
   });
   try {
     await during();

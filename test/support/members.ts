@@ -15,10 +15,12 @@ export function anyChange(
   const joining = members.filter(({ role, id }) => role === 'joining' && started(id));
   // The next change of voters drops removed members from the list.
   const staying = members.filter(({ role }) => role !== 'gone');
-  if (joining.length > 0 && random.chance(0.5))
+  if (joining.length > 0 && random.chance(0.5)) {
     return { next, members: withRole(staying, joining, 'voter', random) };
-  if (voters.length > 1 && (staying.length >= MAX_MEMBERS || random.chance(0.5)))
+  }
+  if (voters.length > 1 && (staying.length >= MAX_MEMBERS || random.chance(0.5))) {
     return { next, members: withRole(staying, voters, 'gone', random) };
+  }
   const address = addresses(next)[next - 1]!;
   return { next: next + 1, members: [...members, { id: next, address, journal: '', role: 'joining' }] };
 }

@@ -34,8 +34,9 @@ function digest(): string {
   const hash = createHash('sha256');
   for (const { id, size, checksum } of files.values()) {
     const bytes = readFileSync(pathOf(id));
-    if (bytes.length !== size || checksumOfBlocks(bytes, 0) !== checksum)
+    if (bytes.length !== size || checksumOfBlocks(bytes, 0) !== checksum) {
       process.exit(STATE_DAMAGED_EXIT_CODE);
+    }
     hash.update(bytes);
   }
   return `${files.size} ${hash.digest('hex')}`;
@@ -62,8 +63,9 @@ await runApp(
   (value, { entry }) => {
     const [command, first, count, size] = value.split(' ');
     if (command === 'digest') return digest();
-    if (command === 'put')
+    if (command === 'put') {
       for (let i = 0; i < Number(count); i++) put(Number(first) + i, entry, Number(size));
+    }
     return 'ok';
   },
   { state: { save, load } },

@@ -27,8 +27,9 @@ await runApp(
     state: {
       save: (path) => writeFileSync(path, JSON.stringify([...orders])),
       load: (path) => {
-        for (const [order, how] of JSON.parse(readFileSync(path, 'utf8')) as [string, string][])
+        for (const [order, how] of JSON.parse(readFileSync(path, 'utf8')) as [string, string][]) {
           orders.set(order, how);
+        }
       },
     },
   },

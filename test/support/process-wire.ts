@@ -109,8 +109,9 @@ export class RawClient {
     while (!done()) {
       const left_ms = end_ms - performance.now();
       const seen = `the last of ${this.all.length} responses was ${JSON.stringify(this.all.at(-1))}`;
-      if (this.#over !== undefined)
+      if (this.#over !== undefined) {
         throw new Error(`${this.#over} while waiting for ${description}; ${seen}`);
+      }
       if (left_ms <= 0) throw new Error(`waited ${timeout_ms} ms for ${description}; ${seen}`);
       await this.#watchers.next(left_ms);
     }

@@ -161,10 +161,12 @@ export class Program {
       const found = poll();
       if (found !== undefined) return found;
       const left_ms = end_ms - performance.now();
-      if (this.#end !== undefined)
+      if (this.#end !== undefined) {
         throw new Error(`${this.name} exited before ${description}: ${this.#stderr}`);
-      if (left_ms <= 0)
+      }
+      if (left_ms <= 0) {
         throw new Error(`waited ${timeout_ms} ms for ${description} of ${this.name}: ${this.#stderr}`);
+      }
       await this.#watchers.next(left_ms);
     }
   }

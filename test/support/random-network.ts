@@ -225,8 +225,9 @@ export class RandomNetwork {
       const agent = agentIndex(i);
       const is_expected = membership.members.some((member) => indexOf(member) === agent);
       const known = this.#invited.get(agent);
-      if (known === undefined || (is_expected && known.no < membership.no))
+      if (known === undefined || (is_expected && known.no < membership.no)) {
         this.#invited.set(agent, membership);
+      }
     }
   }
 
@@ -247,8 +248,9 @@ export class RandomNetwork {
   #fire(node: CoreNode): void {
     if (node.timers.size === 0) return;
     const timer = this.random.pick([...node.timers.keys()]);
-    if (!SLOW.has(timer) || this.random.chance(this.#slow_timer_chance))
+    if (!SLOW.has(timer) || this.random.chance(this.#slow_timer_chance)) {
       this.#observe(node, node.fire(timer));
+    }
   }
 
   #flush(node: CoreNode): void {
@@ -292,8 +294,9 @@ export class RandomNetwork {
       if (decree === undefined) break;
       decrees.push(decree);
     }
-    if (decrees.length > 0)
+    if (decrees.length > 0) {
       this.#observe(node, node.step({ type: 'fetched', peer: source, entry: wanted, decrees }));
+    }
   }
 
   #compact(node: CoreNode): void {

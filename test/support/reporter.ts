@@ -36,8 +36,9 @@ export default class DirectoryReporter extends Mocha.reporters.Base {
     if (tests !== undefined) return void tests.push(test);
     this.#files.set(file, [test]);
     const directory = directoryOf(file);
-    if (!this.#directories.has(directory))
+    if (!this.#directories.has(directory)) {
       print(`\n${clock(performance.now() - this.#started_ms)} ${directory} `);
+    }
     this.#directories.add(directory);
     print('.');
   }

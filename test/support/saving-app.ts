@@ -35,8 +35,9 @@ async function load(path: string): Promise<void> {
   const state = readFileSync(path);
   count = state.readDoubleLE();
   filler = state.subarray(HEAD_BYTES);
-  if (!checksum().equals(state.subarray(8, HEAD_BYTES)))
+  if (!checksum().equals(state.subarray(8, HEAD_BYTES))) {
     throw new Error(`${path} does not match its checksum`);
+  }
 }
 
 function handle(value: string): string {

@@ -95,8 +95,9 @@ export class SeaweedFs {
   async stop(): Promise<void> {
     await this.server.end();
     // No flag moves these sockets.
-    for (const [i, name] of SERVICES.entries())
+    for (const [i, name] of SERVICES.entries()) {
       await rm(`/tmp/seaweedfs-${name}-grpc-${this.ports[2 * i + 1]}.sock`, { force: true });
+    }
     await rm(this.home, { recursive: true, force: true });
   }
 }

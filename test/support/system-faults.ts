@@ -65,8 +65,9 @@ export class SystemFaults {
 
   /** `libc` is the object in src/common/linux.ts of the build under test. Call `restore` afterwards. */
   constructor(libc: object = {}) {
-    for (const module of [binding, libc as Record<string, unknown>])
+    for (const module of [binding, libc as Record<string, unknown>]) {
       for (const name of ALL_CALLS) this.#wrap(module, name);
+    }
   }
 
   arm(fault: Fault): void {

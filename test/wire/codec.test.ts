@@ -274,8 +274,9 @@ describe('codec: rejected messages and their errors', () => {
       `{"token":"${token}`,
     ]) {
       const error_text = refused(text).text;
-      for (let at = 0; at + 6 <= token.length; at++)
+      for (let at = 0; at + 6 <= token.length; at++) {
         expect(error_text).to.not.include(token.slice(at, at + 6));
+      }
       expect(error_text).to.include('a secret');
     }
   });

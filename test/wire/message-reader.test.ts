@@ -119,8 +119,9 @@ describe('wire, MessageReader', () => {
         const expected = referenceRead(chunks, max_line_bytes);
         const found = read(chunks, max_line_bytes, (i) => (i * 7) % (often + 1));
         expect(plain(found)).to.deep.equal(plain(expected));
-        for (const one of found)
+        for (const one of found) {
           if (one.ok && 'value' in one.message && typeof one.message.value === 'object') raw++;
+        }
       },
     );
     fc.assert(property, { numRuns: 2000 });

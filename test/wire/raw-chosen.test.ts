@@ -65,11 +65,12 @@ describe('wire: fast path for LogResponses', () => {
       'two\nlines\tand\r\b\f',
       '~'.repeat(60_000),
       'é漢😀\u2028',
-    ])
+    ]) {
       expectSame(
         read(`${encodeMessage(responseOf(value), PEER)}\n`)!,
         encodeMessage(responseOf(value), PEER),
       );
+    }
   });
 
   it('never disagrees with the codec on an edited message', () => {
@@ -87,8 +88,9 @@ describe('wire: fast path for LogResponses', () => {
 
   it('reads nothing from an incomplete line', () => {
     const text = encodeMessage(responseOf('a "quoted" value'), PEER);
-    for (let length = 0; length <= text.length; length++)
+    for (let length = 0; length <= text.length; length++) {
       expect(read(text.slice(0, length)), `${length}`).to.equal(undefined);
+    }
     expect(read(`${text}\n`)).to.not.equal(undefined);
   });
 
@@ -113,7 +115,8 @@ describe('wire: fast path for LogResponses', () => {
       usual.replace(',"value":"xyz"', ''),
       encodeMessage({ ...responseOf('x'), request: { ...responseOf('x').request, noset: true } }, PEER),
       encodeMessage(responseOf('x'), undefined),
-    ])
+    ]) {
       expect(read(`${text}\n`), text).to.equal(undefined);
+    }
   });
 });

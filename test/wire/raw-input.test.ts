@@ -112,11 +112,12 @@ describe('wire: fast path for client and application input', () => {
   it('reads a value up to the datagram limit, and falls back to the codec above it', () => {
     const sixes = Math.floor(MAX_VALUE_COST / 6);
     const most = ['x'.repeat(MAX_VALUE_COST), 'é'.repeat(sixes), '漢'.repeat(sixes), '\n'.repeat(sixes)];
-    for (const value of most)
+    for (const value of most) {
       for (const encode of [request, response]) {
         expect(agrees(encode(value)), value.slice(0, 9)).to.equal(true);
         expect(agrees(encode(`${value}<`)), `more than ${value.slice(0, 9)}`).to.equal(false);
       }
+    }
   });
 
   it('falls back to the codec for invalid UTF-8', () => {

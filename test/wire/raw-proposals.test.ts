@@ -75,12 +75,14 @@ describe('wire: fast path for AcceptRequests', () => {
       'two\nlines\tand\r\b\f',
       '~'.repeat(60_000),
       'é漢😀',
-    ])
-      for (const round of [0, 1, 2 ** 37 - 1])
+    ]) {
+      for (const round of [0, 1, 2 ** 37 - 1]) {
         for (const committed of [0, 7, 10 ** 14]) {
           const text = encodeMessage(requestOf(value, { r: round, committed }), LEADER);
           expectSame(read(text)!, text);
         }
+      }
+    }
   });
 
   it('reads several messages from one datagram', () => {
@@ -132,8 +134,9 @@ describe('wire: fast path for AcceptRequests', () => {
 
   it('reads nothing from an incomplete line', () => {
     const text = encodeMessage(requestOf('a "quoted" value'), LEADER);
-    for (let length = 0; length < text.length; length++)
+    for (let length = 0; length < text.length; length++) {
       expect(read(text.slice(0, length)), `${length}`).to.equal(undefined);
+    }
     expect(read(text)).to.not.equal(undefined);
   });
 
@@ -162,8 +165,9 @@ describe('wire: fast path for AcceptRequests', () => {
       `${usual}\n`,
       usual.replace(',"value":"xyz"', ''),
       encodeMessage({ ...requestOf('x'), request: { ...requestOf('x').request, noset: true } }, LEADER),
-    ])
+    ]) {
       expect(read(text), text).to.equal(undefined);
+    }
   });
 
   it('reads Accepted messages in agreement with the codec, too', () => {
@@ -179,8 +183,9 @@ describe('wire: fast path for AcceptRequests', () => {
           if (read === undefined) continue;
           taken++;
           const decoded = decodeMessage(line);
-          if (!decoded.ok || decoded.message.type !== MessageType.Accepted)
+          if (!decoded.ok || decoded.message.type !== MessageType.Accepted) {
             return expect.fail(`taken: ${line}`);
+          }
           expect(parsed(read)).to.deep.equal(decoded.message);
         }
       }),

@@ -66,7 +66,7 @@ describe('wire: fast path for ClientRequests', () => {
       'two\nlines\tand\r\b\f',
       '~'.repeat(60_000),
       'é漢😀\u2028',
-    ])
+    ]) {
       for (const id of [undefined, 65_537]) {
         for (const read_too of [undefined, true]) {
           const line = JSON.stringify({ type: 7, request: { id, no: 3, value }, read: read_too });
@@ -75,6 +75,7 @@ describe('wire: fast path for ClientRequests', () => {
           expectSame(taken, line);
         }
       }
+    }
   });
 
   const left = [
@@ -95,10 +96,11 @@ describe('wire: fast path for ClientRequests', () => {
     '{"type":7, "request":{"no":1,"value":"x"}}',
     '{"type":8,"request":{"no":1,"value":"x"}}',
   ];
-  for (const line of left)
+  for (const line of left) {
     it(`falls back to the codec for ${line.slice(0, 60)}`, () => {
       expect(read(line)).to.equal(undefined);
     });
+  }
 
   it('copies small requests out of the input chunk into adjacent memory', () => {
     const line = '{"type":7,"request":{"no":1,"value":"small"}}';

@@ -64,8 +64,9 @@ describe('wire: fast path for AppResponses', () => {
     `${usual}{}`,
   ];
   it('reads the usual encoding, and falls back to the codec for any other', () => {
-    for (const value of ['x', 'é漢😀\u2028', 'x'.repeat(11_000)])
+    for (const value of ['x', 'é漢😀\u2028', 'x'.repeat(11_000)]) {
       expect(parsed(read(usual.replace('"x"', JSON.stringify(value)))!)).to.include({ entry: 7, value });
+    }
     expect(parsed(read(usual.replace('"x"', '"x","read":true'))!)).to.include({
       entry: 7,
       value: 'x',

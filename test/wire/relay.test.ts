@@ -66,7 +66,7 @@ describe('wire: relaying a decree without decoding it', () => {
   for (const [verdict, messages] of [
     ['accepted', withOddValues(votes).map((vote) => ({ ...vote, committed: entryOf(0) }))],
     ['learnt', withOddValues(responses)],
-  ] as const)
+  ] as const) {
     it(`produces the same line as decoding and encoding, for any ${verdict} record of the journal`, () => {
       let cut = 0;
       fc.assert(
@@ -93,6 +93,7 @@ describe('wire: relaying a decree without decoding it', () => {
       );
       expect(cut).to.be.above(500);
     });
+  }
 
   it('declines a text with another shape or another entry', () => {
     const request = { id: 65_537, no: 3, noset: false } as AcceptRequest['request'];
@@ -112,7 +113,8 @@ describe('wire: relaying a decree without decoding it', () => {
       text.replace(',"value":"v"', ',"committed":5'),
       known,
       known.replace(',"value":"v"', ''),
-    ])
+    ]) {
       for (const before of [undefined, text]) expect(relayed(other, 7, before), other).to.equal(undefined);
+    }
   });
 });

@@ -73,7 +73,8 @@ describe('wire, the start of a stream (spec.md, "Encoding")', () => {
   }
 
   it('reports no error for an empty stream', () => {
-    for (const nothing of ['', '\n\n', '\ufeff'])
+    for (const nothing of ['', '\n\n', '\ufeff']) {
       expect(read(nothing)).to.deep.equal({ read: [], isForeign: false });
+    }
   });
 });

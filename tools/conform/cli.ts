@@ -133,8 +133,9 @@ async function examine<Of extends Harness, One extends Check<Of>>(
   const suite = suiteOf(tool);
   const { only = [] } = flags;
   const checks = chosen(suite.checks, only);
-  if (checks.length === 0)
+  if (checks.length === 0) {
     throw new RangeError(`--only: no check is named ${only.join(' or ')}; --list shows all checks`);
+  }
   if (flags.list) {
     const listed = ({ name, level, clause, rule }: One): string =>
       `${name}  (${level}; ${citation(clause)})\n    ${rule}\n`;
@@ -143,8 +144,9 @@ async function examine<Of extends Harness, One extends Check<Of>>(
   }
   const [file] = command;
   if (file === undefined) throw new RangeError('missing command: specify the program to test after "--"');
-  if (!(file.includes('/') ? existsSync(file) : isOnPath(file)))
+  if (!(file.includes('/') ? existsSync(file) : isOnPath(file))) {
     throw new RangeError(`cannot run "${file}": program not found; check the command after "--"`);
+  }
   onStopSignals(
     () => {
       endAll();

@@ -96,10 +96,11 @@ export function describeEffects(
   names: Names = AGENTS,
 ): string[] {
   const received = passed.flatMap((one) => {
-    if (one.kind !== 'arrived')
+    if (one.kind !== 'arrived') {
       return one.kind === 'asked'
         ? [`The client sends to node ${names.of(one.agent)}: ${clientMessageLabel(one.message, names)}.`]
         : [];
+    }
     const { from, to, message } = one.sent;
     return [`Node ${names.of(to)} receives from node ${names.of(from)}: ${messageLabel(message)}.`];
   });
@@ -138,16 +139,19 @@ function cellsOf(before: NodeView, now: NodeView, name: string): string[] {
     const what =
       cell.kind === 'value' ? `“${cell.text}”` : cell.kind === 'no-op' ? 'a no-op' : 'a membership change';
     const is_new = cell.kind !== 'hole' && (old?.text !== cell.text || old.round !== cell.round);
-    if (is_new && !cell.known)
+    if (is_new && !cell.known) {
       lines.push(`${name} accepts ${what} at entry ${cell.entry}${disk(cell.unwritten)}.`);
-    else if (!is_new && old?.unwritten === true && !cell.unwritten)
+    } else if (!is_new && old?.unwritten === true && !cell.unwritten) {
       lines.push(`${name} has written ${what} at entry ${cell.entry} to disk.`);
-    if (cell.known && old?.known !== true)
+    }
+    if (cell.known && old?.known !== true) {
       lines.push(`${name} learns that ${what} is chosen at entry ${cell.entry}.`);
+    }
   }
   const lost = before.cells.length - now.cells.length;
-  if (lost > 0 && now.first === before.first)
+  if (lost > 0 && now.first === before.first) {
     lines.push(`${name} has lost the entries that were not on disk.`);
+  }
   return lines;
 }
 
@@ -200,8 +204,9 @@ export interface Violation {
 }
 
 export function explain(error: UnsafeError | InvariantError): Violation {
-  if (error instanceof InvariantError)
+  if (error instanceof InvariantError) {
     return { text: `A node violated an invariant and stopped: ${error.invariant}.` };
+  }
   const { agent, from, self, entry, round, before, key, decree, chosen } = error.details;
   const place = {
     ...(typeof (agent ?? from ?? self) === 'number' && { agent: Number(agent ?? from ?? self) }),

@@ -47,8 +47,9 @@ export class EventQueue {
     const consider = (at_ms: number, command: string): void => {
       if (first === undefined || at_ms < first.at_ms) first = { at_ms, command };
     };
-    for (const [name, { after_ms, command }] of this.#waiting(scenario))
+    for (const [name, { after_ms, command }] of this.#waiting(scenario)) {
       consider((this.#since.get(name) ?? this.#now_ms) + after_ms, command);
+    }
     for (const node of scenario.nodes) {
       if (!node.up || node.paused) continue;
       for (const [name, timer] of node.timers) consider(this.#dueOf(timer), `timer ${node.self} ${name}`);
@@ -83,8 +84,9 @@ export class EventQueue {
   *#waiting(scenario: Scenario): Generator<[string, { after_ms: number; command: string }]> {
     const { nodes, network, clients } = scenario;
     for (const { no, to } of network.transit) {
-      if (nodes[to]?.paused !== true)
+      if (nodes[to]?.paused !== true) {
         yield [`packet ${no}`, { after_ms: LINK_LATENCY_MS, command: `packet ${no}` }];
+      }
     }
     for (const node of nodes) {
       const command = streamOf(scenario, node);
@@ -127,8 +129,9 @@ function nextClientAction(
     const leader = Number(elsewhere) - FIRST_PORT;
     if (awake.includes(leader)) return { after_ms: LINK_LATENCY_MS, command: connect(leader) };
   }
-  if (at === undefined)
+  if (at === undefined) {
     return awake.length === 0 ? undefined : { after_ms: RETRY_MS, command: connect(other ?? last) };
+  }
   if (next !== undefined && awake.includes(at)) {
     const command = `client ${name} request no=${next.no} value=${quoted(next.value)}`;
     return { after_ms: LINK_LATENCY_MS, command };

@@ -37,8 +37,9 @@ export function labelsFor(texts: Iterable<string>): Label {
   const all = new Set(texts);
   const counts = new Map<string, number>();
   const keyOf = ([place, word]: readonly [string, string]): string => JSON.stringify([place, word]);
-  for (const text of all)
+  for (const text of all) {
     for (const word of wordsOf(text)) counts.set(keyOf(word), (counts.get(keyOf(word)) ?? 0) + 1);
+  }
   return (text) => {
     if (text.length <= MAX_GLANCE_LENGTH && !/^[{[]/.test(text)) return text;
     const words = [...wordsOf(text)];

@@ -41,12 +41,14 @@ export class Laboratory implements View {
   #branch_point: { script: ScenarioFile; at: number } | undefined;
 
   constructor(text: string) {
-    if (text.length > MAX_TEXT_LENGTH)
+    if (text.length > MAX_TEXT_LENGTH) {
       throw new ScenarioError(`the scenario is longer than ${MAX_TEXT_LENGTH} characters`);
+    }
     this.#script = withoutPrintCommands(parseScenarioFile(text));
     const verbs = this.#script.steps.map(({ command }) => tokenize(command)[0]);
-    if (verbs.find((verb) => verb !== 'mistake') !== 'cluster')
+    if (verbs.find((verb) => verb !== 'mistake') !== 'cluster') {
       throw new ScenarioError('a scenario must begin with a cluster command, such as "> cluster 3"');
+    }
   }
 
   get script(): ScenarioFile {
@@ -184,8 +186,9 @@ export class Laboratory implements View {
       this.#script = { steps: steps.with(at, step), end };
       return;
     }
-    if (end !== '' || steps.slice(at).some(({ prose }) => prose !== ''))
+    if (end !== '' || steps.slice(at).some(({ prose }) => prose !== '')) {
       this.#branch_point ??= { script: this.#script, at };
+    }
     this.#script = { steps: [...steps.slice(0, at), step], end: '' };
   }
 

@@ -67,8 +67,9 @@ export class Network {
   matching(words: Tokens): Packet[] {
     const { nth, ...wanted } = settings(words);
     const [from, to] = (words[0] ?? '').split('->');
-    if (from === undefined || to === undefined)
+    if (from === undefined || to === undefined) {
       throw new ScenarioError(`"${words[0] ?? ''}" is not FROM->TO`);
+    }
     const type = words.slice(1).find((word) => MESSAGE_NAMES.includes(word as never));
     const found = this.#transit.filter(
       (packet) =>

@@ -176,8 +176,9 @@ export class Playback implements View {
 
   #isWorthSeeing(): boolean {
     const { step, effects = [] } = this.#last ?? {};
-    if (step === undefined || !isEvent(step) || this.violations.length > 0 || this.passed.length > 0)
+    if (step === undefined || !isEvent(step) || this.violations.length > 0 || this.passed.length > 0) {
       return true;
+    }
     return effects.some(({ type }) => !['set-timer', 'clear-timer', 'note'].includes(type));
   }
 
@@ -209,8 +210,9 @@ export class Playback implements View {
     for (const effect of effects) {
       if (effect.type === 'persist') writing = [...writing, effect];
       else if (effect.type === 'send') this.#send(self, effect.to, effect.message);
-      else if (effect.type === 'reply')
+      else if (effect.type === 'reply') {
         passed.push({ kind: 'told', client: `#${effect.connection}`, agent: self, message: effect.message });
+      }
     }
     this.#writing.set(self, writing);
     this.passed = passed;

@@ -135,8 +135,9 @@ export class SafetyChecker {
     if (before !== undefined) return;
     this.chosen.set(entry, { round, decree, key });
     const response = this.#responses.get(entry);
-    if (response !== undefined && response !== nameOf(decree))
+    if (response !== undefined && response !== nameOf(decree)) {
       this.#fail('an acknowledged write is lost', { entry, round, acknowledged: response, key });
+    }
     if (isNoOp(decree)) this.seen.no_ops_chosen++;
     if (round > 0) this.seen.chosen_above_round_0++;
     this.#generations.follow(this.chosen);
@@ -148,15 +149,17 @@ export class SafetyChecker {
     if (term === undefined || this.#led.has(term.round)) return;
     const { generation, voters } = term.electorate;
     this.#led.set(term.round, generation);
-    if (!this.#generations.is(generation, voters))
+    if (!this.#generations.is(generation, voters)) {
       this.#fail('an agent leads with a voter set that was never chosen', { self, generation, voters });
+    }
   }
 
   /** Checks that a snapshot contains the membership at its entry and not a later one. */
   saved(agent: AgentIndex, { entry, membership }: Snapshot): void {
     const generation = membership?.generation ?? 0;
-    if (generation !== this.#generations.at(entry))
+    if (generation !== this.#generations.at(entry)) {
       this.#fail('a snapshot has the voters of another entry', { agent, entry, generation });
+    }
   }
 
   /** Number of voter changes so far. */
@@ -222,15 +225,17 @@ export class SafetyChecker {
   #called(round: Round, from: AgentIndex): void {
     for (const proposal of this.#proposed.keys()) {
       const [entry, at] = proposal.split('@').map(Number);
-      if (at === round && !this.chosen.has(entry as Entry))
+      if (at === round && !this.chosen.has(entry as Entry)) {
         this.#fail('a successor is named while entries are in flight', { entry, from });
+      }
     }
   }
 
   #noticed(committed: Entry, from: AgentIndex): void {
     for (let e = committed - 1; e >= 0 && e >= committed - 8; e--) {
-      if (!this.chosen.has(e as Entry))
+      if (!this.chosen.has(e as Entry)) {
         this.#fail('a commit notification covers an unchosen entry', { entry: e, from });
+      }
     }
   }
 

@@ -170,8 +170,9 @@ export class Scenario {
 
   #cluster(words: Tokens): void {
     const agents = Number(words[0]);
-    if (!Number.isInteger(agents) || agents < 1 || agents > MAX_AGENTS)
+    if (!Number.isInteger(agents) || agents < 1 || agents > MAX_AGENTS) {
       throw new ScenarioError(`a cluster has 1 to ${MAX_AGENTS} agents, not "${words[0] ?? ''}"`);
+    }
     const has_app = words.includes('app');
     const voters = settings(words)['voters']?.split(',').map(Number);
     const joined = voters && beginWith(make.addresses(agents), voters);
@@ -327,8 +328,9 @@ export class Scenario {
   #elect(node: CoreNode): void {
     const shown = this.#out;
     this.#out = [];
-    for (const { self, timers } of this.#nodes)
+    for (const { self, timers } of this.#nodes) {
       if (timers.has('leader')) this.#timer([String(self), 'leader']);
+    }
     this.#timer([String(node.self), 'election']);
     this.#deliver(['all']);
     this.#out = shown;
@@ -387,8 +389,9 @@ export class Scenario {
   #forge(words: Tokens): void {
     const [from, to] = (words[0] ?? '').split('->').map(Number);
     const message = forged(words[1] ?? '', settings(words), from ?? 0, this.#nodes.length);
-    if (message === undefined)
+    if (message === undefined) {
       throw new ScenarioError(`"${words[1] ?? ''}" is not a message type between agents`);
+    }
     this.#hand({ from: make.agent(from ?? 0), to: make.agent(to ?? 0), message });
   }
 
@@ -407,8 +410,9 @@ export class Scenario {
     const { journal, proposer } = node.state;
     const { appended } = journal;
     journal.appended = position(appended + 1);
-    for (let i = 0; i < MAX_PROGRESS_TICKS && proposer.term !== undefined; i++)
+    for (let i = 0; i < MAX_PROGRESS_TICKS && proposer.term !== undefined; i++) {
       this.#timer([String(node.self), 'progress']);
+    }
     journal.appended = appended;
   }
 
@@ -419,10 +423,11 @@ export class Scenario {
 
   #crash(node: CoreNode): void {
     const lost = node.crash();
-    if (lost > 0)
+    if (lost > 0) {
       this.#print(
         `${node.self} loses ${lost === 1 ? '1 record that was' : `${lost} records that were`} not durable`,
       );
+    }
     this.#clients.lose(node.self);
   }
 
@@ -472,8 +477,9 @@ export class Scenario {
       case 'leaves':
         return this.#event(node, { type: 'app-detached', expected: false });
       case 'answers':
-        if (read !== undefined)
+        if (read !== undefined) {
           return this.#event(node, { type: 'read-answered', ticket: readTicket(Number(read)), value });
+        }
         return this.#event(node, { type: 'app-response', entry: entry(Number(e)), value });
       default:
         throw new ScenarioError('expected an app action: attach, answers, restarts or leaves');
@@ -482,8 +488,9 @@ export class Scenario {
 
   #showChosen(): void {
     const chosen = [...this.#checker.chosen].sort(([a], [b]) => a - b);
-    for (const [e, { round, decree }] of chosen)
+    for (const [e, { round, decree }] of chosen) {
       this.#print(`entry ${e}: ${showDecree(decree)}, by a majority at round ${round}`);
+    }
     if (chosen.length === 0) this.#print('nothing is chosen');
   }
 }

@@ -76,10 +76,11 @@ async function replay(recording: Recording, flags: ReplayFlags): Promise<Exit> {
     }
     last = taken;
   }
-  if (flags.step !== undefined && flags.step >= recording.steps.length)
+  if (flags.step !== undefined && flags.step >= recording.steps.length) {
     throw new CommandFailure(
       `there is no step ${flags.step}: the recording has ${recording.steps.length} steps, numbered from 0`,
     );
+  }
   const failure = last?.failure;
   const again = failure === undefined ? '' : `The last step fails again: ${failure.message}\n`;
   print(`${extentOf(recording)}: all effects as recorded\n${again}`);

@@ -83,8 +83,9 @@ function compare(
   if (!is_same) return { place: 0, recorded: recorded[0], replayed: replayed[0] };
   for (let place = 0; place < Math.max(recorded.length, replayed.length); place++) {
     const effect = replayed[place];
-    if (effect === undefined || !matches(effect, recorded[place], is_reworded))
+    if (effect === undefined || !matches(effect, recorded[place], is_reworded)) {
       return { place, recorded: recorded[place], replayed: effect };
+    }
   }
   return undefined;
 }

@@ -245,8 +245,9 @@ export class Calls {
       const attempt = queue?.take(now_ms);
       if (attempt === undefined) {
         const next_ms = Math.min(...ready.map((one) => one.next_ms));
-        if (next_ms < Infinity)
+        if (next_ms < Infinity) {
           this.#cancelTimer = this.#options.after(next_ms - now_ms, () => this.#advance());
+        }
         return;
       }
       const call = open.get(attempt.call.key);
@@ -285,9 +286,9 @@ export class Calls {
     } else if (call.begun === undefined) {
       attempt.begins ??= beginsOfRound(round() ?? 0);
       this.#propose(attempt, { of: call.key, begins: attempt.begins });
-    } else if (queue.target?.is_once === true && call.begun !== attempt.begins)
+    } else if (queue.target?.is_once === true && call.begun !== attempt.begins) {
       this.#settle(attempt, 'unknown', '', 'a previous leader started this call and did not log its outcome');
-    else this.#run(attempt);
+    } else this.#run(attempt);
   }
 
   /** Updates an attempt with the logged state of its call; `call` is undefined once it is finished. */

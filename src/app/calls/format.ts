@@ -29,14 +29,15 @@ export function callProblems(
   calls: readonly CallsSummary[],
 ): { readonly text: string; readonly advice: string; readonly command?: string }[] {
   return calls.flatMap(({ name, is_named, reason, failing_ms }) => {
-    if (!isTargetName(name))
+    if (!isTargetName(name)) {
       return [
         {
           text: `The application calls ${JSON.stringify(name)}, which is not a valid target name.`,
           advice: 'The call remains pending until its deadline. Correct the name in the application.',
         },
       ];
-    if (!is_named)
+    }
+    if (!is_named) {
       return [
         {
           text: `The application calls ${name}, but the leader has no target with that name.`,
@@ -44,6 +45,7 @@ export function callProblems(
           command: `paxosd start --call ${name}=COMMAND …`,
         },
       ];
+    }
     if (failing_ms < LONG_MS) return [];
     const minutes = Math.floor(failing_ms / 60_000);
     return [

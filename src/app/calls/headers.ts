@@ -36,10 +36,11 @@ export async function readHeaders(file: string, warn?: (text: string) => void): 
     if (fault !== undefined) throw new Error(`--headers: ${file}, line ${i + 1}: ${fault}`);
     headers.set(name.toLowerCase(), [...(headers.get(name.toLowerCase()) ?? []), value.trim()]);
   }
-  if (headers.size === 0)
+  if (headers.size === 0) {
     warn?.(
       `--headers: ${file} contains no headers, so none are added to the request; add "Name: value" lines`,
     );
+  }
   return Object.fromEntries(headers);
 }
 

@@ -51,12 +51,13 @@ export function internalKindOf(address: string): InternalKind | undefined {
   if (isIPv4(host)) return LISTS.find(([, list]) => list.check(host, 'ipv4'))?.[0];
   if (!isIPv6(host)) return 'reserved';
   const place = EMBEDDED_IPV4.find(([list]) => list.check(host, 'ipv6'))?.[1];
-  if (place !== undefined)
+  if (place !== undefined) {
     return internalKindOf(
       addressBytes(host)
         .subarray(place, place + 4)
         .join('.'),
     );
+  }
   const found = LISTS.find(([, list]) => list.check(host, 'ipv6'))?.[0];
   return found ?? (PUBLIC.check(host, 'ipv6') ? undefined : 'reserved');
 }

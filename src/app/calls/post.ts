@@ -168,11 +168,12 @@ export async function addressesOf(
   resolve: Resolve,
 ): Promise<readonly LookupAddress[]> {
   // `localhost` is as explicit as an IP address and needs no DNS query.
-  if (name === 'localhost')
+  if (name === 'localhost') {
     return [
       { address: '127.0.0.1', family: 4 },
       { address: '::1', family: 6 },
     ];
+  }
   const addresses = await resolve(name);
   if (addresses.length === 0) throw new Error(`${name} has no address`);
   const bad = inside ? undefined : addresses.find(({ address }) => internalKindOf(address) !== undefined);

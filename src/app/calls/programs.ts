@@ -21,15 +21,17 @@ export function readCall(text: string, flag: string): Named {
   const at = text.indexOf('=');
   const name = text.slice(0, Math.max(at, 0));
   const example = `${flag} pay=https://pay.example/charges or ${flag} mail="sendmail -t -i"`;
-  if (at < 0)
+  if (at < 0) {
     throw new OptionError(
       `${flag}: "${printable(text)}" has no name; expected NAME=COMMAND, such as ${example}`,
     );
-  if (!isTargetName(name))
+  }
+  if (!isTargetName(name)) {
     throw new OptionError(
       `${flag}: "${printable(name)}" is not a valid name; use up to 64 ` +
         `letters, digits, dots, hyphens and underscores, such as ${example}`,
     );
+  }
   return { name, command: text.slice(at + 1).trim() };
 }
 
@@ -51,13 +53,15 @@ export function parseCalls({ calls = [], once_calls = [] }: CallOptions): Parsed
     const is_once = i >= calls.length;
     const flag = is_once ? CALL_ONCE : CALL;
     const { name, command } = readCall(text, flag);
-    if (names.has(name))
+    if (names.has(name)) {
       throw new OptionError(`${flag}: ${name} is defined twice; each name can have only one command`);
+    }
     names.add(name);
     const call = { name, label: `${flag} ${name}`, is_once };
     const words = splitCommand(command);
-    if (typeof words === 'string' || !isUrl(words[0] ?? ''))
+    if (typeof words === 'string' || !isUrl(words[0] ?? '')) {
       return { ...call, command: { command, flag: `${call.label}=`, ownCommands: {}, env: process.env } };
+    }
     try {
       return { ...call, service: readService(words) };
     } catch (error) {
@@ -78,10 +82,11 @@ async function targetOf(call: ParsedCall, log: Log): Promise<CallTarget> {
   if ('service' in call) {
     const { service } = call;
     const warn = (text: string): void => log('warn', 'call-command', `${label}: ${text}`);
-    if (service.headers !== undefined)
+    if (service.headers !== undefined) {
       await readHeaders(service.headers, warn).catch((error: unknown) => {
         throw callError(label, error);
       });
+    }
     return { name, service, is_once };
   }
   const checked = await checkCommand(call.command);

@@ -18,13 +18,15 @@ export function isUrl(word: string): boolean {
 /** Parses and validates a service URL. Throws an Error. */
 export function readUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (url === undefined || !['http:', 'https:'].includes(url.protocol))
+  if (url === undefined || !['http:', 'https:'].includes(url.protocol)) {
     throw new Error(`"${printable(text)}" is not an HTTP or HTTPS URL, such as https://pay.example/charges`);
-  if (url.username !== '' || url.password !== '')
+  }
+  if (url.username !== '' || url.password !== '') {
     throw new Error(
       'credentials in a URL are visible to all users of this machine; ' +
         'put "Authorization: …" in a file and pass it with --headers',
     );
+  }
   return url;
 }
 

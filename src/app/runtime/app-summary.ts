@@ -156,12 +156,15 @@ export function progressCondition(app: AppProgress): Condition | undefined {
     case 'failing':
       return crashCondition(app);
     case 'connected':
-      if (app.busy === 'loading' && last_end !== '')
+      if (app.busy === 'loading' && last_end !== '') {
         return of('app-starting', `${last_end}; it is reloading its snapshot`);
-      if (app.busy !== undefined)
+      }
+      if (app.busy !== undefined) {
         return of(app.busy === 'saving' ? 'app-saving' : 'app-starting', `is ${app.busy} a snapshot`);
-      if (hanging_entry !== undefined)
+      }
+      if (hanging_entry !== undefined) {
         return of('app-hanging', `is not responding to entry ${hanging_entry}`);
+      }
       if (done >= replay_to) return undefined;
       return of('app-starting', `is replaying the log: ${done} of ${replay_to} entries applied`);
   }

@@ -156,8 +156,9 @@ export class Application {
     await this.#program.check();
     const { note } = this.#options;
     const { dependencies } = this.#program.versions;
-    if (dependencies !== undefined && note?.dependencies === undefined)
+    if (dependencies !== undefined && note?.dependencies === undefined) {
       await note?.keep({ dependencies: dependencies.digest });
+    }
     this.#version = this.#versionName;
   }
 
@@ -365,12 +366,14 @@ export class Application {
       },
       onAnswer: (entry, value, actions_digest) => {
         this.#failures.onProcessed(entry);
-        if (role.passes(entry, value, actions_digest))
+        if (role.passes(entry, value, actions_digest)) {
           driver.dispatchSoon(answerEvent(entry, value, actions_digest));
+        }
       },
       onAnswerTooLarge: (entry) => {
-        if (role.passes(entry, undefined))
+        if (role.passes(entry, undefined)) {
           driver.dispatchSoon({ type: 'app-response', entry, value: undefined });
+        }
       },
       onReadAnswered: (ticket, value) => {
         if (!this.answers.mayAnswer || role.is_standby) return;
@@ -378,10 +381,12 @@ export class Application {
         driver.dispatchSoon({ type: 'read-answered', ticket, value });
       },
       onProblem: (problem) => {
-        if (problem.kind === 'failing' && problem.entry !== undefined && !role.is_active)
+        if (problem.kind === 'failing' && problem.entry !== undefined && !role.is_active) {
           this.standby.crashed(problem.entry);
-        if (this.#failures.isReason(problem, this.#leads, this.is_everywhere))
+        }
+        if (this.#failures.isReason(problem, this.#leads, this.is_everywhere)) {
           driver.dispatch({ type: 'app-failed', reason: problem.text });
+        }
       },
     };
   }
@@ -668,8 +673,9 @@ export class Application {
   /** Restarts the application from a snapshot, because its own state may be damaged. */
   discardState(): void {
     this.#is_damaged = true;
-    if (this.#leads)
+    if (this.#leads) {
       this.#driver?.dispatch({ type: 'app-failed', reason: "the application's state is damaged" });
+    }
     this.reload();
   }
 

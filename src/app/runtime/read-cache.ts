@@ -21,8 +21,9 @@ export class ReadCache {
   /** Returns the response if it is known. Otherwise the caller must send the read to the application. */
   lookUp(index: Entry, { ticket, value: request }: AppRead): Value | undefined {
     const last = this.#last;
-    if (last?.response !== undefined && index <= last.index && sameValue(last.request, request))
+    if (last?.response !== undefined && index <= last.index && sameValue(last.request, request)) {
       return last.response;
+    }
     this.#last = { ticket, request, index, response: undefined };
     return undefined;
   }

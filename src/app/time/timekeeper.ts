@@ -178,9 +178,11 @@ export class Timekeeper implements TimeSource {
     const { membership } = state.learner;
     let elsewhere = 0;
     // A removed member can no longer report, so it counts as unbounded.
-    for (let member = 0; member < membership.next - 1; member++)
-      if (member !== state.config.self)
+    for (let member = 0; member < membership.next - 1; member++) {
+      if (member !== state.config.self) {
         elsewhere = Math.max(elsewhere, this.#answered.get(agentIndex(member)) ?? Infinity);
+      }
+    }
     // Responses from other nodes are limited to the entries that this term inherited.
     return Math.max(answered(), Math.min(elsewhere, gap + inherited.length));
   }

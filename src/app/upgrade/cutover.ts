@@ -150,8 +150,9 @@ export class Cutover {
       this.is_in_progress ||
       this.#is_stopped ||
       state.learner.committed < term.gap + term.inherited.length
-    )
+    ) {
       return;
+    }
     const step = this.step;
     switch (step?.kind) {
       case 'name':
@@ -312,8 +313,9 @@ export class Cutover {
     const wait = this.#deadline(MAX_WAIT_MS);
     const from = keepsOwnState(own) ? undefined : own.state;
     const witnesses = (): number => countWitnesses(this.#options.voters());
-    if (from !== undefined)
+    if (from !== undefined) {
       await wait(() => this.#isMajority(this.#ready(version, from).length + witnesses()), TOO_FEW);
+    }
     await this.#log({ version, ...(from !== undefined && { from }) }, wait);
     return from;
   }
@@ -411,8 +413,9 @@ export class Cutover {
     if (!runsActiveVersion(state) || step?.kind !== 'take-over' || !this.#mayBegin(step.version)) return;
     this.#begin(step.version);
     await this.#attempt;
-    if (state.learner.active_version?.version === step.version)
+    if (state.learner.active_version?.version === step.version) {
       await this.#waiter.waitFor(() => state.proposer.term === undefined, state.config.leader_timeout_ms);
+    }
   }
 
   /** Whether this node leads with the active version, and a member with another has not reported its standby. */

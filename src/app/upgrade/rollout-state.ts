@@ -113,13 +113,16 @@ function replayAdvice({ active_version }: RolloutInputs): string {
 /** Why the version must not replace the running active version. */
 function whyVetoed(inputs: RolloutInputs): string | undefined {
   const { run, crashed_at, voters, active_version } = inputs;
-  if (crashed_at !== undefined)
+  if (crashed_at !== undefined) {
     return `it crashed at entry ${crashed_at}, which version ${active_version} executed. Fix it`;
+  }
   if (run === undefined || !mustReplay(inputs)) return undefined;
-  if (keepsOwnState(run))
+  if (keepsOwnState(run)) {
     return 'it stores its own state and cannot load a snapshot. Stop all nodes, and start them with this version';
-  if (run.differs_at !== undefined)
+  }
+  if (run.differs_at !== undefined) {
     return `it replays the log and diverges at entry ${run.differs_at}. ${replayAdvice(inputs)}`;
+  }
   // Only responses to writes have digests, so a replay can change the result of a read unnoticed.
   return voters.some((one) => one.version === active_version && one.serves_reads)
     ? `it replays the log, which could change the results of reads. ${replayAdvice(inputs)}`
@@ -128,8 +131,9 @@ function whyVetoed(inputs: RolloutInputs): string | undefined {
 
 function besideActiveVersion(inputs: RolloutInputs): Rollout {
   const { run, voters, active_version, is_replaced } = inputs;
-  if (run?.unverified !== undefined && mustReplay(inputs))
+  if (run?.unverified !== undefined && mustReplay(inputs)) {
     return blockedUnlessReported(inputs, `${unknownResponse(run.unverified)}. ${replayAdvice(inputs)}`);
+  }
   if (hasMajority(inputs)) return cutoverState(inputs);
   const lacking = quorumSize(voters.length) - sameVersion(inputs).length;
   const reason = is_replaced
@@ -143,21 +147,24 @@ function withoutActiveVersion(inputs: RolloutInputs): RolloutState {
   const { run, voters, active_version } = inputs;
   const entry = firstMismatch(run);
   const matching = sameVersion(inputs).filter(({ standby }) => standby?.is_alike === true);
-  if (entry === undefined && matching.length + countWitnesses(voters) >= quorumSize(voters.length))
+  if (entry === undefined && matching.length + countWitnesses(voters) >= quorumSize(voters.length)) {
     return cutoverState(inputs);
+  }
   const old = voters.find(({ is_here, version }) => is_here && version === active_version);
-  if (old !== undefined)
+  if (old !== undefined) {
     return blockedUnlessReported(
       inputs,
       `member ${old.index + 1} runs the active version ${active_version}, but cannot lead yet`,
     );
+  }
   const cause = `no reachable voter runs the active version ${active_version}`;
-  if (entry === undefined)
+  if (entry === undefined) {
     return blockedUnlessReported(
       inputs,
       `${cause}, and no majority runs this version with matching responses. Start one member with ` +
         `version ${active_version}. If the members run the same program, give them the same --app-version`,
     );
+  }
   const differs = run?.differs_at === entry;
   // An unreachable member may have the active version or a newer snapshot.
   const absent = voters.flatMap(({ index, is_here }) => (is_here ? [] : index + 1));
@@ -189,8 +196,9 @@ function unknownResponse(entry: Entry): string {
 
 function cutoverState(inputs: RolloutInputs): Rollout {
   const { cutover_failure, active_version } = inputs;
-  if (cutover_failure !== undefined)
+  if (cutover_failure !== undefined) {
     return blocked(`the cutover failed and is retried: ${printable(cutover_failure, MAX_ERROR_LENGTH)}`);
+  }
   const late = sameVersion(inputs).filter(({ standby }) => standby === undefined || standby.is_blocked);
   const reason =
     late.length === 0

@@ -71,14 +71,16 @@ export class Skips {
     const { summary } = application;
     const failing = 'failing_entry' in summary ? summary.failing_entry : null;
     if (this.#is_busy) return 'another entry is being skipped; try again';
-    if (failing === null)
+    if (failing === null) {
       return (
         "an entry can be skipped only after the leader's application has crashed " +
         `at it three times in a row, which has not happened at entry ${entry}`
       );
+    }
     if (failing !== entry) return `the application crashes at entry ${failing}, not at entry ${entry}`;
-    if (hasExecuted(state, entry) || sent_responses.get(entry) !== 0)
+    if (hasExecuted(state, entry) || sent_responses.get(entry) !== 0) {
       return `clients have received a response to entry ${entry}; start the program that produced it, or fix this one`;
+    }
     return peers.whyNotAll(VERSIONS_FORMAT);
   }
 
@@ -91,8 +93,9 @@ export class Skips {
       const index = indexOf(member);
       const { is_present, saved = 0 } = peers.peerState(index);
       const is_past = saved > entry || (is_present ? await hasProcessed(index, entry) : undefined);
-      if (is_past === undefined)
+      if (is_past === undefined) {
         return `member ${member.id} may have executed entry ${entry}: start it, or remove it`;
+      }
       return is_past
         ? `the application on member ${member.id} has already processed entry ${entry}; ` +
             "fix the other members' program, or start them with the one that it runs"

@@ -98,8 +98,9 @@ export function nextVersionStep(
   }
   const old = here.find((voter) => voter.version === version && !voter.is_ineligible);
   if (old !== undefined) return { kind: 'give-way', to: old.index };
-  if (isMajority(own, ({ is_alike }) => is_alike, countWitnesses(voters)))
+  if (isMajority(own, ({ is_alike }) => is_alike, countWitnesses(voters))) {
     return { kind: 'take-over', version: own };
+  }
   return { kind: 'wait' };
 }
 

@@ -252,8 +252,9 @@ export class Versions {
     const { run } = standby;
     const differs_from = firstMismatch(this.#run);
     if (runsActiveVersion(state)) return 'the leader runs the active version, so there is nothing to rewrite';
-    if (run === undefined || version === undefined || differs_from === undefined)
+    if (run === undefined || version === undefined || differs_from === undefined) {
       return "the leader's application has not finished replaying the log; try again when it has";
+    }
     if (entry !== differs_from) return `nothing was changed: the divergence begins at entry ${differs_from}`;
     const { different } = run;
     return (await this.#cutover.rewrite(version, run.state, entry)) ?? { version, different };
@@ -316,8 +317,9 @@ export class Versions {
         ? application.lacks_state && active_version.from !== undefined && !snapshots.kept.some(isUsable)
         : !isUsable(run.state);
     if (!is_missing) return undefined;
-    if (!this.#reloader.is_due)
+    if (!this.#reloader.is_due) {
       return { code: 'app-snapshot-missing', text: missingSnapshotText(active_version) };
+    }
     const text = `${subjectOf(application)} has to restart from a snapshot of the active version`;
     return { code: 'app-reloading', text };
   }
@@ -345,8 +347,9 @@ export class Versions {
     if (key === this.#logged) return;
     this.#logged = key;
     peers.greetAll();
-    if (missing?.code === 'app-snapshot-missing')
+    if (missing?.code === 'app-snapshot-missing') {
       log('warn', 'obstacle', `cannot serve requests: ${missing.text}`);
+    }
     if (rollout === undefined) return;
     const text = this.#describe(rollout);
     if (is_outage) log('warn', 'obstacle', `cannot serve requests: ${text}`);
@@ -462,8 +465,9 @@ export class Versions {
     const { state, application } = this.#options;
     const { version, standby, is_fresh } = application;
     const { run } = standby;
-    if (is_fresh)
+    if (is_fresh) {
       return { state: entryOf(0), agreed: entryOf(0), is_alike: true, loads: true, is_fresh, about: '' };
+    }
     if (run === undefined) return undefined;
     const { summary } = application;
     if (!('saves' in summary) || summary.busy === 'loading' || summary.done === null) return undefined;
@@ -480,7 +484,7 @@ export class Versions {
   get #voters(): VoterVersion[] {
     const { state, peers, application } = this.#options;
     return state.learner.membership.voters.map((index) => {
-      if (index === state.config.self)
+      if (index === state.config.self) {
         return {
           index,
           is_here: true,
@@ -489,6 +493,7 @@ export class Versions {
           version: application.version,
           standby: this.#standbyReport,
         };
+      }
       const { is_present, ineligible, version, standby, lacks_save, serves_reads, witness } =
         peers.peerState(index);
       return {
@@ -510,8 +515,9 @@ export class Versions {
     const { membership, active_version } = state.learner;
     return unansweredFrom(
       membership.voters.map((voter) => {
-        if (voter === state.config.self)
+        if (voter === state.config.self) {
           return { unanswered_from: unanswered_index.from, is_answering: false };
+        }
         const { unanswered_from, version } = peers.peerState(voter);
         const is_answering = voter === state.election.leader && version === active_version?.version;
         return { unanswered_from, is_answering };

@@ -39,8 +39,9 @@ export class Archive {
       return { ...timeline, info };
     };
     const timelines: Timeline[] = [];
-    for await (const timeline of prefetch(timelinesOf(objects), INFO_WINDOW, describe))
+    for await (const timeline of prefetch(timelinesOf(objects), INFO_WINDOW, describe)) {
       timelines.push(timeline);
+    }
     return { timelines, date_ms };
   }
 
@@ -68,10 +69,12 @@ export class Archive {
   async getJson<Document>(key: string): Promise<Document> {
     const text = (await this.get(key)).toString();
     const format = Number(/^\{"format":(\d+),/.exec(text)?.[1]);
-    if (format > BACKUP_FORMAT)
+    if (format > BACKUP_FORMAT) {
       throw new Error(`the backup object ${key} has format ${format}, which needs a newer release of paxosd`);
-    if (!text.startsWith(`{"format":${format},"key":"${key}"`))
+    }
+    if (!text.startsWith(`{"format":${format},"key":"${key}"`)) {
       throw new DamagedObject(key, 'has the contents of another object');
+    }
     return JSON.parse(text) as Document;
   }
 }

@@ -45,8 +45,9 @@ export async function download(archive: Archive, directory: string, options: Dow
   const info = await clusterAt(archive, history, end);
   const membership = readMembership(info.membership);
   const [member] = membership?.members ?? [];
-  if (membership === undefined || member === undefined)
+  if (membership === undefined || member === undefined) {
     throw new DamagedObject(infoKey(history.timeline.id), 'has no valid membership');
+  }
   const identity = {
     self: member.address,
     agents: info.agents.map((agent) => parseAddress(agent, 'a member')),
@@ -97,8 +98,9 @@ async function clusterAt(archive: Archive, history: History, end: number): Promi
   const { id, info } = history.timeline;
   const entry = Math.min(end, history.end - 1);
   try {
-    for await (const { cluster } of readLog(archive, history, { entry, hash: '' }, entry + 1))
+    for await (const { cluster } of readLog(archive, history, { entry, hash: '' }, entry + 1)) {
       if (cluster !== undefined) return cluster;
+    }
   } catch (error) {
     if (!(error instanceof DamagedObject) || info?.format !== 1) throw explainDamage(error, history);
   }
@@ -122,8 +124,9 @@ async function loadBase(
       let done = 0;
       await downloadSnapshot(archive, manifest, made.part, (bytes) => onProgress?.((done += bytes), total));
       const contents = await readSnapshot(disk, made.part, manifest.name);
-      if (typeof contents === 'string' || contents.snapshot.entry !== base.entry)
+      if (typeof contents === 'string' || contents.snapshot.entry !== base.entry) {
         throw new DamagedObject(base.key, 'describes a damaged snapshot');
+      }
       const { snapshot } = contents;
       await made.startAfterSnapshot(snapshot.entry, formatAfterSnapshot(snapshot));
       const session = [...snapshot.sessions].reduce((most, { id }) => Math.max(most, id), snapshot.floor);
@@ -145,6 +148,7 @@ async function requireOnPath(
 ): Promise<void> {
   const segment = segmentAt(history, entry);
   if (history.name === history.timeline.id || segment === undefined) return;
-  if (!hashAt(await getSegment(archive, segment), entry).startsWith(hash))
+  if (!hashAt(await getSegment(archive, segment), entry).startsWith(hash)) {
     throw new DamagedObject(key, 'belongs to another cluster');
+  }
 }

@@ -49,10 +49,11 @@ export async function readBackupKey(path: string | undefined): Promise<BackupKey
   const text = decodeTextFile(bytes).trim();
   // A key may itself start with "#", so the only line of a file is never a comment.
   const secret = text.includes('\n') ? text.replace(/^\s*#.*$/gm, '').trim() : text;
-  if (secret.length < MIN_KEY_LENGTH || !/^[!-~]+$/.test(secret))
+  if (secret.length < MIN_KEY_LENGTH || !/^[!-~]+$/.test(secret)) {
     throw new Error(
       `the backup key ${path} must be one line of at least ${MIN_KEY_LENGTH} ASCII characters without spaces, apart from comment lines`,
     );
+  }
   const id = createHmac('sha256', secret).update('paxosd-backup-key-id').digest().subarray(0, ID_BYTES);
   return { secret: Buffer.from(secret), id };
 }
@@ -76,12 +77,15 @@ export async function seal(name: string, contents: Buffer, key: BackupKey | unde
 
 export async function unseal(name: string, stored: Buffer, key: BackupKey | undefined): Promise<Buffer> {
   const is_encrypted = stored.subarray(0, MAGIC.length).equals(MAGIC);
-  if (is_encrypted && key === undefined)
+  if (is_encrypted && key === undefined) {
     throw new WrongKey(name, 'is encrypted. Pass its key with --backup-key');
-  if (is_encrypted && !key?.id.equals(stored.subarray(MAGIC.length, MAGIC.length + ID_BYTES)))
+  }
+  if (is_encrypted && !key?.id.equals(stored.subarray(MAGIC.length, MAGIC.length + ID_BYTES))) {
     throw new WrongKey(name, 'is encrypted with another key. Pass that key, or use a new URL for a new key');
-  if (key !== undefined && stored[0] === 0x1f && stored[1] === 0x8b)
+  }
+  if (key !== undefined && stored[0] === 0x1f && stored[1] === 0x8b) {
     throw new WrongKey(name, 'is not encrypted. Omit --backup-key, or use a new URL for an encrypted backup');
+  }
   try {
     const compressed = key === undefined ? stored : decrypt(name, stored, key);
     return await promisify(gunzip)(compressed, { chunkSize: outputBytes(compressed) });

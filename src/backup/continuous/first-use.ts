@@ -17,12 +17,14 @@ export async function testStore(archive: Archive, needs_delete: boolean): Promis
   await archive.putJson(key, {});
   await archive.getJson(key);
   const { objects } = await archive.store.list(key);
-  if (objects.length !== 1)
+  if (objects.length !== 1) {
     throw new Error(`${archive.store.url} does not list the object that it has just stored`);
+  }
   await archive.delete(key).catch((error: unknown) => {
     if (!needs_delete) return;
-    if (error instanceof Error)
+    if (error instanceof Error) {
       error.message += '. Without permission to delete, use --backup-retain forever';
+    }
     throw error;
   });
   return catalog;
@@ -47,9 +49,10 @@ export async function automaticRestorePoint(
 export async function noteOfAutomaticRestore(archive: Archive, point: RestorePoint): Promise<BackupNote> {
   const note = noteOfRestore(point);
   const { url } = archive.store;
-  if (noteOfRestore(await chooseRestorePoint(archive, await readCatalog(archive), {})).head !== note.head)
+  if (noteOfRestore(await chooseRestorePoint(archive, await readCatalog(archive), {})).head !== note.head) {
     throw new Error(
       `cannot restore: another node is still uploading to ${url}. Stop it, then start this one again`,
     );
+  }
   return { ...note, url, is_stored: true };
 }

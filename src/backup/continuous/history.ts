@@ -46,16 +46,18 @@ export function pathsOf(segments: readonly Segment[]): Segment[][] {
       length: (previous?.length ?? 0) + 1,
     };
     const known = routes.get(to);
-    if (known === undefined || (route.first - known.first || route.length - known.length) < 0)
+    if (known === undefined || (route.first - known.first || route.length - known.length) < 0) {
       routes.set(to, route);
+    }
   }
   const heads = [...routes].filter(([node]) => !interior.has(node)).map(([, route]) => route);
   return heads
     .sort((a, b) => b.last.end - a.last.end)
     .map((head) => {
       const path: Segment[] = [];
-      for (let route: Route | undefined = head; route !== undefined; route = route.previous)
+      for (let route: Route | undefined = head; route !== undefined; route = route.previous) {
         path.push(route.last);
+      }
       return path.reverse();
     });
 }
@@ -129,8 +131,9 @@ export async function* readLog(
       const needed = path.filter((segment) => segment.end > entry && segment.first < end);
       for await (const contents of prefetch(needed, WINDOW, load)) {
         const { segment, lines, cluster } = contents;
-        if (segment.first > entry || !hashAt(contents, entry).startsWith(hash))
+        if (segment.first > entry || !hashAt(contents, entry).startsWith(hash)) {
           throw new DamagedObject(segment.key, `does not continue the log at entry ${entry}`);
+        }
         yield {
           first: entry,
           lines: lines.slice(entry - segment.first, end - segment.first),

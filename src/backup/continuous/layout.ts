@@ -142,10 +142,12 @@ export function addKey(timeline: Timeline, key: string): void {
   if (/^log\/(\d{1,15}-){4}[0-9a-f]{16}-[0-9a-f]{16}$/.test(name) && second > entry) {
     const [before = '', after = ''] = fields.slice(4);
     timeline.segments.push({ key, first: entry, end: second, time_ms, bytes, before, after });
-  } else if (/^snapshots\/(\d{1,15}-){2}[0-9a-f]{16}$/.test(name))
+  } else if (/^snapshots\/(\d{1,15}-){2}[0-9a-f]{16}$/.test(name)) {
     timeline.snapshots.push({ key, entry, time_ms: second, hash: fields[2] ?? '' });
-  else if (/^data\/\d{15}-[0-9a-f]{24}$/.test(name)) timeline.chunks.push({ key, entry });
-  else if (/^attachments\/\d{15}-\d{1,15}-[0-9a-f]{24}$/.test(name))
+  } else if (/^data\/\d{15}-[0-9a-f]{24}$/.test(name)) timeline.chunks.push({ key, entry });
+  else if (/^attachments\/\d{15}-\d{1,15}-[0-9a-f]{24}$/.test(name)) {
     timeline.attachments.push({ key, entry, bytes: second });
-  else if (/^verified\/\d{15}-\d{1,15}$/.test(name)) timeline.verified.push({ key, entry, time_ms: second });
+  } else if (/^verified\/\d{15}-\d{1,15}$/.test(name)) {
+    timeline.verified.push({ key, entry, time_ms: second });
+  }
 }

@@ -81,8 +81,9 @@ export class Maintenance {
     const last = history.bases.at(-1);
     if (last === undefined || last.entry >= history.end) return;
     const { key } = last;
-    if (key !== undefined && key !== this.#manifest?.key)
+    if (key !== undefined && key !== this.#manifest?.key) {
       this.#manifest = { key, contents: await getManifest(archive, key) };
+    }
     const previous = key === undefined ? undefined : this.#manifest?.contents;
     const { time_ms, version_from } = await source.state();
     const is_old = Math.abs(time_ms - last.time_ms) >= DAY_MS;

@@ -36,8 +36,9 @@ export async function mergeSegments(archive: Archive, source: UploadSource, hist
     // The local log saves requests, but may have been compacted.
     if (!chain(hash, lines).startsWith(last.after)) {
       lines = [];
-      for await (const batch of readLog(archive, history, { entry: first.first, hash }, last.end))
+      for await (const batch of readLog(archive, history, { entry: first.first, hash }, last.end)) {
         lines = lines.concat(batch.lines);
+      }
     }
     const time_ms = history.path.find(({ end }) => end === first.first)?.time_ms ?? 0;
     const start = { entry: first.first, hash, time_ms };

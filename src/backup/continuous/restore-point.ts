@@ -84,16 +84,18 @@ export async function chooseRestorePoint(
       ({ timeline: one }) => isInTime(one) && (one.info?.replaces ? id in one.info.replaces : id < one.id),
     );
   const lost = catalog.timelines.findLast((one) => hasLostLog(one) && isInTime(one) && !isReplaced(one));
-  if (lost !== undefined && name === undefined)
+  if (lost !== undefined && name === undefined) {
     throw refusal(`timeline ${lost.id} is incomplete: its segments are missing`, all);
+  }
   if (all.length === 0) throw new Error(`cannot restore: ${archive.store.url} contains no backup`);
   const named =
     name === undefined ? complete : all.filter((one) => [one.name, one.timeline.id].includes(name));
-  if (named.length === 0)
+  if (named.length === 0) {
     throw refusal(
       name === undefined ? 'the first upload has not finished' : `there is no timeline ${name}`,
       all,
     );
+  }
   const history = await (at_ms === undefined
     ? latestOf(archive, named)
     : historyAt(archive, catalog, named, at_ms));
@@ -104,8 +106,9 @@ export async function chooseRestorePoint(
       : 'its snapshot or first segment is';
     throw refusal(`timeline ${history.timeline.id} is incomplete: ${missing} missing`, all);
   }
-  if (at_ms === undefined)
+  if (at_ms === undefined) {
     return { history, end: history.end, last_ms: history.last_ms, is_latest: name === undefined };
+  }
   const linesOf = async (segment: Segment): Promise<readonly string[]> =>
     (await getSegment(archive, segment)).lines;
   const crossing = await findCrossing(history, at_ms, linesOf).catch((error: unknown) => {
@@ -151,8 +154,9 @@ async function historyAt(
     hasDeletedSuccessor(catalog, timeline) ||
     reason === 'gap' ||
     reason === 'damaged'
-  )
+  ) {
     throw refusal(`the backup has a gap at ${time}`, catalog.histories);
+  }
   return history;
 }
 

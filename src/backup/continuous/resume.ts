@@ -61,18 +61,21 @@ export async function planUpload(
   let found = history === undefined ? 'damaged' : await compare(archive, source, history, others);
   if (history !== undefined && typeof found !== 'string') {
     const reason = is_damaged ? 'damaged' : whyAbandoned(catalog, history.timeline, cluster, state);
-    if (reason === undefined && (is_writer || (ids.length === 0 && isComplete(history))))
+    if (reason === undefined && (is_writer || (ids.length === 0 && isComplete(history)))) {
       return { history, next: found, rivals: ids };
+    }
     found = reason ?? 'diverged';
   }
   const is_rebuilt = cluster.cluster !== undefined;
   // A restore of the latest state is no decision to discard what was uploaded after it.
   const may_replace = state.may_replace !== false && !(state.is_latest === true && noted !== undefined);
-  if (is_rebuilt && !is_writer && !state.is_stored && may_replace)
+  if (is_rebuilt && !is_writer && !state.is_stored && may_replace) {
     return { reason: hasBackup(catalog) ? 'restored' : 'first', parent, rivals: [] };
+  }
   // The origin of a cluster that was not rebuilt is only its addresses, which a new cluster may reuse.
-  if (parent === undefined || (noted === undefined && !is_rebuilt))
+  if (parent === undefined || (noted === undefined && !is_rebuilt)) {
     return firstTimeline(archive, catalog, state);
+  }
   // The log may have been compacted since an earlier attempt found a difference.
   const has_diverged = attemptsAfter(catalog, parent, cluster).includes('diverged');
   const is_own =
@@ -137,16 +140,18 @@ function attemptsAfter(
 
 /** For a cluster that has no timeline in the store. */
 function firstTimeline({ store }: Archive, catalog: Catalog, { timeline, is_stored }: LogState): NewTimeline {
-  if (is_stored && store.is_directory === true)
+  if (is_stored && store.is_directory === true) {
     throw new Error(
       `timeline ${timeline} is missing from ${store.url}. Mount the same file system there on every node, ` +
         'or choose another --backup-to for a new backup',
     );
-  if (hasBackup(catalog))
+  }
+  if (hasBackup(catalog)) {
     throw new Error(
       `${store.url} contains the backup of another cluster, which this one will not replace. ` +
         'Run "paxosd restore" to use that backup, or choose another --backup-to',
     );
+  }
   return { reason: is_stored ? 'damaged' : 'first', parent: undefined, rivals: [] };
 }
 
@@ -173,8 +178,9 @@ async function compare(
       is_damaged = true;
       continue;
     }
-    if (is_damaged && segment.end >= first && (await differsAfter(source, history, contents)))
+    if (is_damaged && segment.end >= first && (await differsAfter(source, history, contents))) {
       return 'diverged';
+    }
     const from = Math.max(first, segment.first);
     const own = await readLocal(source, from, segment.end);
     if (own.some((line, i) => line !== contents.lines[from - segment.first + i])) return 'diverged';

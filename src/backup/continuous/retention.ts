@@ -57,9 +57,11 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
   );
   await remove(archive, timeline.verified, timeline.verified.filter(isOlder));
   const unused = new Map(timeline.chunks.filter(isOlder).map((chunk) => [chunk.key, chunk]));
-  for (const { key } of timeline.snapshots)
-    if (key !== undefined && unused.size > 0)
+  for (const { key } of timeline.snapshots) {
+    if (key !== undefined && unused.size > 0) {
       for (const chunk of (await getManifest(archive, key)).chunks) unused.delete(chunk.key);
+    }
+  }
   await remove(archive, timeline.chunks, [...unused.values()]);
   for (const other of catalog.timelines) {
     const last_ms = other.segments.reduce((most, { time_ms }) => Math.max(most, time_ms), other.started_ms);
@@ -77,8 +79,9 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
         other.segments.filter((one) => !needed.has(one)),
       );
     }
-    for (const list of [other.segments, other.attachments, other.chunks, other.verified])
+    for (const list of [other.segments, other.attachments, other.chunks, other.verified]) {
       await remove(archive, list, [...list]);
+    }
     await archive.delete(infoKey(other.id));
   }
 }

@@ -128,8 +128,9 @@ export async function readLocal(
     for (const text of new TextDecoder().decode(batch).trimEnd().split('\n')) {
       const { entry = 0, request = {}, value = '' } = JSON.parse(text) as LocalEntry;
       const { id = NO_REQUEST.id, no = NO_REQUEST.no, noset = false } = request;
-      if (entry !== first + lines.length)
+      if (entry !== first + lines.length) {
         throw new Error(`cannot read entry ${first + lines.length} from the journal`);
+      }
       lines.push(lineOfDecree({ id, no, noset, value }));
     }
     bytes += batch.length;

@@ -105,8 +105,9 @@ class ManifestWriter {
     // An object's name identifies its contents.
     const kept = files.filter(({ path }) => path.startsWith(OBJECTS) && paths.has(path));
     const live = chunks.map(() => 0);
-    for (const [index, , length] of kept.flatMap(({ parts }) => parts))
+    for (const [index, , length] of kept.flatMap(({ parts }) => parts)) {
       live[index] = (live[index] ?? 0) + length;
+    }
     for (const { path, parts } of kept) {
       const reused = parts.flatMap(([index, offset, length]) => {
         const chunk = chunks[index];
@@ -133,19 +134,22 @@ class ManifestWriter {
       let checksum = 0n;
       for (let at = 0; at < size;) {
         const bytes = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, size - at));
-        if ((await readFully(file.fd, bytes, at)) < bytes.length)
+        if ((await readFully(file.fd, bytes, at)) < bytes.length) {
           throw new Error(`the local snapshot file ${path} changed during its upload`);
+        }
         if (object !== undefined) checksum ^= checksumOfBlocks(bytes, at);
         // The other files change with every snapshot, and would waste space in a shared chunk.
         if (object === undefined) parts.push([await this.#store(bytes), 0, bytes.length]);
         else if (size < PACKED_BYTES) await this.#addToPack(parts, bytes);
         else await this.#addRange(parts, bytes);
         const next = object === undefined ? 0 : nextRead(bytes, at, size, (from) => nextData(file.fd, from));
-        for (at += CHUNK_BYTES; at + CHUNK_BYTES <= next; at += CHUNK_BYTES)
+        for (at += CHUNK_BYTES; at + CHUNK_BYTES <= next; at += CHUNK_BYTES) {
           await this.#addHole(parts, CHUNK_BYTES);
+        }
       }
-      if (object !== undefined && (object.size !== size || object.checksum !== checksum))
+      if (object !== undefined && (object.size !== size || object.checksum !== checksum)) {
         throw new Error(`the local snapshot file ${path} is damaged`);
+      }
     } finally {
       await file.close();
     }
@@ -160,8 +164,9 @@ class ManifestWriter {
   async #addRange(parts: Part[], bytes: Buffer): Promise<void> {
     const runs = changedRuns(bytes, 0);
     const data_bytes = runs.reduce((sum, [, run]) => sum + run.length, 0);
-    if (runs.length > MAX_SPARSE_RUNS || 2 * data_bytes > bytes.length)
+    if (runs.length > MAX_SPARSE_RUNS || 2 * data_bytes > bytes.length) {
       return void parts.push([await this.#store(bytes), 0, bytes.length]);
+    }
     const index = runs.length > 0 ? await this.#store(Buffer.concat(runs.map(([, run]) => run))) : 0;
     let [end, offset] = [0, 0];
     for (const [at, { length }] of runs) {
@@ -225,8 +230,9 @@ export async function getManifest(archive: Archive, key: string): Promise<Manife
   const manifest = await archive.getJson<Manifest>(key);
   const isValid = (path: string): boolean =>
     (path.startsWith(OBJECTS) ? parseObjectName(path.slice(OBJECTS.length)) : partOf(path)) !== undefined;
-  if (!isValid(`${manifest.name}.node`) || !manifest.files.every(({ path }) => isValid(path)))
+  if (!isValid(`${manifest.name}.node`) || !manifest.files.every(({ path }) => isValid(path))) {
     throw new DamagedObject(key, 'contains an invalid file name');
+  }
   return manifest;
 }
 
@@ -266,11 +272,13 @@ export async function downloadSnapshot(
   }
   const load = async ([index, { key, sha256 }]: [number, Chunk]): Promise<number> => {
     const bytes = await archive.get(key);
-    if (hash('sha256', bytes) !== sha256)
+    if (hash('sha256', bytes) !== sha256) {
       throw new DamagedObject(key, 'does not match the hash in its manifest');
+    }
     const is_hole = changedRuns(bytes, 0).length === 0;
-    for (const { path, at, offset, length, is_last } of uses[index] ?? [])
+    for (const { path, at, offset, length, is_last } of uses[index] ?? []) {
       if (is_last || !is_hole) await write(path, bytes.subarray(offset, offset + length), at, is_last);
+    }
     return bytes.length;
   };
   for await (const bytes of prefetch(chunks.entries(), WINDOW, load)) onBytes(bytes);

@@ -55,12 +55,13 @@ export async function latestAmong(archive: Archive, histories: readonly History[
   const left = histories.filter((old) => !histories.some((later) => supersedes(later, old)));
   if (left.length < 2) return left;
   const latest = new Set(left);
-  for (const old of left)
+  for (const old of left) {
     for (const later of histories) {
       if (!latest.has(old) || supersedes(old, later)) continue;
       // A proven copy of a superseded history is as obsolete as that history.
       if (await (left.includes(later) ? outruns : isProvenCopy)(archive, later, old)) latest.delete(old);
     }
+  }
   return [...latest];
 }
 

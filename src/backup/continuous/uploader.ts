@@ -200,8 +200,9 @@ export class Uploader {
     const { first } = await source.state();
     // The snapshot precedes the barrier, so the first segment is never empty.
     const initial = await source.snapshot(0, false);
-    if (initial === undefined && first > 0)
+    if (initial === undefined && first > 0) {
       throw new Error('the log is compacted, but the node has no snapshot');
+    }
     await source.barrier(latest.find((one) => one.timeline === parent)?.end ?? 0);
     const { committed: barrier, time_ms } = await source.state();
     const earlier = parent === undefined ? [] : [...(parent.info?.ancestors ?? []), parent.id];
@@ -228,13 +229,15 @@ export class Uploader {
     if (cursor === undefined) return;
     const { timeline } = cursor;
     const { initial } = cursor;
-    if (initial !== undefined)
+    if (initial !== undefined) {
       await this.putSnapshot(timeline, initial, cursor.next.hash).catch(async (error: unknown) => {
         // The local snapshot is damaged or was deleted, so the next attempt starts from a newer one.
-        if (!(error instanceof StoreError) && (await this.source.snapshot(initial.entry, true)))
+        if (!(error instanceof StoreError) && (await this.source.snapshot(initial.entry, true))) {
           this.#cursor = undefined;
+        }
         throw error;
       });
+    }
     cursor.initial = undefined;
     const { committed } = await this.source.state();
     while (cursor.next.entry < committed) {
@@ -282,8 +285,9 @@ export class Uploader {
     } catch (error) {
       const is_lost =
         error instanceof JournalError && error.code !== 'unreadable' && entry >= (await source.state()).first;
-      if (is_lost && (await source.snapshot(entry, true)))
+      if (is_lost && (await source.snapshot(entry, true))) {
         [this.#cursor, this.#is_damaged] = [undefined, true];
+      }
       throw error;
     }
   }
@@ -303,8 +307,9 @@ function limitAttachments(batch: LoggedLines): { lines: readonly string[]; attac
   for (const attachment of attachmentsIn(batch)) {
     attachments.push(attachment);
     bytes += attachmentBytes(attachment.name);
-    if (bytes >= SEGMENT_ATTACHMENT_BYTES)
+    if (bytes >= SEGMENT_ATTACHMENT_BYTES) {
       return { lines: batch.lines.slice(0, attachment.entry + 1 - batch.first), attachments };
+    }
   }
   return { lines: batch.lines, attachments };
 }

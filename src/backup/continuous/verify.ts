@@ -49,23 +49,27 @@ export async function verify(
       logBytes(history, base.entry, end) +
       segmentBytes(history, base.entry, end);
     const lacking = bytes * (has_program ? REPLAY_COPIES : 1) - spareBytes(directory);
-    if (lacking > 0)
+    if (lacking > 0) {
       throw new Error(`${directory} needs ${Math.ceil(lacking / 2 ** 20)} MiB more free space`);
+    }
     const copy = join(directory, 'backup');
     await download(archive, copy, { history, end, bases: [base] });
     const backup = await readRecoverySource(copy);
     await backup.close();
-    if (backup.state.learner.committed !== end)
+    if (backup.state.learner.committed !== end) {
       throw new DamagedObject(base.key ?? history.name, `does not restore all entries below ${end}`);
+    }
     const saved = has_program ? await replay(copy, join(directory, 'replay')) : undefined;
-    if (saved !== undefined && expected !== undefined && !(await isSameState(saved, expected)))
+    if (saved !== undefined && expected !== undefined && !(await isSameState(saved, expected))) {
       throw new DamagedObject(next?.key ?? '', 'differs from the result of replaying the log');
+    }
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
   if (next === undefined) return;
-  for await (const batch of readLog(archive, history, next, history.end))
+  for await (const batch of readLog(archive, history, next, history.end)) {
     await checkAttachments(archive, history.timeline.id, attachmentsIn(batch));
+  }
 }
 
 /** Replays a managed program's backup in another process. Resolves to the snapshot of the result. */
@@ -80,8 +84,9 @@ async function replay(backup: string, directory: string): Promise<string> {
   let failure: string | undefined;
   child.on('message', (text: string) => (failure = text));
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null];
-  if (code !== 0)
+  if (code !== 0) {
     throw new Error(failure ?? `cannot replay the log: the process ended with ${signal ?? code}`);
+  }
   return snapshot;
 }
 

@@ -93,11 +93,14 @@ export function backupOptions(
     return {};
   }
   const url = storeUrl(backupTo, '--backup-to');
-  for (const path of url.startsWith(sep) ? [data_dir, ...(flags.keep ?? [])] : [])
-    if ((resolveLinks(url) + sep).startsWith(resolveLinks(path) + sep))
+  for (const path of url.startsWith(sep) ? [data_dir, ...(flags.keep ?? [])] : []) {
+    if ((resolveLinks(url) + sep).startsWith(resolveLinks(path) + sep)) {
       throw new OptionError(`--backup-to: ${url} is inside ${path}. Choose a directory on another disk`);
-  if (backupPing !== undefined && !(/^https?:\/\//.test(backupPing) && URL.canParse(backupPing)))
+    }
+  }
+  if (backupPing !== undefined && !(/^https?:\/\//.test(backupPing) && URL.canParse(backupPing))) {
     throw new OptionError('--backup-ping: expected an http:// or https:// URL');
+  }
   return {
     backup: {
       url,

@@ -102,21 +102,24 @@ function positiveInteger(flag: string): (text: string) => number {
 }
 
 function addPath(before: readonly string[], file: string): readonly string[] {
-  if (before.some((one) => resolveLinks(one) === resolveLinks(file)))
+  if (before.some((one) => resolveLinks(one) === resolveLinks(file))) {
     throw new OptionError(`--keep: ${file} is listed twice`);
+  }
   return [...before, file];
 }
 
 /** Parses a value such as `0.0.0.0:8090=8000`. The host defaults to the loopback address. */
 function readFront(text: string): ProxyPorts {
   const [, outer = '', port = ''] = /^(.*)=([1-9][0-9]{0,4})$/.exec(text) ?? [];
-  if (Number(port) < 1 || Number(port) > MAX_PORT)
+  if (Number(port) < 1 || Number(port) > MAX_PORT) {
     throw new OptionError(`--front: "${text}" is not HOST:PORT=PORT, such as 0.0.0.0:8090=8000`);
+  }
   const listen = parseAddress(/^\d+$/.test(outer) ? `127.0.0.1:${outer}` : outer, '--front');
-  if (listen.port === port)
+  if (listen.port === port) {
     throw new OptionError(
       `--front: ${text} uses port ${port} twice; the proxy and the program need different ports`,
     );
+  }
   return { listen, port: Number(port) };
 }
 
@@ -132,17 +135,19 @@ export function checkKeepFlags(
     .filter(([, value]) => value === undefined)
     .map(([flag]) => flag);
   if (missing.length === 3) return;
-  if (missing.length > 0)
+  if (missing.length > 0) {
     throw new OptionError(
       `${missing.join(' and ')}: missing; replicating a program requires --run, --keep and --front`,
     );
+  }
   const { databases, directory } = classifyKeepPaths(keep ?? []);
   const invalid = directory && whyInvalidPatterns(flags.keepIgnore ?? [], !databases.includes(directory));
   if (invalid) throw new OptionError(invalid);
   const others = { '--app': app, '--http-requests': httpRequests, '--call': call, '--call-once': callOnce };
   const [other] = Object.entries(others).find(([, value]) => value !== undefined) ?? [];
-  if (other !== undefined)
+  if (other !== undefined) {
     throw new OptionError(`${other}: cannot be combined with --run "${run}"; use a separate cluster`);
+  }
 }
 
 /** Returns the options that run the replica process as the node's application. */

@@ -58,8 +58,9 @@ export function checkPaths(command: Command): string[] {
     // A replica need not have the database file.
     const is_in_use =
       label === '--keep' && mistakeIn(dirname(path)) === mistake && isAccessible(dirname(path));
-    if (!is_in_use && !isAccessible(path))
+    if (!is_in_use && !isAccessible(path)) {
       throw new OptionError(`${text}. To use the name literally, start it with "./"`);
+    }
     warnings.push(`${text}. It is used literally, because a local path of that name exists`);
   }
   return warnings;

@@ -164,11 +164,12 @@ function optionOf(sets: string, flag: NodeFlag<unknown>): Option {
   const option = new Option(`--${name} ${value}`.trimEnd(), help);
   if (choices !== undefined) option.choices(choices.map(String));
   if (parse !== undefined) option.argParser(parse);
-  if (is_repeated)
+  if (is_repeated) {
     option.argParser((text, before?: readonly string[]) => {
       check?.(text);
       return [...(before ?? []), text];
     });
+  }
   return name === 'key' ? option.env(KEY_VARIABLE) : option;
 }
 

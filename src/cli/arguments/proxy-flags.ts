@@ -57,26 +57,29 @@ export function addProxyFlags(command: Command): Command {
 function parseMode(text: string): ModeFlag {
   const [, port, name] = /^(?:(\d{1,5})=)?(.*)$/s.exec(text) ?? [];
   const mode = PROXY_MODES.find((known) => known === name);
-  if (mode === undefined)
+  if (mode === undefined) {
     throw new OptionError(
       `--front-mode: "${text}" is not a mode. Use one of ${PROXY_MODES.join(', ')}, or PORT=MODE, such as 8000=http`,
     );
+  }
   return { port: port === undefined ? undefined : Number(port), mode };
 }
 
 function parseTrusted(text: string): Subnet {
   const subnet = parseSubnet(text);
-  if (subnet === undefined)
+  if (subnet === undefined) {
     throw new OptionError(
       `--front-trust: "${text}" is not an IP address or network, such as 10.0.0.5 or 10.0.0.0/24`,
     );
+  }
   return subnet;
 }
 
 function milliseconds(flag: string, max_ms: number): (text: string) => number {
   return (text) => {
-    if (!/^[1-9]\d*$/.test(text) || Number(text) > max_ms)
+    if (!/^[1-9]\d*$/.test(text) || Number(text) > max_ms) {
       throw new OptionError(`${flag}: "${text}" is not an integer from 1 to ${max_ms}`);
+    }
     return Number(text);
   };
 }
@@ -85,23 +88,28 @@ function milliseconds(flag: string, max_ms: number): (text: string) => number {
 export function checkProxyFlags(flags: ProxyFlags): void {
   const { front, frontMode = [], frontTrust, frontAcceptProxy } = flags;
   const [given] = proxyArguments(flags);
-  if (front === undefined && given !== undefined)
+  if (front === undefined && given !== undefined) {
     throw new OptionError(`${given}: requires --run, --keep and --front`);
+  }
   const ports = front?.map(({ port }) => port) ?? [];
   for (const [i, { port }] of frontMode.entries()) {
-    if (port !== undefined && !ports.includes(port))
+    if (port !== undefined && !ports.includes(port)) {
       throw new OptionError(
         `--front-mode: ${port} is not a port of the program. Use the port after "=" in --front: ${ports.join(', ')}`,
       );
-    if (frontMode.findIndex((other) => other.port === port) < i)
+    }
+    if (frontMode.findIndex((other) => other.port === port) < i) {
       throw new OptionError(`--front-mode: two modes are given for ${port ?? 'all ports'}; remove one`);
+    }
   }
-  if (frontAcceptProxy && frontTrust === undefined)
+  if (frontAcceptProxy && frontTrust === undefined) {
     throw new OptionError(
       '--front-accept-proxy: requires --front-trust with the addresses of the load balancers',
     );
-  if (frontTrust !== undefined && !frontAcceptProxy && !proxySettings(flags).modes.includes('http'))
+  }
+  if (frontTrust !== undefined && !frontAcceptProxy && !proxySettings(flags).modes.includes('http')) {
     throw new OptionError('--front-trust: has no effect without --front-mode http or --front-accept-proxy');
+  }
 }
 
 export function proxySettings(flags: ProxyFlags): ProxySettings {

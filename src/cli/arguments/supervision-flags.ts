@@ -93,14 +93,16 @@ function webUrl(text: string): URL | undefined {
 function readHealthUrl(text: string): string {
   if (text.startsWith('/')) return text;
   const url = webUrl(text);
-  if (url === undefined || url.username !== '')
+  if (url === undefined || url.username !== '') {
     throw new OptionError(
       `--health-url: "${text}" is not a path or URL such as /healthz or http://127.0.0.1:8000/healthz`,
     );
-  if (!LOOPBACK.test(url.hostname))
+  }
+  if (!LOOPBACK.test(url.hostname)) {
     throw new OptionError(
       `--health-url: the check must reach the program on this machine, not ${url.hostname}. Use the path ${url.pathname}, and --health-host if the program needs that name`,
     );
+  }
   return text;
 }
 
@@ -137,19 +139,23 @@ export function checkSupervisionFlags(flags: Flags): void {
   const { run, front, healthUrl, healthHost, healthCommand } = flags;
   const names = given(flags).map(([name]) => name);
   if (run === undefined && names[0] !== undefined) throw new OptionError(`${names[0]}: requires --run`);
-  if (healthUrl !== undefined && healthCommand !== undefined)
+  if (healthUrl !== undefined && healthCommand !== undefined) {
     throw new OptionError('--health-command: cannot be combined with --health-url; use one health check');
-  if (healthHost !== undefined && healthUrl === undefined)
+  }
+  if (healthHost !== undefined && healthUrl === undefined) {
     throw new OptionError('--health-host: requires --health-url');
+  }
   const setting = names.find((name) => name.startsWith('--health-'));
-  if (setting !== undefined && (healthUrl ?? healthCommand) === undefined)
+  if (setting !== undefined && (healthUrl ?? healthCommand) === undefined) {
     throw new OptionError(`${setting}: requires --health-url or --health-command`);
+  }
   const { port } = httpCheck(flags) ?? {};
   const proxy = front?.find(({ listen }) => Number(listen.port) === port);
-  if (proxy !== undefined)
+  if (proxy !== undefined) {
     throw new OptionError(
       `--health-url: port ${port} is the proxy, which admits no request until the check passes. Use the program's port, ${proxy.port}`,
     );
+  }
 }
 
 function httpCheck(

@@ -16,8 +16,9 @@ export function readDuration(text: string): number | undefined {
   const lower = text.trim().toLowerCase();
   if (lower === '' || lower.replace(part, '') !== '') return undefined;
   let ms = 0;
-  for (const [, count, unit = ''] of lower.matchAll(part))
+  for (const [, count, unit = ''] of lower.matchAll(part)) {
     ms += Number(count) * (UNITS.find(([name]) => name.test(unit))?.[1] ?? NaN);
+  }
   return Number.isNaN(ms) ? undefined : Math.round(ms);
 }
 
@@ -43,10 +44,11 @@ export function parseTime(text: string, now_ms = Date.now()): number {
           ? absoluteTime(lower, now_ms)
           : now_ms - (readDuration(relative) ?? NaN);
   if (!(time_ms >= 0)) throw new OptionError(FORMS);
-  if (time_ms > now_ms)
+  if (time_ms > now_ms) {
     throw new OptionError(
       `--at: ${new Date(time_ms).toISOString()} is in the future. Omit --at to restore the latest state`,
     );
+  }
   return time_ms;
 }
 
@@ -80,9 +82,10 @@ function absoluteTime(text: string, now_ms: number): number {
   if (Number.isNaN(wall_ms) || new Date(wall_ms).toISOString() !== wall) return NaN;
   const candidates = [-86_400_000, 86_400_000].map((shift) => wall_ms - offsetAt(wall_ms + shift));
   const [time_ms, other] = new Set(candidates.filter((ms) => ms + offsetAt(ms) === wall_ms));
-  if (time_ms === undefined || other !== undefined)
+  if (time_ms === undefined || other !== undefined) {
     throw new OptionError(
       `--at: this local time ${time_ms === undefined ? 'does not exist' : 'occurs twice'} because of daylight saving time. Add an offset such as +01:00`,
     );
+  }
   return time_ms;
 }

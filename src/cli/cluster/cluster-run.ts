@@ -111,8 +111,9 @@ export class Cluster {
   }
 
   #onReport(node: ClusterNode, report: NodeReport): void {
-    if (report.report === 'progress')
+    if (report.report === 'progress') {
       return this.#options.onProgress(node.plan, report.progress ?? undefined);
+    }
     if (this.#is_stopping) return;
     if (report.report === 'leader') this.#onLeader(node, report.leader);
     this.#explain();
@@ -135,8 +136,9 @@ export class Cluster {
     if (this.#has_explained || this.#is_stopping || address === undefined || !are_ready) return;
     this.#has_explained = true;
     const { announce, plans, endpoints } = this.#options;
-    for (const line of nextSteps(plans, { address, pid: this.#nodeAt(address)?.pid }, endpoints))
+    for (const line of nextSteps(plans, { address, pid: this.#nodeAt(address)?.pid }, endpoints)) {
       announce(line);
+    }
   }
 
   #nodeAt(address: string): ClusterNode | undefined {
@@ -175,8 +177,9 @@ export class Cluster {
       return this.stop(Exit.Failed);
     }
     if (restart && end.code !== 0 && !isPermanent(end.code)) return this.#restartLater(member, end);
-    if (end.code !== Exit.Refused)
+    if (end.code !== Exit.Refused) {
       announce(`To restart it, run in another terminal:\n  ${manualStartCommand(args)}`);
+    }
   }
 
   #restartLater(member: Member, { uptime_ms, had_started }: NodeExit): void {

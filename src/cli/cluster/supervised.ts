@@ -25,8 +25,9 @@ export function reportToCluster(report: NodeReport): void {
 export function asReport(message: unknown): NodeReport | undefined {
   if (typeof message !== 'object' || message === null || !('report' in message)) return undefined;
   if (message.report === 'started') return { report: 'started' };
-  if (message.report === 'progress' && 'progress' in message)
+  if (message.report === 'progress' && 'progress' in message) {
     return { report: 'progress', progress: message.progress as Progress | null };
+  }
   if (message.report !== 'leader' || !('leader' in message)) return undefined;
   const { leader } = message;
   return typeof leader === 'string' || leader === null ? { report: 'leader', leader } : undefined;

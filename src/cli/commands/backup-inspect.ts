@@ -25,8 +25,9 @@ const ORIGINS = {
 export async function listBackup(url: string, flags: SourceFlags): Promise<void> {
   const archive = await openArchive(url, flags);
   const { timelines, histories, latest } = await readCatalog(archive);
-  if (histories.length === 0 && !timelines.some(hasLostLog))
+  if (histories.length === 0 && !timelines.some(hasLostLog)) {
     throw new CommandFailure(`${archive.store.url} contains no continuous backup`);
+  }
   for (const timeline of timelines) {
     const info = timeline.info;
     const lines = [
@@ -72,10 +73,11 @@ export function checkBackup(url: string, flags: SourceFlags & { readonly app?: s
         log: () => undefined,
       };
       const { compared, first } = await rehearse(options);
-      if (first !== undefined)
+      if (first !== undefined) {
         throw new CommandFailure(
           `two replays differ at entry ${first.entry}: the application is not deterministic`,
         );
+      }
       report(`The application replayed ${compared.toLocaleString('en')} requests.`);
     }
     report(

@@ -48,8 +48,9 @@ export function isOneOffBackup(text: string): boolean {
 
 export function openArchive(text: string, { backupKey }: SourceFlags): Promise<Archive> {
   const url = storeUrl(text, 'the backup');
-  if (!url.startsWith('s3:') && !pathExists(url))
+  if (!url.startsWith('s3:') && !pathExists(url)) {
     throw new CommandFailure(`${text} does not exist; create one with "paxosd backup" or --backup-to`);
+  }
   return Archive.open(url, backupKey, RETRIES);
 }
 
@@ -74,10 +75,11 @@ export async function withBackup<T>(
 ): Promise<T> {
   const at_ms = flags.at === undefined ? undefined : parseTime(flags.at);
   const is_one_off = isOneOffBackup(text);
-  if (is_one_off && (flags.at ?? flags.timeline ?? flags.backupKey) !== undefined)
+  if (is_one_off && (flags.at ?? flags.timeline ?? flags.backupKey) !== undefined) {
     throw new OptionError(
       `--at, --timeline and --backup-key need a continuous backup, but ${text} is a single copy`,
     );
+  }
   const archive = is_one_off ? undefined : await openArchive(text, flags);
   await mkdir(parent, { recursive: true });
   const scratch = await mkdtemp(join(resolve(parent), SCRATCH_PREFIX));
@@ -92,18 +94,20 @@ export async function withBackup<T>(
     const source = await readRecoverySource(directory, progress, options);
     progress.end();
     try {
-      if (source.identity.is_backup !== true)
+      if (source.identity.is_backup !== true) {
         throw new CommandFailure(`${text} is a data directory, not a backup; see "paxosd recover --help"`);
+      }
       return await use({ source, point, scratch, progress });
     } finally {
       await closeSource(source);
     }
   } finally {
     progress.stop();
-    if (!tryRemove(scratch))
+    if (!tryRemove(scratch)) {
       standardError.write(
         `paxosd: cannot remove the temporary directory ${scratch}. Check the disk, and delete it\n`,
       );
+    }
     cancelCleanup();
   }
 }
@@ -129,19 +133,22 @@ async function fetchInto(
   const point = await chooseRestorePoint(archive, catalog, { at_ms, name });
   const { history, end, last_ms, is_ambiguous } = point;
   report(`Using timeline ${history.name} up to ${utcText(last_ms)}.`);
-  if (is_ambiguous === true)
+  if (is_ambiguous === true) {
     report(
       "Warning: the cluster's clock was corrected, and passed this time more than once. Check the restored data.",
     );
-  if (!isComplete(history))
+  }
+  if (!isComplete(history)) {
     report('Warning: the first upload of this timeline did not finish, so it lacks writes.');
+  }
   const { ancestors = [] } = history.timeline.info ?? {};
   const isUnrelated = ({ id }: { readonly id: string }): boolean =>
     id < history.timeline.id && !ancestors.includes(id);
-  if (name === undefined && catalog.histories.some(({ timeline }) => isUnrelated(timeline)))
+  if (name === undefined && catalog.histories.some(({ timeline }) => isUnrelated(timeline))) {
     report(
       'The backup also has earlier timelines that this one does not continue; see "paxosd backup --list".',
     );
+  }
   await download(archive, directory, {
     history,
     end,

@@ -80,12 +80,14 @@ export function addBackup(program: Command): void {
     .addHelpText('after', EXAMPLES);
   addAs(backup).action(async (directory: string, flags: BackupFlags) => {
     if (flags.list) return listBackup(directory, flags);
-    if (flags.check)
+    if (flags.check) {
       return isOneOffBackup(directory) ? print(await checked(directory)) : checkBackup(directory, flags);
-    if (directory.includes('://') || (flags.backupKey ?? flags.timeline ?? flags.app) !== undefined)
+    }
+    if (directory.includes('://') || (flags.backupKey ?? flags.timeline ?? flags.app) !== undefined) {
       throw new OptionError(
         'this command makes one unencrypted copy in a directory. For a continuous backup, start the nodes with --backup-to',
       );
+    }
     const source = await sourceAt(flags, await readCredentials(flags.as));
     const entries = await withProgress((progress) =>
       takeBackup(source, directory, progress, (text) => standardError.write(`paxosd: ${text}\n`)),
@@ -105,8 +107,9 @@ async function checked(directory: string): Promise<string> {
     return source;
   });
   const { state, identity } = copy;
-  if (identity.is_backup !== true)
+  if (identity.is_backup !== true) {
     throw new CommandFailure(`${directory} is a valid data directory, but not a backup`);
+  }
   const fault = startWarning(copy);
   if (fault !== undefined) throw new CommandFailure(fault);
   const entries = state.learner.committed.toLocaleString('en');
@@ -125,10 +128,11 @@ async function sourceAt(
   const { own, newest, why } = await leadersLog(node, timeout_ms, credentials);
   if (newest === undefined && acceptLoss !== own.committed) throw new CommandFailure(lossWarning(own, why));
   const membership = readMembership(own.membership);
-  if (membership === undefined)
+  if (membership === undefined) {
     throw new CommandFailure(
       `${formatAddress(node)} returned a membership in an unknown format; run the backup with that node's release`,
     );
+  }
   return {
     node,
     credentials,
@@ -166,8 +170,9 @@ async function leadersLog(
     if (own.leader !== null) {
       const leader = parseAddress(own.leader, 'the leader');
       try {
-        if (await leads(leader, timeout_ms, credentials))
+        if (await leads(leader, timeout_ms, credentials)) {
           return { own, newest: await logOf(leader, timeout_ms, credentials), why: '' };
+        }
         why = `${own.leader} is not a leader with a reachable majority`;
       } catch (error) {
         why = `the leader does not respond (${error instanceof Error ? error.message : String(error)})`;

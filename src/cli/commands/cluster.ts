@@ -83,10 +83,11 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
   checkKeepFlags(flags);
   const plans = planNodes(flags);
   if (flags.key !== undefined && !isAccessible(flags.key)) {
-    if (plans.some(({ directory }) => needsKey(directory)))
+    if (plans.some(({ directory }) => needsKey(directory))) {
       throw new OptionError(
         `--key: ${flags.key} does not exist, but these nodes already use a key; specify the existing key file`,
       );
+    }
     await makeKeyFile(flags.key);
     print(`Created the cluster key: ${flags.key}\n`);
   }

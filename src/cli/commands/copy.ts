@@ -36,10 +36,11 @@ export function addCopy(program: Command): void {
     .action(async (database: string, file: string, { allowStale }: { readonly allowStale?: true }) => {
       const warn = (text: string): void => standardError.write(`paxosd: warning: ${text}\n`);
       const { bytes, doubt } = await copyDatabase(database, file, allowStale === true, warn);
-      if (doubt !== undefined)
+      if (doubt !== undefined) {
         warn(
           `${database} may be stale: ${doubt}. The copy lacks any writes that another node has accepted since, and one from a replica may be corrupt`,
         );
+      }
       print(`copied ${database} to ${file}: ${sizeText(bytes)}\n`);
     });
 }
@@ -51,18 +52,21 @@ export async function copyDatabase(
   allows_stale: boolean,
   warn?: (text: string) => void,
 ): Promise<{ readonly bytes: number; readonly doubt: string | undefined }> {
-  if (isDirectory(database))
+  if (isDirectory(database)) {
     throw new CommandFailure(
       `cannot copy ${database}: it is a directory. Run "paxosd backup", and extract the directory with "paxosd restore"`,
     );
+  }
   const freshness = await freshnessOf(database);
-  if (freshness.type === 'replica')
+  if (freshness.type === 'replica') {
     throw new CommandFailure(`cannot copy ${database}: this machine is a replica. ${ON_PRIMARY}`);
+  }
   const doubt = freshness.type === 'current' ? undefined : freshness.reason;
-  if (doubt !== undefined && !allows_stale)
+  if (doubt !== undefined && !allows_stale) {
     throw new CommandFailure(
       `cannot copy ${database}: ${doubt}, so the file may be stale. ${ON_PRIMARY}, or add --allow-stale`,
     );
+  }
   // After its epoch, a node overwrites the files in a replicated directory regardless of SQLite's locks.
   const requireSameEpoch = async (): Promise<void> => {
     if (isDeepStrictEqual(await freshnessOf(database), freshness)) return;

@@ -74,11 +74,12 @@ function sendDone(node: Address, timeout_ms: number, credentials: Credentials | 
     socket.once('error', (error) => {
       // A node that exits while the message is in flight may reset the connection.
       if (has_connected) finish({ ok: true });
-      else
+      else {
         fail(
           credentials?.explain(error) ??
             `cannot connect (${reasonOf(error)}); check that the node is running and that this is its client address`,
         );
+      }
     });
     const input = new MessageReader({ max_line_bytes: MAX_LINE_BYTES });
     const check = (): void => {

@@ -161,10 +161,12 @@ async function connectTo(data_dir: string): Promise<Socket> {
 
 function whyUnreachable(data_dir: string, error: unknown): string {
   if (hasCode(error, 'EACCES')) return `no access to ${data_dir}. Run this as the node's user or as root`;
-  if (!isAccessible(join(data_dir, 'identity.json')))
+  if (!isAccessible(join(data_dir, 'identity.json'))) {
     return `${data_dir} is not a data directory. Use the --data-dir of the node on this machine`;
-  if (hasCode(error, 'ENOENT') || hasCode(error, 'ECONNREFUSED'))
+  }
+  if (hasCode(error, 'ENOENT') || hasCode(error, 'ECONNREFUSED')) {
     return `no node is running a program from ${data_dir}. Start the node with --run, --keep and --front`;
+  }
   return `cannot connect to the node of ${data_dir}: ${describeError(error)}`;
 }
 

@@ -77,8 +77,9 @@ export function explainHttp(
   credentials: Credentials | undefined,
 ): string {
   if (!(error instanceof Error)) return String(error);
-  if (error instanceof Refusal)
+  if (error instanceof Refusal) {
     return `refused: ${error.message}${credentials === undefined ? '; specify a credentials file: --as FILE' : ''}`;
+  }
   const about_keys = credentials?.explain(error);
   if (about_keys !== undefined) return about_keys;
   if (error.name === 'AbortError' || error.name === 'TimeoutError') {

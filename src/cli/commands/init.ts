@@ -99,24 +99,27 @@ async function found(flags: InitFlags, listen: Address): Promise<void> {
 /** Creates the only member of a new cluster, which the others then join. */
 async function bootstrap(flags: InitFlags): Promise<void> {
   const { dataDir, key } = flags;
-  if (flags.join === undefined && flags.listen === undefined)
+  if (flags.join === undefined && flags.listen === undefined) {
     throw new OptionError(
       "--bootstrap: requires --listen, or a --join list that includes this machine's address",
     );
+  }
   const { self, listen, others } = await requireOwnAddress(flags);
   // Otherwise the same command on each machine would create several clusters behind one load balancer.
   const [first] = flags.join ?? [];
-  if (first !== undefined && others.includes(first))
+  if (first !== undefined && others.includes(first)) {
     throw new OptionError(
       `--bootstrap: only the first node of the --join list, ${formatAddress(first)}, creates the cluster, and this is ` +
         `${formatAddress(self)}. Run "paxosd start" here, or reorder the list on all machines`,
     );
+  }
   const [running] = await runningNodes(others);
-  if (running !== undefined)
+  if (running !== undefined) {
     throw new CommandFailure(
       `cannot create a cluster: a node already runs at ${formatAddress(running)}. ` +
         'Run "paxosd start" with --join to add this machine to that cluster',
     );
+  }
   await requireInitialisable(dataDir);
   const is_new_key = key !== undefined && !isAccessible(key);
   if (key !== undefined) await (is_new_key ? makeKeyFile(key) : readKeyring(key));
@@ -173,8 +176,9 @@ function nextSteps(
   const secured = key === undefined ? [] : ['--key', key];
   const settings = config === undefined ? ['--data-dir', dataDir, ...secured] : ['--config', config];
   const start = [...ownCommand(), 'start', ...settings];
-  if (key === undefined && insecure === undefined && !isLoopback(listen))
+  if (key === undefined && insecure === undefined && !isLoopback(listen)) {
     standardError.write(`paxosd: ${noKeyWarning(address)}\n`);
+  }
   return (
     `${dataDir} is now the data directory of node ${formatAddress(address)} in ${cluster}.\n` +
     note +

@@ -72,8 +72,9 @@ export async function joinCluster(flags: JoinFlags, log: Log): Promise<void> {
     }
     refusals = attempt.is_refusal ? refusals + 1 : 0;
     if (refusals >= MAX_REFUSALS) throw failure(attempt.waiting);
-    if (attempt.waiting !== reported)
+    if (attempt.waiting !== reported) {
       log('warn', 'join-waits', asTyped(`waiting to join: ${attempt.waiting}`, undefined));
+    }
     reported = attempt.waiting;
     await pause(RETRY_MS);
   }
@@ -94,11 +95,12 @@ async function tryJoin(
   credentials: Credentials | undefined,
 ): Promise<{ readonly id: number } | JoinFailure> {
   const name = formatAddress(self);
-  if (others.length === 0)
+  if (others.length === 0) {
     throw new OptionError(
       `--join: ${name} is this node's own address. Name a running member, or set --listen if that member is on ` +
         'this machine. To create a cluster, run "paxosd init --bootstrap" first',
     );
+  }
   const found = await findCluster(others, credentials);
   if ('waiting' in found) return found;
   // A member that is added but cannot start would block all other membership changes.
@@ -110,11 +112,13 @@ async function tryJoin(
   const invited = await request(`join ${name}`);
   if (invited.ok) return { id: await acceptInvitation(dataDir, { self, listen }, invited.value) };
   if (!invited.error.startsWith('change-refused')) return { waiting: invited.error };
-  if (found.list.members.findLast(({ address }) => address === name)?.role === 'voter')
+  if (found.list.members.findLast(({ address }) => address === name)?.role === 'voter') {
     throw failure(`${dataDir} is empty, so check that its disk is mounted: ${withoutCode(invited.error)}`);
+  }
   const added = await request(`add ${name}${learner ? ' learner' : ''}`);
-  if (!added.ok && added.error.startsWith('not-allowed'))
+  if (!added.ok && added.error.startsWith('not-allowed')) {
     throw failure(`without a cluster key, a node cannot add itself: ${withoutCode(invited.error)}`);
+  }
   const result = added.ok ? await request(`join ${name}`) : added;
   if (result.ok) return { id: await acceptInvitation(dataDir, { self, listen }, result.value) };
   const is_refusal = result.error.startsWith('change-refused') && found.list.change === null;
@@ -141,8 +145,9 @@ async function findCluster(
   const members = responses.flatMap((response) =>
     response.ok ? [{ node: response.node, list: JSON.parse(response.value) as MemberList }] : [],
   );
-  if (members.length > 0)
+  if (members.length > 0) {
     return members.find(({ list }) => list.leader !== null) ?? { waiting: 'the cluster has no leader' };
+  }
   const [running] = await runningNodes(nodes);
   if (running !== undefined) {
     const waiting = `the node at ${formatAddress(running)} rejects this node; all members need the same --key file`;

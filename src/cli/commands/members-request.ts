@@ -89,12 +89,13 @@ async function requestVia(
       const error = `${formatAddress(target)}: ${answer.failure}`;
       return { ok: false, error, ...(answer.is_absent === true && target === node && { is_absent: true }) };
     }
-    if (answer.type === MessageType.Error)
+    if (answer.type === MessageType.Error) {
       return {
         ok: false,
         error: advise(printable(answer.error, MAX_REFUSAL_LENGTH), credentials),
         is_refused: true,
       };
+    }
     if (answer.type === MessageType.ClientRedirect && answer.leaderport !== '') {
       target = { address: answer.leaderaddress, port: answer.leaderport };
       continue;

@@ -78,9 +78,9 @@ export function addMembers(program: Command): void {
         if (text !== shown) print(shown === '' ? text : `\n${text}`);
         await printed();
         shown = text;
-      } else if (list !== undefined && (!wait || (list.change ?? null) === null))
+      } else if (list !== undefined && (!wait || (list.change ?? null) === null)) {
         return print(json ? `${JSON.stringify(list, undefined, 2)}\n` : text);
-      else if (list !== undefined && performance.now() - began_ms > REPORT_AFTER_MS) {
+      } else if (list !== undefined && performance.now() - began_ms > REPORT_AFTER_MS) {
         const why = waitingFor(list);
         if (why !== shown) standardError.write(`paxosd: ${asTyped(why, as)}\n`);
         shown = why;

@@ -39,8 +39,9 @@ export async function createMember(
       restoreIfEmpty,
     );
     const nodes = list(running.map(formatAddress));
-    if (running.length > 0)
+    if (running.length > 0) {
       throw new CommandFailure(restoreIfEmpty ? stillRunning(nodes) : splitWarning(listen, nodes));
+    }
   }
   const has_key = key !== undefined || sources.some(({ directory }) => needsKey(directory));
   return rebuild(sources, listen, dataDir, has_key, await readNote?.(), progress);

@@ -57,22 +57,25 @@ export async function ownAddress(flags: AddressFlags, network = SYSTEM): Promise
     .filter(({ at, hosts }) => hosts.some(isLocal) && (listen === undefined || listen.port === at.port))
     .map(({ at }) => at);
   const [self] = local;
-  if (local.length > 1)
+  if (local.length > 1) {
     throw new OptionError(
       `--join: ${local.map(formatAddress).join(' and ')} are all on this machine; select this node's address with --listen`,
     );
+  }
   if (self !== undefined) return { self, listen: listen ?? self, others: join.filter((at) => at !== self) };
   // An unresolved name may be this machine's, which must then be advertised instead of an IP address.
   const unknown = entries.find(({ hosts }) => hosts.length === 0);
-  if (unknown !== undefined)
+  if (unknown !== undefined) {
     return `cannot resolve ${unknown.at.address}, which may be this machine; if it is not, set --listen or --address`;
-  for (const { at, hosts } of entries)
+  }
+  for (const { at, hosts } of entries) {
     for (const host of hosts) {
       const source = await network.sourceFor(host);
       if (source === undefined || isLinkLocal(source)) continue;
       const routed = { address: source, port: listen?.port ?? at.port };
       return { self: routed, listen: listen ?? routed, others: join };
     }
+  }
   return `there is no route to ${join.map(formatAddress).join(', ')}`;
 }
 

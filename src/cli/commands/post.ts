@@ -67,8 +67,9 @@ async function postTo({ url, headers: file, inside }: Service): Promise<Exit> {
   });
   if (outcome === 'again' || outcome === 'unknown') throw new CommandFailure(status);
   if (outcome === 'refused') standardError.write(`paxosd: refused: ${status}\n`);
-  if (answer === undefined)
+  if (answer === undefined) {
     standardError.write('paxosd: response body omitted: it is not UTF-8 or exceeds 1 MiB\n');
+  }
   print(answer ?? '');
   return outcome === 'done' ? Exit.Ok : Exit.Declined;
 }
@@ -91,8 +92,9 @@ async function input(): Promise<Uint8Array> {
   for await (const part of process.stdin as AsyncIterable<Uint8Array>) {
     parts.push(part);
     length += part.length;
-    if (length > MAX_INPUT_BYTES)
+    if (length > MAX_INPUT_BYTES) {
       throw new OptionError('post: standard input exceeds 1 MiB, the maximum size of a log value');
+    }
   }
   return Buffer.concat(parts);
 }

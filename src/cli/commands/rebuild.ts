@@ -88,12 +88,14 @@ export function addRebuilding(program: Command): void {
     );
   recover.requiredOption('--listen <host:port>', 'address of the new member', addressOf('--listen'));
   withFlags(recover, RECOVER_EXAMPLES).action(async (directories: string[], flags: RebuildFlags) => {
-    for (const directory of directories)
+    for (const directory of directories) {
       requireDirectory(directory, 'not a data directory', 'pass the --data-dir of each remaining node');
+    }
     const next_steps = await withSources(directories, (sources, progress) => {
       const recovered = recoverLog(sources);
-      if (!recovered.is_all && flags.acceptLoss !== recovered.known)
+      if (!recovered.is_all && flags.acceptLoss !== recovered.known) {
         throw new CommandFailure(lossWarning(recovered));
+      }
       return make(sources, flags, progress);
     });
     print(next_steps);
@@ -164,8 +166,9 @@ function report(line: string): void {
 
 async function restoreFiles(backup: string, flags: RestoreFlags): Promise<void> {
   const { database = [], directory, listen, dataDir } = flags;
-  if ((listen ?? dataDir) !== undefined || (directory !== undefined && database.length > 0))
+  if ((listen ?? dataDir) !== undefined || (directory !== undefined && database.length > 0)) {
     throw new OptionError('choose one of --database, --directory, or --listen with --data-dir');
+  }
   const targets = directory === undefined ? database : [directory];
   if (directory === undefined) requireAbsent(database);
   else await requireEmptyTarget(directory);
@@ -182,8 +185,9 @@ async function restoreFiles(backup: string, flags: RestoreFlags): Promise<void> 
       return [];
     },
   );
-  for (const path of journals)
+  for (const path of journals) {
     report(`Keep ${path} with its database. SQLite needs it to undo an interrupted transaction.`);
+  }
   report(`Restored ${targets.join(', ')}.`);
 }
 
@@ -209,8 +213,9 @@ function withSources<T>(
   return withProgress(async (progress) => {
     const sources: RecoverySource[] = [];
     try {
-      for (const directory of directories)
+      for (const directory of directories) {
         sources.push(await readRecoverySource(directory, progress, { accepts_incomplete: true }));
+      }
       return await use(sources, progress);
     } finally {
       for (const source of sources) await closeSource(source);
@@ -232,8 +237,9 @@ async function make(
   const secured = had_key || key !== undefined ? ['--key', key ?? UNKNOWN_KEY] : [];
   const settings = config === undefined ? [] : ['--config', config];
   const next = commandLine([...ownCommand(), 'start', ...settings, '--data-dir', dataDir, ...secured]);
-  if (secured.length === 0 && insecure === undefined && !isLoopback(listen))
+  if (secured.length === 0 && insecure === undefined && !isLoopback(listen)) {
     standardError.write(`paxosd: ${noKeyWarning(listen)}\n`);
+  }
   const legend = had_key && key === undefined ? `; ${UNKNOWN_KEY} is the cluster key file` : '';
   const others =
     config === undefined

@@ -27,10 +27,11 @@ interface Replayed {
 
 export async function replayProgram(backup: OpenBackup): Promise<Replayed> {
   const { source, scratch, progress } = backup;
-  if (!hasProgram(backup))
+  if (!hasProgram(backup)) {
     throw new CommandFailure(
       'cannot extract files: this is not the backup of a --keep cluster. Restore it with --data-dir',
     );
+  }
   const replica = await replayReplica(source, scratch, progress.of('replaying the log', 'entries'));
   progress.end();
   const options = {
@@ -46,8 +47,9 @@ export function requireAbsent(targets: readonly string[]): void {
   const taken = targets
     .flatMap((path) => [path, `${path}-wal`, `${path}-journal`])
     .find((path) => pathExists(path));
-  if (taken !== undefined)
+  if (taken !== undefined) {
     throw new CommandFailure(`cannot restore: ${taken} exists. Choose another name, or move it away`);
+  }
 }
 
 /** Writes the databases of a replica, in the order of `--keep`: all or none. Returns the rollback journals among the files. */
@@ -57,18 +59,22 @@ export async function extractDatabases(
 ): Promise<string[]> {
   const { has_files, databases, files: count } = replica.state;
   const files = databases ?? count;
-  if (hasDirectory(replica.state))
+  if (hasDirectory(replica.state)) {
     throw new CommandFailure('cannot restore a single database: the backup has a directory. Use --directory');
-  if (!has_files)
+  }
+  if (!has_files) {
     throw new CommandFailure('cannot restore: the program had no database at that time. Choose a later time');
-  if (files !== targets.length)
+  }
+  if (files !== targets.length) {
     throw new CommandFailure(
       `the backup has ${files} databases. Pass --database once for each, in the order of --keep`,
     );
+  }
   const published: string[] = [];
   try {
-    for (const [number, target] of targets.entries())
+    for (const [number, target] of targets.entries()) {
       await runSliced(extractDatabase(replica.store, number, target, scratch, options, published));
+    }
   } catch (error) {
     throw removePartialOutput(published, error);
   }
@@ -80,10 +86,11 @@ export async function extractDirectory(
   { replica, scratch, options }: Replayed,
   target: string,
 ): Promise<void> {
-  if (!hasDirectory(replica.state))
+  if (!hasDirectory(replica.state)) {
     throw new CommandFailure(
       'cannot restore: the cluster replicated no directory at that time. Use --database, or a later time',
     );
+  }
   await exportReplica(replica, resolve(target), join(scratch, 'tree'), options);
 }
 
@@ -109,8 +116,9 @@ export async function checkDatabases(replayed: Replayed): Promise<string> {
   let checked = 0;
   for (const path of paths) {
     const result = await integrityCheck(path);
-    if (result !== undefined && result !== 'ok')
+    if (result !== undefined && result !== 'ok') {
       throw new CommandFailure(`the restored database ${files.get(path)} fails integrity_check: ${result}`);
+    }
     if (result === 'ok') checked++;
   }
   const skipped =

@@ -27,8 +27,9 @@ export async function runningMembers(
   const isSought = async ({ id, address: text }: MemberStatus): Promise<boolean> => {
     const address = readAddress(text);
     if (address === undefined) return false;
-    if (is_any && members.some((member) => member.id === id && sameAddress(member.address, address)))
+    if (is_any && members.some((member) => member.id === id && sameAddress(member.address, address))) {
       return true;
+    }
     return sameEndpoint(address, listen);
   };
   const conflicts = await Promise.all(others.map((node) => mayList(node, isSought, credentials)));

@@ -65,12 +65,13 @@ export async function prepareBackup(
     log('warn', 'backup-restore', text);
   }
   const catalog = await testStore(archive, retain_ms !== Infinity).catch(refuse);
-  if (key !== undefined)
+  if (key !== undefined) {
     log(
       'info',
       'backup-key',
       `store a copy of ${key_file} on another machine: the backup is unreadable without it`,
     );
+  }
   if (!restores) return;
   const has_backup = (await automaticRestorePoint(archive, catalog)) !== undefined;
   await (has_backup ? restore(flags, archive, key_file, log) : create(flags, log));

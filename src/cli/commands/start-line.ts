@@ -32,8 +32,9 @@ export function sharedStartFlags(command: Command, words: readonly string[]): st
     const flag = has_value && !word.includes('=') ? `${word}=${words[++i]}` : word;
     if (option?.hidden === false && !OWN_FLAGS.has(option.long ?? '')) flags.push(flag);
   }
-  if (command.getOptionValueSource('key') === 'env')
+  if (command.getOptionValueSource('key') === 'env') {
     flags.push(`--key=${String(command.getOptionValue('key'))}`);
+  }
   return flags.join().length > MAX_FLAGS_LENGTH ? undefined : flags;
 }
 
@@ -54,11 +55,12 @@ export function startArguments(flags: readonly string[], { id, address, model }:
   const adapt = (text: string): string => {
     const at = readAddress(/^\d+$/.test(text) ? `127.0.0.1:${text}` : text);
     if (at === undefined) return text;
-    if (is_same_machine)
+    if (is_same_machine) {
       return formatAddress({
         ...at,
         port: String(Number(at.port) + Number(address.port) - Number(model.port)),
       });
+    }
     return at.address === model.address && !isWildcard(at)
       ? formatAddress({ ...at, address: address.address })
       : text;

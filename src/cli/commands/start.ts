@@ -133,10 +133,11 @@ export async function startOptions(flags: StartFlags): Promise<AgentOptions> {
     ...(http !== undefined && { http }),
     ...(http_requests !== undefined && { http_requests }),
   };
-  if (flags.restoreIfEmpty && flags.join !== undefined)
+  if (flags.restoreIfEmpty && flags.join !== undefined) {
     throw new OptionError(
       '--restore-if-empty: cannot be combined with --join, because it creates a single-node cluster',
     );
+  }
   checkOptions(options);
   const managed = {
     '--run': flags.run,

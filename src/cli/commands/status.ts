@@ -52,8 +52,9 @@ export function addStatus(program: Command): void {
     .addHelpText('after', EXAMPLES);
   addAs(status).action(async (targets: readonly Address[], flags: StatusFlags) => {
     const { json, timeoutMs, as } = flags;
-    if (targets.length === 0)
+    if (targets.length === 0) {
       status.error("error: missing required argument 'host:port'", { code: 'commander.missingArgument' });
+    }
     const credentials = await readCredentials(as);
     const answers = await Promise.all(targets.map((target) => fetchStatus(target, timeoutMs, credentials)));
     const names = targets.map(formatAddress);

@@ -26,8 +26,9 @@ export async function addressNode(command: Command, path: string, settings: Node
   if (nodes.length === 0) return;
   if (is_status || command.name() === 'members') {
     if (command.args.length === 0) command.processedArgs[0] = nodes;
-  } else if (command.getOptionValue('ask') === undefined)
+  } else if (command.getOptionValue('ask') === undefined) {
     command.setOptionValueWithSource('ask', nodes, 'config');
+  }
 }
 
 /** Authorizes the command's requests with the file's cluster key, unless it has `--as`. */

@@ -86,15 +86,17 @@ async function parseSettings(text: string, path: string): Promise<Setting[]> {
     if (!isScalar(key)) throw new OptionError(`${where}: expected one "name: value" per line`);
     const name = String(key.value).replace(/^--/, '').replaceAll('_', '-');
     const earlier = settings.find((setting) => setting.name === name);
-    if (earlier !== undefined)
+    if (earlier !== undefined) {
       throw new OptionError(
         `${where}: ${name} is already set at ${earlier.where}; write several values as a list`,
       );
+    }
     const content = resolved(value);
     const values = (isSeq(content) ? content.items : [value]).map((item): Located => {
       const [scalar, where_item] = [resolved(item), isSeq(content) ? whereIs(item) : where];
-      if (!isScalar(scalar))
+      if (!isScalar(scalar)) {
         throw new OptionError(`${where_item}: ${name}: expected a value or a list of values. ${QUOTE}`);
+      }
       const is_null = scalar.type === 'PLAIN' && /^(~|null|)$/i.test(String(scalar.value));
       return checked(name, { text: is_null ? '' : String(scalar.value).trim(), where: where_item });
     });
@@ -108,7 +110,8 @@ function checked(name: string, value: Located): Located {
   const { text, where } = value;
   if (text === '') throw new OptionError(`${where}: ${name} has no value; set one or remove the line`);
   // Typographic quotes. One such character in the bundle would double the memory that its source occupies.
-  if (/^[\u2018\u2019\u201c-\u201e]/.test(text))
+  if (/^[\u2018\u2019\u201c-\u201e]/.test(text)) {
     throw new OptionError(`${where}: ${name}: the value is in typographic quotes; use " or '`);
+  }
   return value;
 }

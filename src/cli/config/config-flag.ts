@@ -93,8 +93,9 @@ function apply(command: Command, settings: readonly ParsedSetting[]): void {
     ({ option, value }) =>
       value !== undefined && command.getOptionValueSource(option.attributeName()) !== 'cli',
   );
-  for (const { option, value } of applied)
+  for (const { option, value } of applied) {
     command.setOptionValueWithSource(option.attributeName(), value, 'config');
+  }
   APPLIED.set(command, applied);
   // Commander has checked for conflicts before the file was read.
   const given = command.options.filter((option) =>
@@ -102,8 +103,9 @@ function apply(command: Command, settings: readonly ParsedSetting[]): void {
   );
   for (const { option, where } of applied) {
     const other = given.find((one) => excludes(one, option) || excludes(option, one));
-    if (other !== undefined)
+    if (other !== undefined) {
       throw new OptionError(`${where}: ${option.name()} cannot be combined with ${other.name()}`);
+    }
   }
 }
 

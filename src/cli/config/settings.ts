@@ -60,14 +60,20 @@ function switchOf(option: Option, setting: Setting): boolean | undefined {
 
 function valueOf(option: Option, { name, where, values, is_list }: Setting): unknown {
   // As in a Compose file, a command may be a list of words.
-  if (is_list && values.length > 0 && option.flags.endsWith('<command>'))
+  if (is_list && values.length > 0 && option.flags.endsWith('<command>')) {
     return parse(option, { text: joinWords(values.map(({ text }) => text)), where }, option.defaultValue);
+  }
   let value: unknown = option.defaultValue;
   for (const [i, item] of values.entries()) {
     value = parse(option, item, value);
     // The parser of a repeatable flag accumulates, and any other discards the earlier values.
-    if (i > 0 && !Array.isArray(value) && isDeepStrictEqual(value, parse(option, item, option.defaultValue)))
+    if (
+      i > 0 &&
+      !Array.isArray(value) &&
+      isDeepStrictEqual(value, parse(option, item, option.defaultValue))
+    ) {
       throw new OptionError(`${item.where}: ${name} takes one value, not a list`);
+    }
   }
   return value;
 }
@@ -86,8 +92,9 @@ function parse(option: Option, { text, where }: Located, before: unknown): unkno
 }
 
 function whyUnknown(name: string, options: readonly Option[]): string {
-  if (COMMAND_LINE_ONLY.has(name))
+  if (COMMAND_LINE_ONLY.has(name)) {
     return `${name} cannot be set in a file; pass --${name} on the command line`;
+  }
   const [nearest] = options
     .map((option) => ({ name: option.name(), edits: editDistance(name.toLowerCase(), option.name()) }))
     .filter(({ edits }) => edits <= MAX_EDITS)

@@ -41,11 +41,12 @@ export function groupHelp(program: Command): void {
     visibleCommands: (command) =>
       arrange(standard.visibleCommands(command), COMMAND_GROUPS, 'Other commands'),
   });
-  for (const command of program.commands.filter((one) => ['start', 'cluster'].includes(one.name())))
+  for (const command of program.commands.filter((one) => ['start', 'cluster'].includes(one.name()))) {
     command.configureHelp({
       groupItems,
       visibleOptions: () => arrange(standard.visibleOptions(command), FLAG_GROUPS, 'Other options'),
     });
+  }
 }
 
 /** Commander orders the groups by the definition of their items. This uses the order of the visible items. */

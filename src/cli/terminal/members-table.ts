@@ -79,8 +79,9 @@ function pairLines({ pair, members }: MemberList): string[] {
 function chances({ members, answering, may_fail }: MemberList): string {
   const voters = members.filter(({ role }) => role === 'voter').length;
   const found = `${answering} of ${voters} voters ${answering === 1 ? 'is reachable' : 'are reachable'}`;
-  if (may_fail > 0)
+  if (may_fail > 0) {
     return `${found}: the cluster tolerates ${may_fail} ${may_fail === 1 ? 'failure' : 'failures'}.`;
+  }
   if (may_fail === 0) return `${found}: the cluster tolerates no failure.`;
   return `${found}: no quorum until ${-may_fail} more ${may_fail === -1 ? 'is' : 'are'} back.`;
 }

@@ -125,8 +125,9 @@ export function linesIn(log: Log): Display {
     end: ({ task, elapsed_ms }) => {
       const is_known = next_ms > LOGGED_AFTER_MS;
       next_ms = LOGGED_AFTER_MS;
-      if (is_known)
+      if (is_known) {
         log('info', task.code ?? 'progress', `${task.what}: ended after ${durationText(elapsed_ms)}`);
+      }
     },
   };
 }

@@ -166,8 +166,9 @@ function appText(app: AppSummary): string {
   const parts: string[] = [app.state];
   if ('pid' in app && app.pid !== undefined) parts.push(`pid ${app.pid}`);
   if ('restarts' in app && app.restarts > 0) parts.push(`restarted ${app.restarts} times`);
-  if ('failing_entry' in app && app.failing_entry !== null)
+  if ('failing_entry' in app && app.failing_entry !== null) {
     parts.push(`crashes at entry ${app.failing_entry}`);
+  }
   if ('hanging_entry' in app && app.hanging_entry !== null) parts.push(`hangs at entry ${app.hanging_entry}`);
   if ('differs_at' in app) parts.push(`differs at entry ${app.differs_at}`);
   return parts.join(', ');

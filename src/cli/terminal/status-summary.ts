@@ -66,8 +66,9 @@ function roleOf({ id, role, leads, witness, demoted }: MemberView, { kept }: Sho
 
 function stateOf({ presence, last_heard_ms_ago, behind, keeps_up, report }: MemberView): string {
   if (presence === 'refused') return 'rejected';
-  if (presence !== 'here')
+  if (presence !== 'here') {
     return last_heard_ms_ago === null ? 'never seen' : `unreachable for ${span(last_heard_ms_ago)}`;
+  }
   if (behind !== null && !keeps_up) return 'catching up';
   if (report === null) return 'reachable';
   return report.ready ? 'ready' : 'not ready';

@@ -48,12 +48,14 @@ export function taskOf({ snapshots, entries, app, kept }: CatchUpStatus): Task |
   }
   const least = kept ? LEAST_KEPT_ENTRIES : LEAST_ENTRIES;
   const { chosen, known_chosen_elsewhere: known } = entries;
-  if (known - chosen >= least)
+  if (known - chosen >= least) {
     return { what: 'catching up with the log', unit: 'entries', done: chosen, total: known };
+  }
   if (!('command' in app)) return undefined;
   const { busy, state_bytes, done, replay_to } = app;
-  if (busy === 'loading')
+  if (busy === 'loading') {
     return { what: 'loading the application snapshot', unit: 'bytes', total: state_bytes };
+  }
   if (done === null || replay_to === undefined || replay_to - done < least) return undefined;
   return { what: 'replaying the log to the application', unit: 'entries', done, total: replay_to };
 }

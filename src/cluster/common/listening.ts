@@ -52,13 +52,14 @@ export async function resolveListenAddress(
   const wanted = listen ?? identity.listen ?? identity.self;
   try {
     const found = await numericAddress(wanted, lookup, reachabilityScore(identity));
-    if (isLoopback(found) && !isLoopback(wanted))
+    if (isLoopback(found) && !isLoopback(wanted)) {
       log?.(
         'warn',
         'own-name',
         `${wanted.address} resolves to the loopback address ${found.address}, which ` +
           `other machines cannot reach; start the node with --listen 0.0.0.0:${wanted.port}`,
       );
+    }
     return found;
   } catch (error) {
     const code = error instanceof Error ? errorCode(error) : String(error);

@@ -157,8 +157,9 @@ export function parseAddress(text: string, what: string): Address {
 /** Returns the canonical spelling of a host, so that hosts compare as strings; undefined if it is invalid. */
 function readHost(host: string): string | undefined {
   const [, bracketed = ''] = /^\[(.*)\]$/.exec(host) ?? [];
-  if (isIPv6(bracketed) && !bracketed.includes('%'))
+  if (isIPv6(bracketed) && !bracketed.includes('%')) {
     return new URL(`http://[${bracketed}]`).hostname.slice(1, -1);
+  }
   // Digits and dots that are not a valid IPv4 address are a typo, not a host name.
   if (host.includes(':') || (/^[0-9.]*$/.test(host) && !isIPv4(host))) return undefined;
   return host.toLowerCase() === 'localhost' ? '127.0.0.1' : host.toLowerCase();

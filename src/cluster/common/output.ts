@@ -164,8 +164,9 @@ export class Output {
   #drop(left_length: number): void {
     let length = this.#waiting_length;
     let count = 0;
-    while (length > left_length && count < this.#waiting.length - 1)
+    while (length > left_length && count < this.#waiting.length - 1) {
       length -= this.#waiting[count++]?.length ?? 0;
+    }
     this.#take(count);
     this.#dropped += count;
   }

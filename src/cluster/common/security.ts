@@ -98,14 +98,16 @@ export class Security {
     const { state, here, place, now_ms, log } = deps;
     const files =
       tls_cert === undefined || tls_key === undefined ? undefined : { cert: tls_cert, key: tls_key };
-    if (app_user !== undefined && (await userNumber(app_user)) === undefined)
+    if (app_user !== undefined && (await userNumber(app_user)) === undefined) {
       throw new OptionError(`--app-user: user "${app_user}" does not exist on this machine`);
+    }
     if (key === undefined) {
-      if (needsKey(data_dir))
+      if (needsKey(data_dir)) {
         throw new OptionError(
           `--key: ${data_dir} was used with a key, and starting without one would disable authentication. ` +
             `Pass the key file again, or remove ${join(data_dir, KEY_MARKER)} to run without a key`,
         );
+      }
       const security = new Security(options, deps);
       if (security.is_open) log('warn', 'no-key', noKeyWarning(place));
       return security;

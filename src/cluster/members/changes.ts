@@ -123,8 +123,9 @@ export class MembershipChanges {
    */
   #whyIncompatible(index: AgentIndex): string | undefined {
     const { state, peers } = this.#options;
-    if (state.config.cluster !== undefined && peers.peerState(index).release === RELEASE_WITH_REBUILD_FAULT)
+    if (state.config.cluster !== undefined && peers.peerState(index).release === RELEASE_WITH_REBUILD_FAULT) {
       return `it runs release ${RELEASE_WITH_REBUILD_FAULT}, which cannot become a voter in a restored cluster; upgrade it`;
+    }
     const { active_version, skips, time, membership, configuration } = state.learner;
     const format = formatAfterSnapshot({
       active_version,
@@ -197,16 +198,18 @@ export class MembershipChanges {
     this.#waiter.poll();
     const { state, handOver } = this.#options;
     // A leader that has been removed must transfer leadership.
-    if (state.proposer.term !== undefined && !this.#membership.voters.includes(state.config.self))
+    if (state.proposer.term !== undefined && !this.#membership.voters.includes(state.config.self)) {
       return void handOver();
+    }
     if (!this.#may_log) return;
     const step = this.#step();
     if (step?.kind === 'hand-over') return void handOver();
     if (step?.kind !== 'log') return;
     const { no } = this.#membership;
     if (this.#liveness_check.no !== no) this.#liveness_check = { no, since_ms: this.#options.now_ms() };
-    if (isDeepStrictEqual(this.#step(this.#activeSince(this.#liveness_check.since_ms)), step))
+    if (isDeepStrictEqual(this.#step(this.#activeSince(this.#liveness_check.since_ms)), step)) {
       this.#log(step.list);
+    }
   }
 
   #log(members: MemberList): void {
@@ -257,8 +260,9 @@ export class MembershipChanges {
     const after = this.#membership;
     if (isDeepStrictEqual(after.members, members.members)) return undefined;
     // Only the latest membership is visible. The first of several entries may have been this change.
-    if (is_proposed && after.no > no + 1)
+    if (is_proposed && after.no > no + 1) {
       return unknownOutcome(`the change may have been applied together with later ones; ${advice}`);
+    }
     if (isDeepStrictEqual(after.members, before.members)) return retry(deadline_ms);
     return { ok: false, text: 'another membership change was applied first; try again' };
   }
@@ -275,8 +279,9 @@ export class MembershipChanges {
     const known = members.find((member) => isAt(member, address) && member.id !== instead?.id);
     const is_same = known?.role === role && (instead === undefined || instead.leaving === known.id);
     if (known !== undefined && is_same && known.journal === '') return { ok: true, member: known.id };
-    if (known?.role === 'learner' && role === 'joining' && instead === undefined)
+    if (known?.role === 'learner' && role === 'joining' && instead === undefined) {
       return this.#promote(known, deadline_ms);
+    }
     const refusal = this.#whyNotAdd(address, role, known, instead);
     if (refusal !== undefined) return { ok: false, text: refusal };
     const fresh: Member = { id: next, address, journal: '', role };
@@ -314,8 +319,9 @@ export class MembershipChanges {
     const { members } = this.#membership;
     const refusal = whyNotAt(address, members, known);
     if (refusal !== undefined) return refusal;
-    if (members.length >= MAX_AGENTS)
+    if (members.length >= MAX_AGENTS) {
       return `the cluster already has the maximum of ${members.length} members; remove one first`;
+    }
     return (role === 'joining' ? this.#whyBusy() : undefined) ?? this.#whyTooOld(instead);
   }
 
@@ -381,8 +387,9 @@ export class MembershipChanges {
   #whyNotRemove(member: Member): string | undefined {
     const { id, role, leaving } = member;
     if (role !== 'voter' || leaving === true) return undefined;
-    if (votersOf(this.#membership).length === 1)
+    if (votersOf(this.#membership).length === 1) {
       return `member ${id} is the only voter; to stop the cluster, run "paxosd done"`;
+    }
     const busy = leaving === undefined ? this.#whyBusy() : undefined;
     return busy ?? this.#whyTooOld(member);
   }
@@ -398,8 +405,9 @@ export class MembershipChanges {
   /** Adds a member that replaces a voter or a demoted member. */
   replace(id: number, address: Address): Promise<ChangeResult> {
     const instead = this.#membership.members.find((member) => member.id === id && member.role !== 'gone');
-    if (instead?.role === 'voter' || instead?.demoted_ms !== undefined)
+    if (instead?.role === 'voter' || instead?.demoted_ms !== undefined) {
       return this.add(address, 'joining', instead);
+    }
     const text =
       instead === undefined
         ? this.unknown(String(id))
@@ -466,8 +474,9 @@ function whyNotAt(
   known: Member | undefined,
 ): string | undefined {
   const where = formatAddress(address);
-  if (isWildcard(address) || address.address.startsWith('0.'))
+  if (isWildcard(address) || address.address.startsWith('0.')) {
     return `${where} is not an address at which other nodes can reach a member`;
+  }
   if (known !== undefined && known.role !== 'gone') return `${where} is the address of member ${known.id}`;
   const far = members.find((member) => isLoopback(member.address) !== isLoopback(address));
   if (far === undefined) return undefined;
@@ -487,8 +496,9 @@ function isAt({ address }: Member, wanted: Address): boolean {
  * stays.
  */
 function without(members: readonly Member[], { id, role }: Member): Member[] {
-  if (role === 'voter')
+  if (role === 'voter') {
     return members.map((member) => (member.id === id ? { ...member, leaving: true } : member));
+  }
   return members
     .filter((member) => member.id !== id)
     .map((member) => {

@@ -70,18 +70,20 @@ export class ForeignNodes {
   whyExcluded(own: number): string | undefined {
     if (this.#seen.size === 0) return undefined;
     const { members: ours, now_ms } = this.#options;
-    for (const [name, { at_ms }] of this.#seen)
+    for (const [name, { at_ms }] of this.#seen) {
       if (now_ms() - at_ms > GREETING_TTL_MS) this.#seen.delete(name);
+    }
     for (const members of new Set([...this.#seen.values()].map((foreign) => foreign.members))) {
       // An independent cluster is not a configuration error.
       if (areSeparateClusters(members, ours)) continue;
       const names = [...this.#seen].flatMap(([name, of]) => (of.members === members ? [name] : []));
-      if (names.length >= Math.max(own, quorumSize(namesIn(members).length)))
+      if (names.length >= Math.max(own, quorumSize(namesIn(members).length))) {
         return (
           `${names.join(' and ')} ${names.length > 1 ? 'treat' : 'treats'} this node as ` +
           `a member of another cluster: ${differences(members, ours, names[0] ?? '')}. ` +
           'Initialise this node again, in a new directory, with the complete member list'
         );
+      }
     }
     return undefined;
   }

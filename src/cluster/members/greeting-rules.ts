@@ -48,33 +48,39 @@ export function journalsOf({ agents, self, journal, notes }: GreetingContext): s
 export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Greeting): string | undefined {
   const peer = nameOf(here, from);
   const ours = listOf(here);
-  if (areSeparateClusters(greeting.members, ours))
+  if (areSeparateClusters(greeting.members, ours)) {
     return (
       `${peer} belongs to ${describeOtherCluster(greeting.members, ours)}. Start it from its ` +
       `data directory for this cluster, or remove it: "${here.command(`remove ${from + 1}`)}"`
     );
-  if (greeting.members !== ours)
+  }
+  if (greeting.members !== ours) {
     return `${peer} was initialised with a different member list: ${differences(greeting.members, ours, peer)}`;
+  }
   // The peer was downgraded before it stored the format. Its replica would skip the entries that it cannot read.
-  if (here.format() >= ATTACHMENTS_FORMAT && greeting.format < here.format())
+  if (here.format() >= ATTACHMENTS_FORMAT && greeting.format < here.format()) {
     return `${peer} runs an older release that cannot read format ${here.format()} of this cluster; upgrade it`;
+  }
   const member = here.memberOf(from);
   const { journal: voted = '' } = member ?? {};
-  if (voted !== '' && !isSameJournal(voted, greeting.journal))
+  if (voted !== '' && !isSameJournal(voted, greeting.journal)) {
     return (
       `${peer} has a different journal from the one it voted with: its disk was replaced. Run ` +
       `"${here.command(`replace ${from + 1} ${peer}`)}" and create a new data directory for it`
     );
+  }
   const note = here.notes.get(from);
   // A member that has never voted may start over with an empty journal.
   const is_fresh = member?.role === 'joining' && voted === '' && member.demoted_ms === undefined;
-  if (note !== undefined && !is_fresh && !isSameJournal(note.journal, greeting.journal))
+  if (note !== undefined && !is_fresh && !isSameJournal(note.journal, greeting.journal)) {
     return `${peer} has a different journal than before: its disk was replaced, and its votes are lost. ${ADVICE}`;
-  if (note !== undefined && !is_fresh && note.life !== greeting.life && greeting.began < note.reached)
+  }
+  if (note !== undefined && !is_fresh && note.life !== greeting.life && greeting.began < note.reached) {
     return (
       `${peer} has a shorter journal than before (${greeting.began} batches instead ` +
       `of ${note.reached}): its disk was rolled back or truncated. ${ADVICE}`
     );
+  }
   const third = others(here, from, greeting).find(
     ({ noted, reported }) => noted !== '' && !isSameJournal(noted, reported),
   );
@@ -96,15 +102,17 @@ export function identityConflictOf(
   if (greeting.members !== listOf(here)) return undefined;
   const peer = nameOf(here, from);
   const reported = greeting.journals.split(',')[here.self] ?? '';
-  if (reported !== '' && !isSameJournal(reported, here.journal))
+  if (reported !== '' && !isSameJournal(reported, here.journal)) {
     return (
       `${peer} has recorded a different journal for this node: this node's disk was ` +
       'replaced, and its votes are lost. Restore the old disk, or run "paxosd replace ' +
       `${here.self + 1} ${nameOf(here, here.self)}" on another member and create a ` +
       'new data directory here. Until then the cluster continues without this node'
     );
-  if (greeting.known === '' || greeting.known === here.incarnation || greeting.noted <= here.began)
+  }
+  if (greeting.known === '' || greeting.known === here.incarnation || greeting.noted <= here.began) {
     return undefined;
+  }
   return (
     `${peer} has recorded ${greeting.noted} batches in this node's journal, which ` +
     `had only ${here.began} at startup: this node's disk was rolled back or truncated. ` +

@@ -371,8 +371,9 @@ export class Greetings {
     peer.knows_us = greeting.known === this.#options.incarnation;
     this.#report(peer, refusal, conflict);
     const { address } = this.#options.memberOf(from) ?? {};
-    if (address !== undefined && !areSeparateClusters(greeting.members, this.#members))
+    if (address !== undefined && !areSeparateClusters(greeting.members, this.#members)) {
       this.#foreign.meet(address, greeting);
+    }
     if (peer.refusal === undefined) this.#recordPeer(peer, greeting);
   }
 
@@ -444,12 +445,15 @@ export class Greetings {
 
   #report(peer: Peer, refusal: string | undefined, conflict: string | undefined): void {
     const { log } = this.#options;
-    if (peer.refusal !== undefined && refusal === undefined)
+    if (peer.refusal !== undefined && refusal === undefined) {
       log('error', 'member-refused', `ignoring the votes of a member: ${peer.refusal}`);
-    if (peer.refusal === undefined && refusal !== undefined)
+    }
+    if (peer.refusal === undefined && refusal !== undefined) {
       log('info', 'member-accepted', `accepting the votes of ${this.#name(peer.index)} again`);
-    if (peer.conflict !== undefined && conflict === undefined)
+    }
+    if (peer.conflict !== undefined && conflict === undefined) {
       log('error', 'own-disk-refused', `not participating in the cluster: ${peer.conflict}`);
+    }
   }
 
   #name(index: AgentIndex): string {

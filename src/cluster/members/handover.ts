@@ -99,13 +99,15 @@ export class Handover {
   async transfer(to: AgentIndex | undefined): Promise<Outcome> {
     const { self, leader_timeout_ms } = this.#options.state.config;
     if (to === self) return { ok: true, leader: self };
-    if (this.is_in_progress)
+    if (this.is_in_progress) {
       return refused('a leadership transfer is already in progress; try again when it has finished');
+    }
     const reasons = this.#others.flatMap((peer) => ((to ?? peer) === peer ? (this.#whyNot(peer) ?? []) : []));
     const successor = to ?? this.#best();
     if (this.#others.length === 0) return refused('there is no other member');
-    if (successor === undefined || (to !== undefined && reasons.length > 0))
+    if (successor === undefined || (to !== undefined && reasons.length > 0)) {
       return refused(reasons.join('; '));
+    }
     const leader = await this.#handOver(successor);
     if (leader !== undefined && leader !== self) return { ok: true, leader };
     const why =
@@ -136,8 +138,9 @@ export class Handover {
    */
   onGreeting(from: AgentIndex): void {
     const { state, peers } = this.#options;
-    if (this.#attempt?.to === from && peers.peerState(from).ineligible !== undefined)
+    if (this.#attempt?.to === from && peers.peerState(from).ineligible !== undefined) {
       this.#attempt.end(state.config.self);
+    }
   }
 
   /** Aborts the transfer in progress. */

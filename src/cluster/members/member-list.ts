@@ -168,7 +168,7 @@ export function memberList(
       const plan = leaving === undefined ? '' : '; leaves';
       const clock_ahead_ms = clockAhead_ms?.(index);
       const clock = clock_ahead_ms !== undefined && { clock_ahead_ms: Math.round(clock_ahead_ms) };
-      if (index === config.self)
+      if (index === config.self) {
         return {
           ...place,
           ...own(state, ineligible, programText(keeps, ineligible) + plan),
@@ -176,6 +176,7 @@ export function memberList(
           ...versionFields(extras),
           ...clock,
         };
+      }
       const peerState = stateOf(index);
       const presence = presenceOf(peerState);
       const there = presence === 'here' ? peerState.keeps : undefined;
@@ -294,10 +295,11 @@ function tolerance(reachable: readonly ReachableVoter[], quorum: number): number
 
 /** The fewest failures after which no remaining voter could serve clients. */
 function failuresToOutage(voters: readonly ReachableVoter[], quorum: number): number {
-  if (voters.some(({ keeps }) => keeps !== undefined))
+  if (voters.some(({ keeps }) => keeps !== undefined)) {
     return voters.filter(
       ({ keeps }) => keeps !== undefined && !keeps.is_failing && keeps.problem === undefined,
     ).length;
+  }
   // Without the active version, a standby version takes over only with a majority whose responses match.
   const matching = voters.filter(({ standby }) => standby?.is_alike === true && standby.is_blocked !== true);
   const largest = Math.max(
@@ -327,8 +329,9 @@ export function foreignClusters({
   neighbours: foreign_nodes = [],
 }: Pick<MemberList, 'neighbours'>): [string, string[]][] {
   const clusters = new Map<string, string[]>();
-  for (const { address, belongs_to } of foreign_nodes)
+  for (const { address, belongs_to } of foreign_nodes) {
     clusters.set(belongs_to, [...(clusters.get(belongs_to) ?? []), address].sort());
+  }
   return [...clusters];
 }
 
@@ -339,8 +342,9 @@ export function whyNoSuccessor(id: number, address: string, peerState: PeerState
   if (refusal !== undefined) return `the votes of ${name} are ignored: ${refusal}`;
   if (!is_present && idle_ms === undefined) return `${name} has not responded since this node started`;
   if (!is_present) return `${name} has not responded for ${Math.round((idle_ms ?? 0) / 1000)} s`;
-  if (release === undefined)
+  if (release === undefined) {
     return `${name} (${address}) runs a release without leadership transfer; upgrade it first`;
+  }
   if (ineligible !== undefined) return `${name} cannot lead now: ${ineligible.text}`;
   if (behind < CAUGHT_UP_ENTRIES) return undefined;
   return `${name} is ${behind.toLocaleString('en')} entries behind; it can lead when it has caught up`;

@@ -101,13 +101,14 @@ export class MemberRequests {
     if (verb === REPORT && words.length === 0) return respond(requester, message, report());
     if (verb === 'log' && words.length === 0) return respond(requester, message, this.#log);
     const command = this.#parseCommand(verb, words);
-    if (command === undefined)
+    if (command === undefined) {
       return refuse(
         requester,
         message,
         'change-refused',
         `this release does not support "${message.members}"`,
       );
+    }
     // `join` only returns the initial configuration of a new node and changes nothing.
     if (verb !== 'join' && !acceptsMemberChange(requester, peers.hosts, options)) {
       const text =
@@ -116,8 +117,9 @@ export class MemberRequests {
       return refuse(requester, message, 'not-allowed', text);
     }
     if (verb === 'move-program') return this.#moveProgram(requester, message, command);
-    if (this.#needsSwitchover(verb, words[0] ?? ''))
+    if (this.#needsSwitchover(verb, words[0] ?? '')) {
       return this.#moveProgram(requester, message, () => this.#switchOver(verb));
+    }
     const leader = knownLeader(state);
     if (leader === undefined) return refuse(requester, message, 'no-leader', whyNoLeader(members.list()));
     if (leader !== state.config.self) return redirect(requester, addressAt(state.learner.membership, leader));
@@ -157,9 +159,11 @@ export class MemberRequests {
     void command().then((outcome) => {
       const start = /^(add|replace) /.test(message.members) ? options.start_flags : undefined;
       if (outcome.ok) respond(requester, message, { ...outcome.answer, start });
-      else if ('text' in outcome)
+      else if ('text' in outcome) {
         refuse(requester, message, 'is_timeout' in outcome ? 'timeout' : 'change-refused', outcome.text);
-      else redirect(requester, addressAt(state.learner.membership, knownLeader(state) ?? state.config.self));
+      } else {
+        redirect(requester, addressAt(state.learner.membership, knownLeader(state) ?? state.config.self));
+      }
       const has_ended = this.#waiting.get(requester)?.has_ended;
       this.#waiting.delete(requester);
       if (has_ended === true) requester.close();
@@ -183,20 +187,26 @@ export class MemberRequests {
     const at = readAddress(first);
     const place = readAddress(second);
     if (rest.length > 0) return undefined;
-    if ((verb === 'rewrite' || verb === 'skip') && second === '' && isEntry(first))
+    if ((verb === 'rewrite' || verb === 'skip') && second === '' && isEntry(first)) {
       return () => this.#options.decisions[verb](entry(Number(first))).then(decided);
+    }
     if (verb === 'move-program' && second === '') return () => this.#move(first);
     if (verb === 'transfer-leader' && second === '') return () => this.#transfer(first);
-    if (verb === 'join' && at !== undefined && second === '')
+    if (verb === 'join' && at !== undefined && second === '') {
       return () => Promise.resolve(this.#joinInfo(at));
-    if (verb === 'add' && at !== undefined && (second === '' || second === 'learner'))
+    }
+    if (verb === 'add' && at !== undefined && (second === '' || second === 'learner')) {
       return () => changes.add(at, second === '' ? 'joining' : 'learner').then(changed);
-    if (verb === 'remove' && first !== '' && second === '')
+    }
+    if (verb === 'remove' && first !== '' && second === '') {
       return () => this.#withMember(first, ({ id }) => changes.remove(id));
-    if (verb === 'replace' && place !== undefined)
+    }
+    if (verb === 'replace' && place !== undefined) {
       return () => this.#withMember(first, ({ id }) => changes.replace(id, place));
-    if (verb === 'move' && place !== undefined)
+    }
+    if (verb === 'move' && place !== undefined) {
       return () => this.#withMember(first, ({ id }) => changes.move(id, place));
+    }
     return undefined;
   }
 
@@ -223,8 +233,9 @@ export class MemberRequests {
     const { changes, handover } = this.#options.members;
     const member = this.#memberNamed(name);
     if (name !== '' && member === undefined) return { ok: false, text: changes.unknown(name) };
-    if (member !== undefined && member.role !== 'voter')
+    if (member !== undefined && member.role !== 'voter') {
       return { ok: false, text: `member ${member.id} is not a voter` };
+    }
     const to: AgentIndex | undefined = member && indexOf(member);
     const outcome = await handover.transfer(to);
     return outcome.ok ? { ok: true, answer: { leader: outcome.leader + 1 } } : outcome;

@@ -259,8 +259,9 @@ export class Peers {
     const { state, socket } = this.#options;
     const { members, next, no } = state.learner.membership;
     for (const index of this.#unlogged.keys()) if (index + 1 < next) this.#unlogged.delete(index);
-    if (this.#newer_membership !== undefined && this.#newer_membership.no <= no)
+    if (this.#newer_membership !== undefined && this.#newer_membership.no <= no) {
       this.#newer_membership = undefined;
+    }
     const unread = [...this.#unlogged].map(([index, address]) => ({ index, address }));
     const others = members.filter(({ id }) => id !== state.config.self + 1);
     // A removed member gets no route if its address has been reused.
@@ -277,8 +278,9 @@ export class Peers {
     socket.follow(this.#resolver.found);
     this.#greetings.follow(this.#others);
     // After a demotion, requests need not wait for the next greeting interval.
-    if (this.#condition !== undefined && state.learner.membership.tiebreaker !== undefined)
+    if (this.#condition !== undefined && state.learner.membership.tiebreaker !== undefined) {
       void this.#checkReadiness();
+    }
   }
 
   /**
@@ -481,9 +483,9 @@ export class Peers {
     const condition = this.#currentCondition();
     if (this.#hasStopped() || isDeepStrictEqual(condition, this.#condition)) return;
     this.#condition = condition;
-    if (condition !== undefined)
+    if (condition !== undefined) {
       this.#options.log('warn', 'obstacle', `cannot serve requests: ${condition.text}`);
-    else this.#options.log('info', 'obstacle-gone', 'requests are no longer blocked');
+    } else this.#options.log('info', 'obstacle-gone', 'requests are no longer blocked');
     this.#options.onBlocked(
       condition && { text: condition.text, blocks_election: condition.code !== 'no-quorum' },
     );

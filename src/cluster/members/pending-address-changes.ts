@@ -25,8 +25,9 @@ export class PendingAddressChanges {
     for (const { id, address, role } of membership.members) {
       const before = memberAt(this.#membership, indexOf({ id }));
       if (role === 'gone' || indexOf({ id }) === this.#self) this.#since_ms.delete(id);
-      else if (before !== undefined && !sameAddress(before.address, address))
+      else if (before !== undefined && !sameAddress(before.address, address)) {
         this.#since_ms.set(id, this.#now_ms());
+      }
     }
     this.#membership = membership;
   }
@@ -37,12 +38,13 @@ export class PendingAddressChanges {
       const member = memberAt(this.#membership, indexOf({ id }));
       const { idle_ms = Infinity } = peers.peerState(indexOf({ id }));
       if (member === undefined || idle_ms < this.#now_ms() - since_ms) this.#since_ms.delete(id);
-      else
+      else {
         return {
           in_progress: `member ${id} is moving to ${formatAddress(member.address)}`,
           blocked_by:
             'it has not responded at the new address yet; start it there, with --listen if its listen address differs',
         };
+      }
     }
     return {};
   }

@@ -49,10 +49,12 @@ export function nextStep(membership: Membership, self: number, conditions: Condi
   // If the leaving member is still responsive, promote its replacement first, so that fault tolerance never
   // decreases.
   const successor = leaving.leaving === joining?.id ? joining : undefined;
-  if (successor !== undefined && !isCaughtUp(successor, conditions))
+  if (successor !== undefined && !isCaughtUp(successor, conditions)) {
     return copying(successor, conditions(successor));
-  if (successor !== undefined && conditions(leaving).answers)
+  }
+  if (successor !== undefined && conditions(leaving).answers) {
     return admission(membership, successor, conditions);
+  }
   if (leaving.id === self) return { kind: 'hand-over' };
   const why = whyNotWithout(membership, leaving, conditions);
   return why === undefined ? changeRole(membership, leaving, 'gone', conditions) : { kind: 'wait', why };
@@ -65,8 +67,9 @@ function isCaughtUp(member: Member, conditions: Conditions): boolean {
 
 function copying({ id, address }: Member, { too_old, on_hold, is_unreachable, journal }: Condition): Step {
   const state = journal === '' ? 'has not responded yet' : 'is unreachable';
-  if (is_unreachable === true)
+  if (is_unreachable === true) {
     return { kind: 'wait', why: `member ${id} ${state}; start it at ${formatAddress(address)}` };
+  }
   if (too_old !== undefined) return { kind: 'wait', why: `member ${id} cannot become a voter: ${too_old}` };
   if (on_hold !== undefined) return { kind: 'wait', why: `member ${id} is not promoted yet: ${on_hold}` };
   return {
@@ -151,8 +154,9 @@ export function whyNotWithout(
   conditions: Conditions,
 ): string | undefined {
   const others = votersOf(membership).filter(({ id }) => id !== member.id);
-  if (others.length > 0 && others.every((voter) => conditions(voter).is_witness === true))
+  if (others.length > 0 && others.every((voter) => conditions(voter).is_witness === true)) {
     return `without member ${member.id} only witnesses would vote, and a witness never leads; remove them first, or add another member`;
+  }
   const unreachable = others.filter((voter) => !conditions(voter).answers);
   if (others.length - unreachable.length >= quorumSize(others.length)) return undefined;
   const subject = list(others.map(({ id }) => id));

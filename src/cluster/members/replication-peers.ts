@@ -278,10 +278,11 @@ export class ReplicationPeers {
     const { state, peers } = this.#options;
     return state.learner.membership.members.flatMap((member) => {
       const { id: node, role, address } = member;
-      if (node === this.self)
+      if (node === this.self) {
         return this.#own === undefined
           ? []
           : [{ node, address, role, is_present: true, idle_ms: 0, behind: 0, ...this.#own }];
+      }
       const peerState = peers.peerState(indexOf(member));
       const { keeps, refusal, is_present, idle_ms = Infinity, behind = Infinity } = peerState;
       if (keeps === undefined || refusal !== undefined) return [];
@@ -298,8 +299,9 @@ export class ReplicationPeers {
   async move(wanted: number | undefined): Promise<SwitchoverOutcome> {
     const { self } = this;
     if (wanted === self) return { ok: true, member: self };
-    if (this.#manager === undefined || this.#is_moving)
+    if (this.#manager === undefined || this.#is_moving) {
       return { ok: false, text: 'a switchover is already in progress; try again when it has finished' };
+    }
     const { members } = this.#options.state.learner.membership;
     const target = chooseSwitchoverTarget(members, this.members, self, wanted);
     if (!target.ok) return target;

@@ -58,10 +58,11 @@ export class SwitchoverMonitor {
     const failed = (text: string): SwitchoverOutcome => ({ ok: false, text });
     const name = `member ${this.#wanted}`;
     const target = members.find(({ node }) => node === this.#wanted);
-    if (target?.is_failing === true)
+    if (target?.is_failing === true) {
       return failed(
         `the program cannot run on ${name}, so another member takes over: ${target.problem ?? 'see the log there'}`,
       );
+    }
     if (target?.is_present !== true) return failed(`${name} became unreachable during the switchover`);
     const primary = primaryAmong(members)?.node;
     const waited_ms = now_ms - this.#start_ms;
@@ -73,8 +74,9 @@ export class SwitchoverMonitor {
         : failed(`${name} is now the primary, but ${target.problem}`);
     }
     this.#since_ms = undefined;
-    if (primary !== undefined && waited_ms > STOP_MS)
+    if (primary !== undefined && waited_ms > STOP_MS) {
       return failed(`the switchover did not complete: the primary is member ${primary}`);
+    }
     if (waited_ms <= MAX_SWITCHOVER_MS) return undefined;
     return failed(
       `the program has not accepted a connection on ${name} within ${MAX_SWITCHOVER_MS / 1_000} s; see the log there`,
@@ -89,8 +91,9 @@ function whyNoTarget(
   const name = `member ${id}`;
   if (role !== 'voter') return `${name} is not a voter, and only has a copy`;
   const report = reports.find(({ node }) => node === id);
-  if (report === undefined)
+  if (report === undefined) {
     return `${name} does not replicate the program: start it at ${formatAddress(address)} with the same --run, --keep and --front`;
+  }
   if (!report.is_present) return `${name} is unreachable: restart it at ${formatAddress(address)}`;
   if (report.is_failing) return `${name} cannot become the primary: ${report.problem ?? 'see the log there'}`;
   return report.session === 0 ? `${name} is still starting: try again in a moment` : undefined;

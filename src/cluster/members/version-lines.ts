@@ -11,13 +11,15 @@ export function versionLines(list: MemberList): string[] {
   const known = new Map<string, MemberStatus[]>();
   for (const member of list.members) {
     const { presence, version } = member;
-    if (version !== undefined && presence === 'here')
+    if (version !== undefined && presence === 'here') {
       known.set(version, [...(known.get(version) ?? []), member]);
+    }
   }
   const { deciding: active } = list;
   if (active === undefined) return known.size < 2 ? [] : [describeVersions(known)];
-  if (active === null)
+  if (active === null) {
     return [...(known.size < 2 ? [] : [describeVersions(known)]), ...describeUnversioned(known, list)];
+  }
   const others = [...known].filter(([version]) => version !== active);
   if (others.length === 0) return [];
   const is_present = known.has(active);

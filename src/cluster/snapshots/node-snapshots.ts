@@ -154,8 +154,9 @@ export class NodeSnapshots {
   /** Makes the application and lagging peers independent of `entry`, whose attachment is lost. */
   async #replaceEntry({ state, app }: SnapshotDeps, entry: Entry): Promise<void> {
     const isApplied = (): boolean => state.clients.answers.answered > entry;
-    if (this.newest <= entry)
+    if (this.newest <= entry) {
       await (isApplied() && this.can_save ? this.saveNow() : this.copy(entryOf(entry + 1)));
+    }
     this.first_intact = entryOf(Math.max(this.first_intact, entry + 1));
     if (!isApplied()) app.discardState?.();
   }
@@ -383,8 +384,9 @@ export class NodeSnapshots {
     // The journal must durably reach the snapshot's entry first. Otherwise recovery would mistake the
     // snapshot for one to install.
     const beforeAdopting = async (entry: Entry): Promise<void> => {
-      if (entry > state.learner.committed)
+      if (entry > state.learner.committed) {
         throw new Error(`snapshot entry ${entry} is beyond the commit index of this node`);
+      }
       driver.dispatch({ type: 'saving' });
       await this.#flushes.until(journal.appended);
     };

@@ -27,8 +27,9 @@ export async function learnerBefore(
   while (learner.committed < end) {
     const first = learner.committed;
     const limit = { entries: Math.min(BATCH_ENTRIES, end - first), bytes: BATCH_BYTES };
-    for (const { entry, decree } of await journal.readRange(first, limit))
+    for (const { entry, decree } of await journal.readRange(first, limit)) {
       learnChosen(learner, entry, decree);
+    }
     if (advance(learner).length === 0) throw new Error(`the journal does not contain entry ${first}`);
     evict(agent);
   }

@@ -71,16 +71,18 @@ export class SnapshotRepair {
       const newest = snapshots.newest?.entry;
       if ((newest ?? 0) < first()) return copy(first());
       // The local snapshot and the log have led to damage again, so only a later snapshot can help.
-      if (this.#damage !== undefined && this.#damage.entry === newest && this.#damage.count > 1)
+      if (this.#damage !== undefined && this.#damage.entry === newest && this.#damage.count > 1) {
         await copy(entryOf((newest ?? 0) + 1));
+      }
     });
   }
 
   #run(repair: () => Promise<void>): Promise<void> {
     const { fetch, log } = this.options;
     this.#running = this.#running.then(repair).catch((error: unknown) => {
-      if (fetch.signal?.aborted !== true)
+      if (fetch.signal?.aborted !== true) {
         log('warn', 'snapshot-failed', `cannot repair the snapshots from a peer: ${describeError(error)}`);
+      }
     });
     return this.#running;
   }

@@ -36,8 +36,9 @@ export function limitSnapshotTransfers(open: SnapshotOpener, max = MAX_TRANSFERS
       skipHole: () => snapshot.skipHole?.() ?? 0,
       read: async (file, offset) => {
         // The descriptor may have been reused for another file.
-        if (transfer.is_closed)
+        if (transfer.is_closed) {
           throw new Error('the snapshot transfer was evicted by newer transfers; try again');
+        }
         all.delete(transfer);
         all.add(transfer);
         transfer.is_reading = true;

@@ -123,8 +123,9 @@ export class SnapshotTransfer {
   }
 
   async #take({ snapshot, file, offset, bytes }: SnapshotPart): Promise<Snapshot | undefined> {
-    if (this.partial !== undefined && this.partial.snapshot !== snapshot && !this.#may_restart)
+    if (this.partial !== undefined && this.partial.snapshot !== snapshot && !this.#may_restart) {
       throw new Error("the peer's snapshot differs from the partly received one");
+    }
     try {
       const incoming = await this.#incomingFor(snapshot);
       const written = incoming.take(file, offset, bytes);
@@ -160,8 +161,9 @@ export class SnapshotTransfer {
     try {
       return await this.snapshots.adopt(incoming, { sources, signal: download.cancel.signal, onProgress });
     } catch (error) {
-      if (error instanceof IncompleteSnapshotError && !download.cancel.signal.aborted)
+      if (error instanceof IncompleteSnapshotError && !download.cancel.signal.aborted) {
         this.#limited('warn', 'snapshot-failed', error.message);
+      }
       throw error;
     } finally {
       signal?.removeEventListener('abort', cancel);

@@ -64,8 +64,9 @@ export class BackupSync implements ReplyGate {
   }
 
   pass(port: ClientPort, reply: ClientReply | undefined): void {
-    if (reply?.type !== MessageType.ClientResponse)
+    if (reply?.type !== MessageType.ClientResponse) {
       return this.#hold(port, 0, false, () => (reply === undefined ? port.close() : port.send(reply)));
+    }
     this.#hold(port, reply.value.length, true, (is_copied) => {
       if (is_copied) return port.send(reply);
       const error = errorText('timeout', `${BLOCKED}; the request may have been executed`);
@@ -93,11 +94,12 @@ export class BackupSync implements ReplyGate {
     // A delivery may submit the next request, so the state is updated first.
     const released = this.#held.splice(0, count);
     const [oldest] = this.#held;
-    if (oldest !== undefined)
+    if (oldest !== undefined) {
       this.#cancel ??= after(Math.max(1, oldest.deadline_ms - at_ms), () => {
         this.#cancel = undefined;
         this.poll();
       });
+    }
     for (const held of released) this.#release(held, held.needed <= copied);
   }
 

@@ -91,8 +91,9 @@ export class Bucket {
         });
         step = requests.next(response);
       }
-      if (step.value === 'unknown')
+      if (step.value === 'unknown') {
         throw new Error(describeError(failure ?? 'the store did not return the claim'));
+      }
       return step.value;
     });
     return outcome ?? 'unknown';

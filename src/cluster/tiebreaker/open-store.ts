@@ -18,8 +18,9 @@ export function openTiebreakerStore(
 ): TiebreakerStore {
   const url = tiebreaker === true ? backup_url : tiebreaker;
   try {
-    if (url === undefined)
+    if (url === undefined) {
       throw new Error('no bucket is given; add --backup-to s3://BUCKET/PREFIX, or pass a URL');
+    }
     if (parseLocation(url).kind === 's3') return openStore(url, undefined, RETRIES);
     throw new Error(
       'a directory cannot be used, because both machines might have their own; pass s3://BUCKET/PREFIX',

@@ -60,8 +60,9 @@ export function backupCopyText(
 ): string {
   if (backup === undefined) return 'New writes are on its disk only, because there is no backup.';
   if (is_sync) return 'New writes are acknowledged when they are on its disk and in the backup.';
-  if (backup.problems.length > 0)
+  if (backup.problems.length > 0) {
     return 'New writes may be on its disk only, because the backup has a problem.';
+  }
   return 'New writes are on its disk only until the next upload to the backup.';
 }
 
@@ -106,8 +107,9 @@ function waiting(inputs: PairInputs): PairStatus {
     advice: `${advice}, or start or reconnect member ${other.id}.`,
   });
   const { url = '' } = state.learner.membership.tiebreaker ?? {};
-  if (own.bucket !== bucketDigest(url))
+  if (own.bucket !== bucketDigest(url)) {
     return blocked('this node was started with another bucket', `Restart it with --tiebreaker '${url}'`);
+  }
   if (own.problem !== '') return blocked(own.problem, 'Restore access to the bucket');
   return {
     state: 'waiting',
@@ -122,17 +124,20 @@ function whyUnprotected(inputs: PairInputs): readonly [string, string] | undefin
   const { tiebreaker } = state.learner.membership;
   const theirs = peer.tiebreaker;
   const same = 'Start both members with the same --tiebreaker, on this release.';
-  if (peer.witness === true)
+  if (peer.witness === true) {
     return [`member ${other.id} is a witness and cannot take over`, 'Add a member that runs the program.'];
+  }
   if (theirs === undefined) return [`member ${other.id} was started without --tiebreaker`, same];
   if (theirs.bucket !== own.bucket) return ['the members were started with different buckets', same];
   const access =
     'Check the bucket, the credentials and the network. Service continues while both members are up.';
-  if (own.problem !== '')
+  if (own.problem !== '') {
     return [`member ${state.config.self + 1} cannot use the bucket: ${own.problem}`, access];
+  }
   if (theirs.problem !== '') return [`member ${other.id} cannot use the bucket: ${theirs.problem}`, access];
-  if (inputs.sync_problem !== undefined)
+  if (inputs.sync_problem !== undefined) {
     return [`${inputs.sync_problem}, and --backup-sync waits for it`, 'See the backup in "paxosd status".'];
+  }
   const soon =
     'The leader corrects this within seconds, provided that all members are up and run this release.';
   if (is_spent) return ['the claim of the tiebreaker is taken and must be renewed', soon];

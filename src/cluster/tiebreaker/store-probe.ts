@@ -61,12 +61,13 @@ async function probeKey(
     if (error instanceof StoreError && error.is_transient) return error;
     throw error;
   });
-  if (again instanceof StoreError)
+  if (again instanceof StoreError) {
     return {
       condition: results.includes('unsupported') ? 'unsupported' : 'broken',
       reads_after_writes,
       failure: again,
     };
+  }
   if (again === 'unsupported') return { condition: 'unsupported', reads_after_writes };
   const winners = results.filter((result) => result === 'stored').length;
   return { condition: winners <= 1 && again === 'exists' ? 'atomic' : 'broken', reads_after_writes };

@@ -162,8 +162,9 @@ export class Tiebreaker {
       ({ role, demoted_ms }) => role === 'voter' || (voters.length === 1 && demoted_ms !== undefined),
     );
     const other = pair.find(({ id }) => id !== this.#self);
-    if (other === undefined || pair.length !== 2 || !pair.some(({ id }) => id === this.#self))
+    if (other === undefined || pair.length !== 2 || !pair.some(({ id }) => id === this.#self)) {
       return undefined;
+    }
     const peer = peers.peerState(indexOf(other));
     return pairStatus({
       state,
@@ -187,11 +188,13 @@ export class Tiebreaker {
     if (member.demoted_ms === undefined) return undefined;
     const { ineligible, committed = 0 } = peers.peerState(indexOf(member));
     if (ineligible?.code === 'stopping') return ineligible.text;
-    if (this.#new_marker !== undefined && this.#membership.voters.length === 1)
+    if (this.#new_marker !== undefined && this.#membership.voters.length === 1) {
       return 'the tiebreaker is being replaced';
+    }
     // A small lag is no evidence: the member may be unable to store the next entry.
-    if (committed < Math.max(this.#applied.committed, this.#missed))
+    if (committed < Math.max(this.#applied.committed, this.#missed)) {
       return `it has not stored entry ${committed} yet; if this persists, check its log`;
+    }
     const seconds = Math.ceil((this.#readmission.remaining * state.config.leader_timeout_ms) / 1000);
     return seconds > 0 ? `it must stay reachable for another ${seconds} s` : undefined;
   }
@@ -230,8 +233,9 @@ export class Tiebreaker {
     const marker = this.#marker;
     const known = this.#known;
     if (known.marker !== marker) this.#new_marker = undefined;
-    if (known.generation !== generation || known.marker !== marker)
+    if (known.generation !== generation || known.marker !== marker) {
       this.#known = { generation, marker, checked_ms: -Infinity };
+    }
     return this.#known;
   }
 
@@ -266,21 +270,23 @@ export class Tiebreaker {
     const demoted = this.#membership.members.find(({ demoted_ms }) => demoted_ms !== undefined);
     if (demoted !== undefined) this.#onDemotedTick(peers.peerState(indexOf(demoted)));
     else if (!isUsingClaim(state)) this.#readmission.onUndemotedTick();
-    if (!this.#is_checking && now_ms() - this.#findings.checked_ms >= this.#check_interval_ms)
+    if (!this.#is_checking && now_ms() - this.#findings.checked_ms >= this.#check_interval_ms) {
       void this.#check(this.#findings);
+    }
     this.poll();
     const { problem } = this.report;
     if (this.#is_checking || problem === this.#logged_problem) return;
-    if (problem === '')
+    if (problem === '') {
       log('info', 'tiebreaker-usable', `the tiebreaker ${this.#bucket.url} is usable again`);
-    else log('error', 'tiebreaker-unusable', `cannot use the tiebreaker ${this.#bucket.url}: ${problem}`);
+    } else log('error', 'tiebreaker-unusable', `cannot use the tiebreaker ${this.#bucket.url}: ${problem}`);
     this.#logged_problem = problem;
   }
 
   #onDemotedTick(peer: PeerState): void {
     const code = peer.ineligible?.code;
-    if (!peer.is_present || code === 'stopping' || code === 'snapshot-receiving' || code === 'disk-full')
+    if (!peer.is_present || code === 'stopping' || code === 'snapshot-receiving' || code === 'disk-full') {
       this.#missed = this.#options.state.learner.committed;
+    }
     this.#readmission.onDemotedTick(peer);
   }
 
@@ -336,8 +342,9 @@ export class Tiebreaker {
     const others = voters
       .filter((voter) => voter !== state.config.self)
       .map((voter) => peers.peerState(voter));
-    if (others.every((peer) => peer.witness === true || peer.tiebreaker?.bucket === this.#digest))
+    if (others.every((peer) => peer.witness === true || peer.tiebreaker?.bucket === this.#digest)) {
       this.#logTiebreaker(this.#new_marker);
+    }
   }
 
   #logTiebreaker(marker: string): void {
@@ -373,12 +380,14 @@ export class Tiebreaker {
       whyNoClaim(state) !== undefined ||
       state.not_ready?.blocks_election === true ||
       state.catchup.installs
-    )
+    ) {
       return;
+    }
     if (findings.outcome === 'won') return dispatch({ type: 'claim', generation: target.generation });
     if (findings.outcome === 'lost' || this.#is_claiming || now_ms() < this.#claim_due_ms) return;
-    if (findings.outcome === undefined)
+    if (findings.outcome === undefined) {
       log('warn', 'tiebreaker-claim', `cannot commit with member ${target.peer}; claiming the tiebreaker`);
+    }
     findings.outcome ??= 'unknown';
     this.#is_claiming = true;
     void this.#bucket.claim(target).then((outcome) => {

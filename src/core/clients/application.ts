@@ -62,8 +62,9 @@ function onVersion(agent: AgentState, out: Outbox, version: string | undefined):
   answers.version = version;
   if (runsActiveVersion(agent)) return;
   // The application was assumed to run the active version, so its cached responses may be wrong.
-  if (active_version !== undefined && version === changedVersion(active_version.version))
+  if (active_version !== undefined && version === changedVersion(active_version.version)) {
     answers.cache.cut(entryOf(0));
+  }
   detachApplication(agent, out);
 }
 
@@ -73,10 +74,12 @@ function onVersion(agent: AgentState, out: Outbox, version: string | undefined):
  */
 function onAttached(agent: AgentState, out: Outbox, event: Attached): void {
   const { active_version, skips } = agent.learner;
-  if (active_version !== undefined && !mayServe(active_version, event))
+  if (active_version !== undefined && !mayServe(active_version, event)) {
     return out.ignore('waiting-version', 'ignoring an application that does not run the active version');
-  if (!respectsSkips(skips, event.state ?? event.first))
+  }
+  if (!respectsSkips(skips, event.state ?? event.first)) {
     return out.ignore('skipped-entry', 'ignoring an application whose state includes a skipped entry');
+  }
   onAppAttached(agent, out, event.first);
   reads.onReaderAttached(agent, out, event.reads === true, event.reads_suspended === true);
 }
@@ -102,8 +105,9 @@ export function onLogged(
   before: Pick<LearnerState, 'active_version' | 'skips'>,
 ): void {
   const { active_version } = agent.learner;
-  if (active_version !== undefined && active_version.at !== before.active_version?.at)
+  if (active_version !== undefined && active_version.at !== before.active_version?.at) {
     onVersionNamed(agent, out, active_version);
+  }
   onSkips(agent, out, before.skips);
 }
 

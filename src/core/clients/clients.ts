@@ -60,8 +60,9 @@ export function onClient(
     if (message.request.noset) return answerQuery(agent, out, connection, message);
   }
   if (connection.waiting.length > 0) return wait(agent, out, connection, message);
-  if (isSessionlessRead(connection, message))
+  if (isSessionlessRead(connection, message)) {
     return onSessionlessRead(agent, out, connection, message, fresh);
+  }
   handle(agent, out, connection, message);
 }
 
@@ -92,10 +93,12 @@ function onSessionlessRead(
       'no application on this node serves reads now; open a session with {"type":11} and send the read again';
     return fail(agent, out, connection.name, request, 'not-connected', text);
   }
-  if (connection.outstanding > MAX_REQUESTS_PER_CLIENT)
+  if (connection.outstanding > MAX_REQUESTS_PER_CLIENT) {
     return refuseTooManyRequests(agent, out, connection, request);
-  if (agent.not_ready !== undefined && fresh === undefined)
+  }
+  if (agent.not_ready !== undefined && fresh === undefined) {
     return fail(agent, out, connection.name, request, 'no-leader', agent.not_ready.text);
+  }
   admitRead(agent, out, connection, request, value, fresh);
 }
 
@@ -118,8 +121,9 @@ function handle(
     const text = 'send a ClientConnectRequest, {"type":11}, first and wait for the ClientConn';
     return fail(agent, out, connection.name, message.request, 'not-connected', text);
   }
-  if (awaitsReadHandler(agent, message) || awaitsTransport(agent, out, connection, message))
+  if (awaitsReadHandler(agent, message) || awaitsTransport(agent, out, connection, message)) {
     return wait(agent, out, connection, message);
+  }
   if (term !== undefined) return onRequest(agent, out, term, connection, message);
   if (lacksLeader(agent)) return wait(agent, out, connection, message);
   redirectRequest(agent, out, connection, message);
@@ -255,8 +259,9 @@ function onRequest(
     return fail(agent, out, connection.name, request, 'foreign-id', text);
   }
   const own: Request = { id: connection.session, no: request.no, noset: false };
-  if (connection.outstanding > MAX_REQUESTS_PER_CLIENT)
+  if (connection.outstanding > MAX_REQUESTS_PER_CLIENT) {
     return refuseTooManyRequests(agent, out, connection, own);
+  }
   const decree = decreeOf(own, message.value);
   const is_read = message.read === true && servesReads(agent);
   if (!is_read && handleDuplicate(agent, out, connection, decree)) return;
@@ -326,8 +331,9 @@ function enqueue(agent: ClientContext, out: Outbox, term: LeaderState, queued: Q
     isSettled(term) &&
     hasCapacity(term) &&
     !isProposingPaused(agent)
-  )
+  ) {
     return proposeRequest(agent, out, term, queued);
+  }
   if (queue.length >= MAX_REQUESTS_QUEUED) {
     const text = `${MAX_REQUESTS_QUEUED} requests are already queued for the log; try again later`;
     return failQueued(agent, out, queued, ['overloaded', 'timeout'], text);
@@ -416,8 +422,9 @@ export function onTransportStatus(agent: ClientContext, out: Outbox, refusal: st
 export function refuseWaiting(agent: ClientContext, out: Outbox, text: string): void {
   const { waiting_connections } = agent.clients;
   for (const connection of [...waiting_connections]) {
-    for (const { message } of connection.waiting.splice(0))
+    for (const { message } of connection.waiting.splice(0)) {
       refuse(agent, out, connection, message, 'no-leader', text);
+    }
     waiting_connections.delete(connection);
   }
 }
@@ -451,11 +458,12 @@ export function expireUnproposed(agent: ClientContext, out: Outbox): boolean {
 /** The error codes and text for a request that timed out in the queue. */
 function whyQueued({ learner, clients, config }: ClientContext): [[ErrorCode, ErrorCode], string] {
   const { active_version } = learner;
-  if (runsActiveVersion({ learner, clients }) || active_version === undefined)
+  if (runsActiveVersion({ learner, clients }) || active_version === undefined) {
     return [
       ['overloaded', 'timeout'],
       `the request could not be proposed within ${config.request_timeout_ms} ms; try again later`,
     ];
+  }
   const text = `version ${active_version.version} of the application is active, but the leader runs a different one; try again`;
   return [['no-leader', 'timeout'], text];
 }
@@ -469,8 +477,9 @@ function whyUnproposed(
   const { term } = proposer;
   if (term === undefined) return ['no-leader', 'no leader was elected'];
   if (learner.committed < term.gap) return ['no-leader', 'the leader did not catch up with the log'];
-  if (awaitsReadHandler(agent, message))
+  if (awaitsReadHandler(agent, message)) {
     return ['overloaded', 'the application did not become available for the read'];
+  }
   return ['overloaded', 'no TCP transport for large values to a majority was established'];
 }
 
@@ -484,10 +493,12 @@ export function keepUnproposed(agent: ClientContext, out: Outbox): void {
   const requested: Kept[] = queue.splice(0);
   // Prepend in reverse, so that they stay in order and ahead of the messages already waiting on the
   // connection.
-  for (const { connection, decree, ticks } of requested.reverse())
+  for (const { connection, decree, ticks } of requested.reverse()) {
     keep(agent, connection, requestOf(decree), ticks);
-  for (const { connection, request, ticks } of reads.waiting.splice(0).reverse())
+  }
+  for (const { connection, request, ticks } of reads.waiting.splice(0).reverse()) {
     keep(agent, connection, request, ticks);
+  }
   if (agent.clients.waiting_connections.size > 0) startTicking(agent, out);
 }
 
@@ -519,6 +530,7 @@ export function dropRequests(agent: ClientContext, out: Outbox): void {
   clients.transport.requested = false;
   clients.proposed.clear();
   clients.bound.clear();
-  for (const connection of clients.connections.values())
+  for (const connection of clients.connections.values()) {
     connection.redirected ||= connection.session !== NO_CLIENT;
+  }
 }

@@ -26,8 +26,9 @@ export function awaitsTransport(
   message: ClientConnectRequest | ClientRequest,
 ): boolean {
   const { transport } = agent.clients;
-  if (agent.proposer.term === undefined || transport.result !== undefined || !isLargeRequest(message))
+  if (agent.proposer.term === undefined || transport.result !== undefined || !isLargeRequest(message)) {
     return false;
+  }
   // A read is not sent to other agents.
   if (message.read === true && servesReads(agent)) return false;
   // Neither is a duplicate: it gets the original response, possibly after its entry is loaded.
@@ -48,8 +49,9 @@ export function whyTooLarge(
   message: ClientRequest,
   decree: Decree,
 ): string | undefined {
-  if (!fitsLog(decree.value))
+  if (!fitsLog(decree.value)) {
     return `the value exceeds the limit of ${MAX_LARGE_VALUE_COST} bytes as escaped JSON`;
+  }
   const refusal = clients.transport.result?.refusal;
   if (refusal === undefined || !isLargeRequest(message)) return undefined;
   return `the value exceeds the current limit of ${MAX_VALUE_COST} bytes as escaped JSON: ${refusal}`;

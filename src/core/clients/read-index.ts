@@ -28,8 +28,9 @@ export function requestReadIndex(agent: ReadIndexContext, out: Outbox): void {
     reads.read_index_request !== undefined ||
     reads.waiting.length === 0 ||
     reads.submitted.size >= MAX_READS_SUBMITTED
-  )
+  ) {
     return;
+  }
   if (knownLeader(agent) === undefined) return;
   reads.read_index_requests++;
   const ready = reads.waiting.splice(0, MAX_READS_SUBMITTED - reads.submitted.size);
@@ -45,8 +46,9 @@ export function onReadIndexTimer(agent: ReadIndexContext, out: Outbox): void {
   const { reads } = agent.clients;
   const { read_index_request: request } = reads;
   if (request === undefined) return;
-  if (request.sent < MAX_READ_INDEX_ATTEMPTS || lacksLeader(agent))
+  if (request.sent < MAX_READ_INDEX_ATTEMPTS || lacksLeader(agent)) {
     return sendReadIndexRequest(agent, out, request);
+  }
   reads.read_index_request = undefined;
   for (const { connection: name } of request.reads) {
     const connection = agent.clients.connections.get(name);
@@ -81,10 +83,11 @@ export function cancelReadIndexRequest({ clients }: ReadIndexContext): void {
 /** Handles a follower's request. Like local reads, it is confirmed by the next leadership check. */
 export function onReadIndexRequest(agent: ReadIndexContext, out: Outbox, from: AgentIndex, no: number): void {
   const { term } = agent.proposer;
-  if (term === undefined)
+  if (term === undefined) {
     return out.ignore('not-leading', 'ignoring a read index request because this node is not the leader', {
       from,
     });
+  }
   agent.clients.reads.follower_requests.set(from, no);
 }
 

@@ -351,13 +351,14 @@ export function onReaderAttached(
   const early = check?.isAhead === true ? [...check.reads.values()] : [];
   const open = [...submitted.values(), ...early.filter((read) => read.response === undefined)];
   if (known) submitReads(out, entryOf(Math.max(reads.index, check?.index ?? 0)), open);
-  else
+  else {
     failReads(
       agent,
       out,
       'app-left',
       'the current application does not serve reads; the read had no effect: retry',
     );
+  }
 }
 
 /** Fails all reads when the application has detached and is not expected back. */
@@ -414,14 +415,16 @@ export function expireReads(agent: ReadContext, out: Outbox): boolean {
     fail(agent, out, read.connection, read.request, 'timeout', text);
     return false;
   };
-  for (const read of [...reads.submitted.values()])
+  for (const read of [...reads.submitted.values()]) {
     if (!isUnexpired(read)) reads.submitted.delete(read.ticket);
+  }
   if (reads.check !== undefined) {
     const unexpired = [...reads.check.reads].filter(([, read]) => isUnexpired(read));
     reads.check = { ...reads.check, reads: new Map(unexpired) };
   }
-  if (reads.read_index_request !== undefined)
+  if (reads.read_index_request !== undefined) {
     reads.read_index_request.reads = reads.read_index_request.reads.filter(isUnexpired);
+  }
   reads.waiting = reads.waiting.filter(isUnexpired);
   return any;
 }

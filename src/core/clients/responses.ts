@@ -98,8 +98,9 @@ export function respondToDuplicate(
   entry: Entry,
 ): void {
   // A skipped entry had no effect, whichever value the request carries.
-  if (isMarkedSkipped(agent.learner, entry))
+  if (isMarkedSkipped(agent.learner, entry)) {
     return failSkipped(agent, out, connection, requestOf(requested), entry);
+  }
   if (isCompacted(agent, entry)) return respondFromCache(agent, out, connection, requestOf(requested), entry);
   if (mustBeLoaded(agent, entry)) {
     const value = textOf(requested.value);
@@ -136,8 +137,9 @@ export function onSkipped(agent: ResponseContext, out: Outbox, entry: Entry): vo
   answers.cache.cut(entry);
   const waiters = answers.waiters.get(entry) ?? [];
   answers.waiters.delete(entry);
-  for (const { connection, requested } of waiters)
+  for (const { connection, requested } of waiters) {
     failSkipped(agent, out, connection, requestOf(requested), entry);
+  }
 }
 
 /** Whether the local application has executed `entry`, in this run or an earlier one. */
@@ -178,8 +180,9 @@ function failEvicted(
  */
 export function restoreResponses(agent: ResponseContext, answers: Snapshot['answers']): void {
   const { cache } = agent.clients.answers;
-  for (const [entry, answer, actions_digest] of answers)
+  for (const [entry, answer, actions_digest] of answers) {
     if (!cache.has(entry)) cache.keep(entry, answer, actions_digest);
+  }
 }
 
 function refuseReused(
@@ -295,8 +298,9 @@ export function onAppResponse(
   answers.cache.keep(entry, value, actions_digest);
   const waiters = answers.waiters.get(entry) ?? [];
   answers.waiters.delete(entry);
-  for (const { connection, requested } of waiters)
+  for (const { connection, requested } of waiters) {
     sendResponse(agent, out, connection, requestOf(requested), entry, value);
+  }
 }
 
 /**
@@ -310,8 +314,9 @@ export function onAppAttached(agent: ResponseContext, out: Outbox, first: Entry)
   for (const [entry, waiters] of [...answers.waiters]) {
     if (entry >= first || !isCommitted(agent, entry)) continue;
     answers.waiters.delete(entry);
-    for (const { connection, requested } of waiters)
+    for (const { connection, requested } of waiters) {
       respondFromEntry(agent, out, connection, requested, entry);
+    }
   }
 }
 
@@ -333,8 +338,9 @@ export function onAppDetached(agent: ResponseContext, out: Outbox, expected: boo
     if (!isCommitted(agent, entry)) continue;
     answers.waiters.delete(entry);
     const text = 'the application disconnected before it responded';
-    for (const { connection, requested } of waiters)
+    for (const { connection, requested } of waiters) {
       fail(agent, out, connection, requestOf(requested), 'app-left', text, entry);
+    }
   }
 }
 
@@ -346,8 +352,9 @@ export function dropWaiters(agent: ResponseContext, out: Outbox): void {
   const all = [...answers.waiters.values()].flat();
   answers.waiters.clear();
   const text = 'this node lost its leadership; retry on the new leader with the same "id" and "no"';
-  for (const { connection, requested } of all)
+  for (const { connection, requested } of all) {
     fail(agent, out, connection, requestOf(requested), 'leadership-lost', text);
+  }
 }
 
 /**

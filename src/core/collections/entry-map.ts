@@ -80,8 +80,9 @@ export class EntryMap<V extends object | string | number | null, K extends numbe
   /** Copies the map, much faster than inserting every pair into a new one. */
   copy(): EntryMap<V, K> {
     const copy = new EntryMap<V, K>();
-    for (const [no, { first, values, size }] of this.#pages)
+    for (const [no, { first, values, size }] of this.#pages) {
       copy.#pages.set(no, { first, values: values.slice(), size });
+    }
     copy.#size = this.#size;
     return copy;
   }
@@ -95,8 +96,9 @@ export class EntryMap<V extends object | string | number | null, K extends numbe
   keys(): K[] {
     const keys: K[] = [];
     const pages = [...this.#pages.values()].sort((a, b) => a.first - b.first);
-    for (const { first, values } of pages)
+    for (const { first, values } of pages) {
       for (let i = 0; i < values.length; i++) if (values[i] !== undefined) keys.push((first + i) as K);
+    }
     return keys;
   }
 

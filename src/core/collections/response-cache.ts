@@ -74,8 +74,13 @@ export class ResponseCache {
     this.#length += ANSWER_OVERHEAD_LENGTH + (kept?.length ?? 0);
     this.#to = entryOf(Math.max(this.#to, entry + 1));
     this.#from = this.size === 1 ? entry : entryOf(Math.min(this.#from, entry));
-    for (; this.#length > RETAINED_ANSWER_LENGTH && this.#from <= entry; this.#from = entryOf(this.#from + 1))
+    for (
+      ;
+      this.#length > RETAINED_ANSWER_LENGTH && this.#from <= entry;
+      this.#from = entryOf(this.#from + 1)
+    ) {
       this.#forget(this.#from);
+    }
   }
 
   /**

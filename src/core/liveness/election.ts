@@ -137,8 +137,9 @@ export function onPromiseGiven(agent: ElectionContext, out: Outbox, to: AgentInd
 export function onRepeatedPrepare(agent: ElectionContext, out: Outbox, from: AgentIndex, m: Prepare): void {
   const { election, proposer } = agent;
   if (election.confirmed || proposer.candidate !== undefined || isLeadershipCheck(m.entry)) return;
-  if (election.promised === m.round && m.entry > (election.prepared_entry ?? Infinity))
+  if (election.promised === m.round && m.entry > (election.prepared_entry ?? Infinity)) {
     onPromiseGiven(agent, out, from, m);
+  }
 }
 
 /** Forgets the leader and schedules an election after a random delay. */

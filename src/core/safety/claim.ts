@@ -18,8 +18,9 @@ export type ClaimRefusal = 'not-one-of-two' | 'not-armed' | 'pending-change';
 export function whyNoClaim(agent: ClaimContext): ClaimRefusal | undefined {
   const { membership, is_membership_ahead } = agent.learner;
   const { self } = agent.config;
-  if (membership.voters.length !== 2 || !membership.voters.includes(self) || is_membership_ahead)
+  if (membership.voters.length !== 2 || !membership.voters.includes(self) || is_membership_ahead) {
     return 'not-one-of-two';
+  }
   if (!isEligible(membership, self)) return 'not-armed';
   return hasPendingChange(agent) ? 'pending-change' : undefined;
 }
@@ -42,13 +43,15 @@ function hasPendingChange({ config, learner, acceptor }: ClaimContext): boolean 
   const { membership, committed, chosen } = learner;
   const isChange = (decree: Decree): boolean => {
     const { list, tiebreaker } = configurationOf(decree) ?? {};
-    if (tiebreaker && membership.tiebreaker && !sameTiebreaker(tiebreaker, membership.tiebreaker))
+    if (tiebreaker && membership.tiebreaker && !sameTiebreaker(tiebreaker, membership.tiebreaker)) {
       return true;
+    }
     const voters = list && votersOf(list.members).join();
     return voters !== undefined && voters !== membership.voters.join() && voters !== String(config.self);
   };
-  for (const [entry, { decree }] of acceptor.accepted)
+  for (const [entry, { decree }] of acceptor.accepted) {
     if (entry >= committed && isChange(decree)) return true;
+  }
   for (const [entry, decree] of chosen) if (entry >= committed && isChange(decree)) return true;
   return false;
 }

@@ -56,8 +56,9 @@ export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapsho
   learner.configuration ??= snapshot.configuration;
   // The snapshot may replace the entry that raised the format.
   const { format } = snapshot.configuration;
-  if (format >= DIRECTORY_FORMAT && format > learner.configuration.format)
+  if (format >= DIRECTORY_FORMAT && format > learner.configuration.format) {
     learner.configuration = { ...learner.configuration, format };
+  }
   // A member that runs an older release omits the version from its snapshots.
   learner.active_version = snapshot.active_version ?? learner.active_version;
   learner.skips = snapshot.skips ?? learner.skips;

@@ -104,8 +104,9 @@ function markAccepted(agent: Learning, first: Entry): void {
   const start = Math.max(first, learner.committed);
   const end = Math.min(learner.commit_notification.committed, acceptor.length);
   if (end - start > acceptor.accepted.size) {
-    for (const entry of acceptor.accepted.keys())
+    for (const entry of acceptor.accepted.keys()) {
       if (entry >= start && entry < end) markIfNotified(agent, entry);
+    }
   } else {
     for (let entry = start; entry < end; entry++) markIfNotified(agent, entryOf(entry));
   }
@@ -187,8 +188,9 @@ function applyConfiguration(learner: LearnerState, entry: Entry, decree: Decree)
   if (no > learner.membership.no) return;
   learner.configuration ??= { cluster, format };
   // Earlier releases retain the format of the first entry, so only formats that they cannot read replace it.
-  if (format >= DIRECTORY_FORMAT && format > learner.configuration.format)
+  if (format >= DIRECTORY_FORMAT && format > learner.configuration.format) {
     learner.configuration = { ...learner.configuration, format };
+  }
 }
 
 /**

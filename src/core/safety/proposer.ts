@@ -204,8 +204,9 @@ export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex,
 /** A report becomes complete when its last entry arrives, or when C rises above its holes. */
 function recountComplete(candidate: Candidate): void {
   for (const [agent, known] of candidate.reports) {
-    if (isComplete(candidate, known))
+    if (isComplete(candidate, known)) {
       candidate.complete = withVoteOf(candidate.complete, candidate.electorate, agent);
+    }
   }
 }
 
@@ -216,11 +217,13 @@ function recountComplete(candidate: Candidate): void {
 function promiseLast(agent: ProposerContext, out: Outbox, candidate: Candidate): void {
   const { config, acceptor, learner } = agent;
   const { electorate, first, round } = candidate;
-  if (candidate.own_promise !== undefined || !othersSuffice(electorate.voters.length, candidate.complete))
+  if (candidate.own_promise !== undefined || !othersSuffice(electorate.voters.length, candidate.complete)) {
     return;
+  }
   const prepare = prepareOf({ entry: first, round }, electorate);
-  if (compareToPromise(acceptor.promised, round, config.self) !== 'above' || isFenced(acceptor, prepare))
+  if (compareToPromise(acceptor.promised, round, config.self) !== 'above' || isFenced(acceptor, prepare)) {
     return;
+  }
   candidate.own_promise = recordPromise(agent, out, prepare, config.self) as Position;
   candidate.reports.set(config.self, {
     ...newReport(candidate.first),
@@ -386,11 +389,12 @@ function acceptRequest(round: Round, entry: Entry, decree: Decree, committed: En
  */
 export function onAccepted(agent: ProposerContext, out: Outbox, from: AgentIndex, m: Accepted): void {
   const { term } = agent.proposer;
-  if (term?.round !== m.round)
+  if (term?.round !== m.round) {
     return out.ignore('stale-accepted', 'ignoring an Accepted for a round in which this node does not lead', {
       from,
       round: m.round,
     });
+  }
   const named = term.in_flight.get(m.entry);
   if (named !== undefined && !isNamed(named, m)) {
     return out.note('error', 'accepted-otherwise', 'an Accepted names a value that was not proposed', {

@@ -23,7 +23,8 @@ export function isLeftBehind(agent: Known, member: AgentIndex, first: Entry): bo
   if (first < learner.first) return true;
   if (learner.configuration === undefined) return false;
   if (first < learner.retained) return true;
-  for (const [entry, decree] of learner.chosen)
+  for (const [entry, decree] of learner.chosen) {
     if (entry >= first && entry < learner.committed && !fitsDatagram(decree.value)) return true;
+  }
   return false;
 }

@@ -92,8 +92,9 @@ export function formatAfterSnapshot({
   membership,
   configuration,
 }: SnapshotFeatures): number {
-  if (configuration !== undefined && configuration.format >= DIRECTORY_FORMAT)
+  if (configuration !== undefined && configuration.format >= DIRECTORY_FORMAT) {
     return Math.min(configuration.format, NEWEST_FORMAT);
+  }
   if (membership?.tiebreaker !== undefined) return DIRECTORY_FORMAT;
   return active_version?.from === undefined && skips.length === 0 && time_ms === undefined
     ? FORMAT

@@ -28,8 +28,9 @@ export function confirmationOf({ entry, round }: CheckId): Promise {
 
 /** Whether a message is a check or a confirmation with no other content. */
 export function isPlainCheck(message: Message): message is Prepare | Promise {
-  if (message.type === MessageType.Prepare)
+  if (message.type === MessageType.Prepare) {
     return isLeadershipCheck(message.entry) && message.generation === undefined;
+  }
   if (message.type !== MessageType.Promise || !isLeadershipCheck(message.entry)) return false;
   return message.roundvalue.round === NO_ROUND && message.length === 0 && message.committed === 0;
 }

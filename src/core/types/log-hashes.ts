@@ -46,8 +46,9 @@ export function applyToHashes(windows: HashWindow[], entry: number, decree: Decr
     return;
   }
   const hashes = windows.at(-1)?.hashes;
-  if (hashes !== undefined && hashes.length < WINDOW_ENTRIES)
+  if (hashes !== undefined && hashes.length < WINDOW_ENTRIES) {
     hashes.push(hashAfter(hashes.at(-1) ?? 0, decree));
+  }
 }
 
 /** The barriers of failed uploads must not displace the hash of the last successful one, however many they are. */

@@ -125,8 +125,9 @@ export function readMember(input: unknown): Member | undefined {
   >;
   const known = ROLES.find((one) => one === role);
   const place = readAddress(address);
-  if (!isId(id) || place === undefined || typeof journal !== 'string' || known === undefined)
+  if (!isId(id) || place === undefined || typeof journal !== 'string' || known === undefined) {
     return undefined;
+  }
   const member = { id, address: place, journal, role: known, ...(isCount(demoted_ms) && { demoted_ms }) };
   return leaving === true || isId(leaving) ? { ...member, leaving } : member;
 }

@@ -61,10 +61,12 @@ export function systemEntryOf(decree: Decree): SystemEntry | undefined {
     time_ms > MAX_TIME_MS ||
     !isAbsentOr(isText, of) ||
     !isAbsentOr(isOutcome, outcome)
-  )
+  ) {
     return undefined;
-  if (!isAbsentOr(isText, answer) || ![begins, calls_from].every((one) => isAbsentOr(isCount, one)))
+  }
+  if (!isAbsentOr(isText, answer) || ![begins, calls_from].every((one) => isAbsentOr(isCount, one))) {
     return undefined;
+  }
   return {
     time_ms,
     ...(of !== undefined && { of }),

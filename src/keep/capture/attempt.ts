@@ -73,8 +73,9 @@ export class CaptureAttempt {
   *run(has_output: boolean): Work<boolean> {
     const { tree, scanner, open, databases, silent } = this.#context;
     const had_changes = findMarked(tree, undefined) !== undefined;
-    for (const file of [...tree.dirty_files, ...silent.keys()])
+    for (const file of [...tree.dirty_files, ...silent.keys()]) {
       if (file.links.some(({ name }) => mayBecomeSharedMemory(name))) tree.markLinks(file);
+    }
     yield* scanner.scan();
     const checked = yield* open.check();
     if (this.is_stopped) open.closeUnmapped(checked, (file) => this.#mayBeMapped(file));
@@ -99,9 +100,11 @@ export class CaptureAttempt {
     );
     const others = changed.filter((file) => !narrowed.has(file) && !this.#isTrackedWal(file));
     this.#findSilent(changed, others);
-    for (const file of others)
-      if (databases.of(file)?.wal !== file)
+    for (const file of others) {
+      if (databases.of(file)?.wal !== file) {
         yield* this.#read(file, (source) => this.#compareAll(file, source));
+      }
+    }
     for (const database of wals) yield* this.#readWal(database, others.includes(database.wal));
     if (!this.is_stopped) for (const file of others) if (open.isRacy(file)) yield* this.#confirm(file);
     return true;
@@ -165,8 +168,9 @@ export class CaptureAttempt {
     const { abilities, open, reader, silent } = this.#context;
     if (file.watch === 0 && !silent.has(file)) this.#coverDirectWrites(file, source);
     // A dirty page can be written without a fault: after `mprotect`, or through a mapping that the list lacks.
-    if (this.#mappings !== undefined && open.mayHaveWriter(file) && !silent.has(file))
+    if (this.#mappings !== undefined && open.mayHaveWriter(file) && !silent.has(file)) {
       accessing(source.path, () => writeProtect(abilities, source.fd));
+    }
     this.#compared.add(file);
     return yield* reader.compareFile(source);
   }
@@ -281,7 +285,8 @@ export function findChanged(
 
 /** Returns a reachable node with unread changes, other than `except`. */
 function findMarked(tree: Tree, except: LocalFile | undefined): LocalFile | undefined {
-  for (const files of [tree.dirty_files, tree.dirty_names.keys(), tree.unlisted])
+  for (const files of [tree.dirty_files, tree.dirty_names.keys(), tree.unlisted]) {
     for (const file of files) if (file !== except && tree.relativePath(file) !== undefined) return file;
+  }
   return undefined;
 }

@@ -421,8 +421,9 @@ export class Capture {
       this.#running = undefined;
       if (is_held) return { type: 'blocked', reason: '', needs_pause: false };
       if (changed === undefined) return { type: 'valid' };
-      if (this.#isUnstable(changed, attempt))
+      if (this.#isUnstable(changed, attempt)) {
         return { type: 'blocked', reason: unstable(this.#tree.pathOf(changed) ?? ''), needs_pause: true };
+      }
       const needs_pause = this.#progress.attempts >= ATTEMPTS_BEFORE_PAUSE && paused === undefined;
       if (needs_pause || performance.now() > end_ms) return { type: 'unfinished' };
     }
@@ -438,16 +439,18 @@ export class Capture {
     const [now_ms, size] = [performance.now(), Number.parseInt(stamp, 10)];
     if (++cut.attempts >= UNSTABLE.attempts) cut.needs_stop = true;
     if (!is_stopped) return false;
-    if (cut.unstable === undefined || size > cut.unstable.size + UNSTABLE.growth_bytes)
+    if (cut.unstable === undefined || size > cut.unstable.size + UNSTABLE.growth_bytes) {
       cut.unstable = { since_ms: now_ms, size };
+    }
     return cut.attempts >= UNSTABLE.attempts && now_ms - cut.unstable.since_ms > UNSTABLE.ms;
   }
 
   /** A parent that waits for its stopped child in `vfork` can keep its other threads from stopping. */
   async #retryPause(): Promise<Cut> {
     const waits = ++this.#progress.waits;
-    if (waits >= REQUESTS_BEFORE_BLOCK)
+    if (waits >= REQUESTS_BEFORE_BLOCK) {
       return this.#block("cannot pause the program to read its files. Run the node as the program's user");
+    }
     return { ...this.#partial(), needs_pause: waits % REQUESTS_PER_PAUSE !== 0 };
   }
 
@@ -567,8 +570,9 @@ export class Capture {
     const { filter, store } = this.#options;
     filter?.endCut((file) => this.#isWritten(file));
     this.#access.revokeUnnoticed(scanner.attributes);
-    for (const file of scanner.unlinked)
+    for (const file of scanner.unlinked) {
       if (tree.relativePath(file) === undefined) tree.forget(file, (gone) => this.#forget(gone));
+    }
     const has_staged = this.#cut?.has_staged === true;
     const needs_pause = has_staged || this.#patches.bytes >= this.#backlog_bytes;
     if (this.is_replacing) this.#dropOtherNames();
@@ -578,8 +582,9 @@ export class Capture {
     const records = changes.concat(has_deltas ? this.#withDeltas(this.#takeData()) : this.#takeData());
     if (filter?.needs_fence === true && !store.has_root) records.push(...fenceRecords(() => this.#next_id++));
     // Staged bytes must be resolved by a commit, even if the directory is unchanged after all.
-    if (this.#has_new_settings || (has_staged && records.length === 0))
+    if (this.#has_new_settings || (has_staged && records.length === 0)) {
       records.push({ kind: 'settings', ignore: tree.ignore.patterns });
+    }
     this.#check.verifyCommit(records);
     for (const file of scanner.attributes.keys()) if (file.type === 'symlink') this.#exact.add(file);
     for (const changes of [scanner.names, scanner.attributes, scanner.unlinked]) changes.clear();
@@ -634,8 +639,9 @@ export class Capture {
       for (const name of names) {
         // A deleted directory has no entries. Its names still matter for a directory that was moved out of it.
         const id = directory.entries?.get(name)?.id ?? 0;
-        if (id !== (table.child(directory.id, name) ?? 0))
+        if (id !== (table.child(directory.id, name) ?? 0)) {
           yield { kind: 'name', parent: directory.id, name, id };
+        }
       }
     }
   }

@@ -103,8 +103,9 @@ function isKnown(test: () => boolean): boolean {
 }
 
 function remedyFor(path: string, silent: string | undefined): string {
-  if (silent !== undefined)
+  if (silent !== undefined) {
     return `is compared in full before each response, with the program paused, because ${silent}. Change that if possible, or add the file to --keep-ignore if it is a cache`;
+  }
   const database = path.replace(/-(wal|journal)$/, '');
   const remedy = isKnown(() => isDatabase(database))
     ? 'Configure the program to use journal_mode=WAL and to keep a connection open'

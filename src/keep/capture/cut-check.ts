@@ -51,9 +51,9 @@ export class CutCheck {
     for (let start = 0; start < local.length; start += BLOCK_BYTES) {
       const end = Math.min(start + BLOCK_BYTES, local.length);
       const is_different = !is_equal && local.compare(stored, start, end, start, end) !== 0;
-      if (is_different || file.spooled.has(offset + start))
+      if (is_different || file.spooled.has(offset + start)) {
         file.expected.set(offset + start, { length: end - start, crc: crc32(local.subarray(start, end)) });
-      else file.expected.delete(offset + start);
+      } else file.expected.delete(offset + start);
     }
   }
 
@@ -96,8 +96,9 @@ export class CutCheck {
         const block = scratch.subarray(0, length);
         if (spooled.has(offset)) block.fill(UNKNOWN_BYTE);
         else this.#store.contents.read(id, block, offset);
-        for (const write of writes.get(id)?.get(offset) ?? [])
+        for (const write of writes.get(id)?.get(offset) ?? []) {
           write.bytes.copy(block, Math.max(0, write.offset - offset), Math.max(0, offset - write.offset));
+        }
         assertInvariant(crc32(block) === crc, 'a cut contains every difference that was found', {
           id,
           offset,

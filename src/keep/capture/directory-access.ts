@@ -31,8 +31,9 @@ export class DirectoryAccess {
       const stats = lstat(path);
       if (stats?.isDirectory() !== true) return undefined;
       const mode = Number(stats.mode) & MODE_BITS;
-      if (Number(stats.uid) === process.geteuid?.() && (mode & OWNER_READ_SEARCH) !== OWNER_READ_SEARCH)
+      if (Number(stats.uid) === process.geteuid?.() && (mode & OWNER_READ_SEARCH) !== OWNER_READ_SEARCH) {
         return { path, identity: identityOf(stats), mode };
+      }
       path += `/${name}`;
     }
     return undefined;

@@ -42,8 +42,9 @@ export class FileReader {
     accessing(source.path, () => nextData(source.fd, 0));
     const stats = fstatSync(source.fd, { bigint: true });
     const tail = Math.min(from, this.#store.table.get(source.id)?.size ?? 0);
-    for (const range of [...ranges.filter(([start]) => start < tail), [tail, Infinity] as const])
+    for (const range of [...ranges.filter(([start]) => start < tail), [tail, Infinity] as const]) {
       yield* this.compare(source, Number(stats.size), range);
+    }
     return stats;
   }
 
@@ -67,8 +68,9 @@ export class FileReader {
       onBytes?.(local, offset);
       this.#comparePiece(id, local, offset);
       offset += PIECE_BYTES;
-      if (offset < limit && onBytes === undefined && local.equals(ZEROS))
+      if (offset < limit && onBytes === undefined && local.equals(ZEROS)) {
         offset = this.#skipHole(source, offset);
+      }
       yield;
     }
   }

@@ -25,8 +25,9 @@ export class Location {
   /** Throws a KeepError, which ends the epoch if the directory was replaced. */
   verify(): void {
     const path = this.findReplaced();
-    if (path !== undefined)
+    if (path !== undefined) {
       throw new KeepError('replaced', `cannot replicate ${shown(path)}: it was moved, deleted or replaced`);
+    }
     if (libc.poll(this.#mounts, 1, 0) > 0) this.#is_verified = false;
     if (this.#is_verified) return;
     for (const mount of mountPointsIn(readFileSync(MOUNTINFO, 'latin1'))) {

@@ -82,11 +82,12 @@ export class OpenFiles {
 
   #enter(file: LocalFile): OpenFile {
     let entry = this.#files.get(file);
-    if (entry === undefined)
+    if (entry === undefined) {
       this.#files.set(
         file,
         (entry = { state: 'unknown', is_trusted: this.isSettled(file), is_provisional: false }),
       );
+    }
     return entry;
   }
 
@@ -301,8 +302,9 @@ export class OpenFiles {
       const path = file === except ? undefined : tree.pathOf(file);
       if (path === undefined) continue;
       const stats = accessing(path, () => tree.locate(file))?.stats;
-      if (stats === undefined || stampOf(stats) !== file.stamp || (this.isRacy(file) && !isProven(file)))
+      if (stats === undefined || stampOf(stats) !== file.stamp || (this.isRacy(file) && !isProven(file))) {
         return file;
+      }
     }
     return undefined;
   }

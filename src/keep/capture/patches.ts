@@ -45,8 +45,9 @@ export class Patches {
   /** Returns the first offset from `offset` on for which `isPending` is true, or Infinity. */
   nextPending(id: number, offset: number): number {
     let next = Infinity;
-    for (const offsets of [this.#unsent.get(id)?.keys(), this.#spooled.get(id)])
+    for (const offsets of [this.#unsent.get(id)?.keys(), this.#spooled.get(id)]) {
       for (const one of offsets ?? []) if (one >= offset) next = Math.min(next, one);
+    }
     return next;
   }
 
@@ -86,13 +87,17 @@ export class Patches {
     const records: DataRecord[] = [];
     for (const [id, patches] of this.#unsent) {
       const committed = committedSize(id);
-      for (const offset of patches.keys())
-        if (offset < committed)
+      for (const offset of patches.keys()) {
+        if (offset < committed) {
           this.#spooled.set(id, (this.#spooled.get(id) ?? new Set<number>()).add(offset));
-      for (const [offset, { block }] of patches)
+        }
+      }
+      for (const [offset, { block }] of patches) {
         if (offset < committed || patches.size < BULK_BLOCKS) this.#logged.add(id, offset, block);
-      for (const { offset, memory, start, length } of runsOf(patches))
+      }
+      for (const { offset, memory, start, length } of runsOf(patches)) {
         records.push({ kind: 'data', id, offset, bytes: Buffer.from(memory, start, length) });
+      }
     }
     this.#unsent.clear();
     this.bytes = 0;

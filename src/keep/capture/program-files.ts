@@ -69,14 +69,18 @@ export function readMappings(pids: readonly number[]): Mappings {
 function addMappings(mappings: Mappings, directory: string): void {
   let text = read(`${directory}/maps`);
   // The first thread has no memory once it has exited.
-  if (text === '')
+  if (text === '') {
     for (const task of namesIn(`${directory}/task`)) text ||= read(`${directory}/task/${task}/maps`);
-  for (const [, write, inode = '', path = ''] of text.matchAll(SHARED_MAPPING))
-    for (const key of [inode, path])
+  }
+  for (const [, write, inode = '', path = ''] of text.matchAll(SHARED_MAPPING)) {
+    for (const key of [inode, path]) {
       mappings.shared.set(key, write === 'w' || mappings.shared.get(key) === true);
+    }
+  }
   if (text.includes(' /[aio]')) mappings.unseen_writes = 'the program uses Linux AIO';
-  else if (text.includes(RING) && mayWriteDirectly(directory))
+  else if (text.includes(RING) && mayWriteDirectly(directory)) {
     mappings.unseen_writes = 'the program uses io_uring with direct I/O';
+  }
 }
 
 /** A direct write of io_uring completes without an event on older kernels, and on a polled ring. */

@@ -66,8 +66,9 @@ export class Scanner {
         has_progress = true;
       }
     }
-    for (const directory of [...tree.unlisted, ...tree.dirty_names.keys()])
+    for (const directory of [...tree.unlisted, ...tree.dirty_names.keys()]) {
       if (!visited.has(directory)) tree.markLinks(directory);
+    }
   }
 
   /**
@@ -112,8 +113,9 @@ export class Scanner {
       names.delete(name);
       yield;
     }
-    if (this.has_lost_names.has(directory))
+    if (this.has_lost_names.has(directory)) {
       accessing(tree.pathOf(directory) ?? tree.path, () => awaitRenames(fd));
+    }
     this.has_lost_names.delete(directory);
     if (names.size === 0) tree.dirty_names.delete(directory);
   }
@@ -139,8 +141,9 @@ export class Scanner {
     if (type === 'file') return this.noteFile(link, path, stats, has_event);
     const known = tree.byStats(stats);
     // Only a bind mount can show the root below itself.
-    if (known === tree.root)
+    if (known === tree.root) {
       throw new KeepError('unsupported', `${shown(path)} is a mount point. Unmount it`);
+    }
     const file = known ?? tree.add(newId(link, path, type), stats);
     const is_moved = known !== undefined && directory.entries?.get(name) !== file;
     this.setName(directory, name, file);
@@ -152,8 +155,9 @@ export class Scanner {
   /** A wal-index has no watch. If it outlives its WAL, it becomes an ordinary file that the program may overwrite. */
   #markLeftoverIndex({ directory, name }: Link, handle: string): void {
     const indexOf = (wal: string): string => `${wal.slice(0, -'-wal'.length)}-shm`;
-    if (name.endsWith('-wal') && lstat(indexOf(handle)) !== undefined)
+    if (name.endsWith('-wal') && lstat(indexOf(handle)) !== undefined) {
       this.#options.tree.markName(directory, indexOf(name));
+    }
   }
 
   protected noteFile(link: Link, path: string, stats: BigIntStats, has_event: boolean): void {

@@ -84,21 +84,26 @@ export class WalDelta {
     const { id } = writes[0] as DataRecord;
     const read = (buffer: Buffer, start: number): Buffer => {
       contents.read(id, buffer, start);
-      for (const { offset, bytes } of writes)
-        if (offset < start + buffer.length && offset + bytes.length > start)
+      for (const { offset, bytes } of writes) {
+        if (offset < start + buffer.length && offset + bytes.length > start) {
           bytes.copy(buffer, Math.max(0, offset - start), Math.max(0, start - offset));
+        }
+      }
       return buffer;
     };
     let [low, high] = [Infinity, 0];
-    for (const { offset, bytes } of writes)
+    for (const { offset, bytes } of writes) {
       [low, high] = [Math.min(low, offset), Math.max(high, offset + bytes.length)];
+    }
     const is_reset = low < WAL_HEADER_BYTES;
     if (is_reset) this.#generation++;
-    if (is_reset || this.#page_size === 0)
+    if (is_reset || this.#page_size === 0) {
       this.#page_size = read(scratch.subarray(0, 4), PAGE_SIZE_OFFSET).readUInt32BE();
+    }
     const page_size = this.#page_size;
-    if (page_size < MIN_PAGE_BYTES || page_size > MAX_PAGE_BYTES || page_size % MIN_PAGE_BYTES !== 0)
+    if (page_size < MIN_PAGE_BYTES || page_size > MAX_PAGE_BYTES || page_size % MIN_PAGE_BYTES !== 0) {
       return undefined;
+    }
     const frame_bytes = FRAME_HEADER_BYTES + page_size;
     const frames = (offset: number): number => (offset - WAL_HEADER_BYTES) / frame_bytes;
     const start = is_reset ? 0 : WAL_HEADER_BYTES + Math.floor(frames(low)) * frame_bytes;
@@ -119,8 +124,9 @@ export class WalDelta {
     if (version === undefined || number === 0) return undefined;
     const is_in_wal = version.generation === this.#generation;
     const own = version.offset - start;
-    if (is_in_wal && own >= 0 && own + page_size <= at)
+    if (is_in_wal && own >= 0 && own + page_size <= at) {
       return { source: { id: RESULT, offset: own }, page: bytes.subarray(own, own + page_size) };
+    }
     // After a reset the page is in the database, or still in the WAL if this transaction contains the checkpoint.
     const sources = [
       { id: database, offset: (number - 1) * page_size },

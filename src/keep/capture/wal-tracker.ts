@@ -169,8 +169,9 @@ export class WalTracker {
       chain.add(bytes, at),
     );
     // A reset rewrites the header before any frame.
-    if (this.#pageSizeIf(fd, sample) === undefined || !chain.endsIn(sample.sums))
+    if (this.#pageSizeIf(fd, sample) === undefined || !chain.endsIn(sample.sums)) {
       return (this.#verified = undefined);
+    }
     const counted = (sample.changes - (before?.changes ?? 0)) >>> 0;
     if (is_same) this.#is_counting &&= commits <= counted;
     else {

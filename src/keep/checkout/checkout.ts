@@ -101,8 +101,9 @@ export class Checkout {
     this.#writer = new FileWriter(tree, store);
     this.#unmovable = new Unmovable(tree, options.log);
     mkdirSync(raw(work_path), { recursive: true, mode: OWNER_ACCESS });
-    for (const name of list(work_path))
+    for (const name of list(work_path)) {
       this.#parked.set(`${work_path}/${name}`, { relative: `/${name}`, is_foreign: true });
+    }
     const top = lstat(tree.path);
     if (top === undefined || !options.displaced.wasWatched(top)) this.#foreign.add(tree.root);
   }
@@ -115,8 +116,9 @@ export class Checkout {
   /** Whether every file in the directory has been checked, although later commits may be pending. */
   get has_all_names(): boolean {
     const { dirty_names, unlisted } = this.#tree;
-    for (const names of dirty_names.values())
+    for (const names of dirty_names.values()) {
       for (const has_event of names.values()) if (!has_event) return false;
+    }
     return unlisted.size === 0;
   }
 
@@ -139,8 +141,9 @@ export class Checkout {
   *update(): Work {
     const tree = this.#tree;
     this.#failure = undefined;
-    for (const directory of new Set([...tree.unlisted, ...tree.dirty_names.keys()]))
+    for (const directory of new Set([...tree.unlisted, ...tree.dirty_names.keys()])) {
       yield* this.#updateBelow(directory);
+    }
     for (const [path, origin] of this.#parked) {
       yield* this.#disposeParked(path, origin);
       this.#parked.delete(path);
@@ -181,8 +184,9 @@ export class Checkout {
     const user = lstat(this.#options.work_path)?.uid ?? 0n;
     if (user !== 0n && user !== stats.uid) {
       if (file !== this.#tree.root && this.#unmovable.rename(path)) return this.#replace(file);
-    } else if ((Number(stats.mode) & OWNER_ACCESS) !== OWNER_ACCESS && tryGrantAccess(path, stats))
+    } else if ((Number(stats.mode) & OWNER_ACCESS) !== OWNER_ACCESS && tryGrantAccess(path, stats)) {
       return void this.#tree.unlisted.add(file);
+    }
     this.#failure ??= new UnmovableError(path, error);
   }
 
@@ -209,8 +213,9 @@ export class Checkout {
           this.#recover(directory, error);
         }
         const child = directory.entries?.get(name);
-        if (child !== undefined && (tree.unlisted.has(child) || tree.dirty_names.has(child)))
+        if (child !== undefined && (tree.unlisted.has(child) || tree.dirty_names.has(child))) {
           pending.push(child);
+        }
         yield;
       }
       if (names.size === 0) tree.dirty_names.delete(directory);
@@ -229,8 +234,9 @@ export class Checkout {
       file = link.directory;
     }
     const path = this.#tree.locate(directory)?.path;
-    if (path === undefined && directory === this.#tree.root)
+    if (path === undefined && directory === this.#tree.root) {
       throw new Error(`${shown(this.#tree.path)} was moved, deleted or replaced`);
+    }
     if (path === undefined) this.#tree.markLinks(directory);
     return path;
   }
@@ -268,8 +274,9 @@ export class Checkout {
     if (stats !== undefined && inode === undefined && typeOf(stats) === undefined) return;
     let file = stats && inode && this.#recognize(path, stats, id, inode);
     // The node's own files are below this name, whatever the log has there.
-    if (file === undefined && stats !== undefined && tree.ignore.protects(path.slice(tree.path.length + 1)))
+    if (file === undefined && stats !== undefined && tree.ignore.protects(path.slice(tree.path.length + 1))) {
       return;
+    }
     // A replicated file may take the name of an ignored directory, whose contents exist only here.
     const is_foreign =
       this.#foreign.has(directory) ||
@@ -278,8 +285,9 @@ export class Checkout {
       const cause = this.#tryEvict(path, stats, { relative: path.slice(tree.path.length), is_foreign });
       if (cause !== undefined) {
         const identity = identityOf(stats);
-        if (before?.identity === identity || this.#options.known.has(identity))
+        if (before?.identity === identity || this.#options.known.has(identity)) {
           this.#unmovable.noteOutdated(stats);
+        }
         if (!isWritable(dirname(path))) throw cause;
         if (inode !== undefined) throw new UnmovableError(path, cause);
         this.#unmovable.leave({ directory, name }, path, stats, cause);
@@ -287,8 +295,9 @@ export class Checkout {
     }
     if (file?.type === 'directory' && !this.#judged.has(file) && is_foreign) this.#foreign.add(file);
     file ??= inode && (this.#reuse(path, id, inode) ?? this.#create(path, id, inode));
-    for (const link of file?.type === 'directory' ? file.links : [])
+    for (const link of file?.type === 'directory' ? file.links : []) {
       tree.setName(link.directory, link.name, undefined);
+    }
     tree.setName(directory, name, file);
     if (file?.type === 'file') {
       // The capture needs these watches, and adding them at the promotion would delay it.
@@ -301,8 +310,9 @@ export class Checkout {
   #updateLongName(directory: LocalFile, name: string, parent: string): void {
     const [tree, path] = [this.#tree, `${parent}/${name}`];
     const inode = this.#store.table.get(this.#store.table.child(directory.id, name) ?? 0);
-    if (inode !== undefined && !tree.isIgnored(path, inode.type))
+    if (inode !== undefined && !tree.isIgnored(path, inode.type)) {
       throw new UnmovableError(path, nameTooLong());
+    }
     const fd = openSync(raw(parent), constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
     try {
       const short = `/proc/self/fd/${fd}/${name}`;
@@ -410,8 +420,9 @@ export class Checkout {
     change();
     const path = file !== undefined && is_proven ? (to ?? this.#whereIs(file)) : undefined;
     const after = path === undefined ? undefined : lstat(path);
-    if (file !== undefined && after !== undefined && equalsIgnoringCtime(stampOf(after), file.stamp))
+    if (file !== undefined && after !== undefined && equalsIgnoringCtime(stampOf(after), file.stamp)) {
       file.stamp = stampOf(after);
+    }
   }
 
   /** Moves or links the existing node of an inode to `path`. */
@@ -442,8 +453,9 @@ export class Checkout {
     else closeSync(openSync(raw(path), 'wx', 0o600));
     // A program that root starts may switch to the user who owns the directory.
     const owner = process.getuid?.() === 0 ? lstat(this.#tree.path) : undefined;
-    if (owner !== undefined && owner.uid + owner.gid > 0n)
+    if (owner !== undefined && owner.uid + owner.gid > 0n) {
       lchownSync(raw(path), Number(owner.uid), Number(owner.gid));
+    }
     const stats = lstat(path);
     if (stats === undefined) throw new Error(`${shown(path)} was removed by another process`);
     // The file system may have reused the number of an inode that was deleted within the same clock tick.
@@ -527,12 +539,14 @@ export class Checkout {
   #removeIgnoredJournals(file: LocalFile): void {
     const tree = this.#tree;
     const database = tree.ignore.splits_databases ? tree.pathOf(file) : undefined;
-    if (database === undefined || database.length - database.lastIndexOf('/') > MAX_DATABASE_NAME_BYTES)
+    if (database === undefined || database.length - database.lastIndexOf('/') > MAX_DATABASE_NAME_BYTES) {
       return;
+    }
     for (const path of [`${database}-wal`, `${database}-journal`]) {
       const stats = tree.isIgnored(path, 'file') ? lstat(path) : undefined;
-      if (stats?.isFile() === true)
+      if (stats?.isFile() === true) {
         this.#remove(path, stats, { relative: path.slice(tree.path.length), is_foreign: true });
+      }
     }
   }
 
@@ -567,8 +581,9 @@ export class Checkout {
     }
     // A parent's mode can make its children unreachable.
     const lengthOf = ([file]: [LocalFile, number]): number => this.#tree.pathOf(file)?.length ?? 0;
-    for (const [file, mode] of restricted.sort((a, b) => lengthOf(b) - lengthOf(a)))
+    for (const [file, mode] of restricted.sort((a, b) => lengthOf(b) - lengthOf(a))) {
       this.#setMode(file, mode);
+    }
   }
 }
 

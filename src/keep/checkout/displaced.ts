@@ -108,8 +108,9 @@ export class Displaced {
     const previous = lstat(toBytePath(path));
     if (previous !== undefined) renameSync(path, `${path}.${previous.ino}`);
     // A removal that fails is repeated by the next call.
-    for (const name of readdirSync(this.#state_path).filter((one) => /^discarded\.\d+$/.test(one)))
+    for (const name of readdirSync(this.#state_path).filter((one) => /^discarded\.\d+$/.test(one))) {
       void rm(join(this.#state_path, name), { recursive: true, force: true }).catch(() => undefined);
+    }
     const text = `moving outdated files, which may have unacknowledged writes, to ${path}. The next such files replace them`;
     this.#log('info', 'keep-aside', text);
     return path;
@@ -131,8 +132,9 @@ export class Displaced {
 function moveInto(directory: string, relative: string, path: string): boolean {
   const top = toBytePath(directory);
   const to = top + relative;
-  for (let parent = dirname(to); parent.length > top.length; parent = dirname(parent))
+  for (let parent = dirname(to); parent.length > top.length; parent = dirname(parent)) {
     if (lstat(parent)?.isDirectory() === false) return false;
+  }
   if (lstat(to) !== undefined) return false;
   mkdirSync(raw(dirname(to)), { recursive: true, mode: 0o700 });
   try {
@@ -146,6 +148,7 @@ function moveInto(directory: string, relative: string, path: string): boolean {
 
 /** An empty `before-N` would be listed in the status. */
 function removeEmpty(from: string, top: string): void {
-  for (let path = from; path.length >= top.length && list(path).length === 0; path = dirname(path))
+  for (let path = from; path.length >= top.length && list(path).length === 0; path = dirname(path)) {
     rmdirSync(raw(path));
+  }
 }

@@ -64,8 +64,9 @@ export class FileWriter {
     const delta = this.#deltas.get(file) ?? { from: Infinity, offsets: new Set<number>(), is_empty: false };
     delta.from = Math.min(delta.from, before.size, this.#store.table.get(file.id)?.size ?? 0);
     delta.is_empty = false;
-    for (const [start, end] of commit.overwrites.get(file.id) ?? [])
+    for (const [start, end] of commit.overwrites.get(file.id) ?? []) {
       for (let at = start - (start % PATCH_BYTES); at < end; at += PATCH_BYTES) delta.offsets.add(at);
+    }
     this.#deltas.set(file, delta);
   }
 
@@ -103,8 +104,9 @@ export class FileWriter {
   *#compare(file: LocalFile, path: string, stats: BigIntStats, inode: Inode): Work<boolean> {
     const content = contentOf(file.id, inode);
     try {
-      if (Number(stats.size) !== inode.size || (yield* needsReplacement(path, this.#store, file.id)))
+      if (Number(stats.size) !== inode.size || (yield* needsReplacement(path, this.#store, file.id))) {
         return false;
+      }
     } catch (error) {
       if (hasCode(error, 'EACCES')) return false;
       throw error;
@@ -154,8 +156,9 @@ export class FileWriter {
     for (const offset of delta.offsets) {
       if (offset >= from) continue;
       const bytes = contents.read(id, piece.subarray(0, Math.min(PATCH_BYTES, from - offset)), offset);
-      for (const [position, run] of changedRuns(bytes, offset, readAt(fd, present, offset)))
+      for (const [position, run] of changedRuns(bytes, offset, readAt(fd, present, offset))) {
         writeFullySync(fd, run, position);
+      }
       yield;
     }
     yield* copyFromStore(this.#store, id, fd, from);
@@ -177,8 +180,9 @@ export function* copyFromStore({ table, contents }: Store, id: number, fd: numbe
   ftruncateSync(fd, size);
   // D10: damage in the store must not reach the directory.
   const is_checkable = from === 0 && before.size === size && contents.get(id)?.version === before.version;
-  if (is_checkable && before.is_unverified !== true && checksum !== before.checksum)
+  if (is_checkable && before.is_unverified !== true && checksum !== before.checksum) {
     throw contents.damaged(id, 'its checksum is wrong');
+  }
 }
 
 function hasAttributes({ mode, mtimeNs }: BigIntStats, inode: Inode): boolean {

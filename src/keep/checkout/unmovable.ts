@@ -72,8 +72,9 @@ export class Unmovable {
    */
   leave(link: Link, path: string, stats: BigIntStats, cause: Error): void {
     const identity = identityOf(stats);
-    if (this.#outdated.has(identity) || stats.dev !== this.#tree.device || !isReadable(path, stats))
+    if (this.#outdated.has(identity) || stats.dev !== this.#tree.device || !isReadable(path, stats)) {
       throw new UnmovableError(path, cause);
+    }
     const text = `cannot move ${shown(path)} aside (${errorCode(cause)}). The cluster does not have it, and it is replicated if this node becomes the primary. ${remedyFor(cause)}`;
     if (!this.#left.has(identity)) this.#log('warn', 'keep-unmovable', text);
     this.#left.set(identity, link);
@@ -81,8 +82,9 @@ export class Unmovable {
 
   /** Marks the names that were left, for another attempt or for the capture. */
   markAll(): void {
-    for (const { directory, name } of this.#left.values())
+    for (const { directory, name } of this.#left.values()) {
       if (this.#tree.has(directory)) this.#tree.markName(directory, name, true);
+    }
   }
 
   /** Returns the nearest directory at or above `file` whose own path is accessible. */

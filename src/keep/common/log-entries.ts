@@ -274,8 +274,9 @@ export function loadEpochs(text: string): Epochs {
   const saved = { ...NO_EPOCH, ...parseObject(text) };
   const { epoch, node, session, no, unfinished, has_files, files } = saved;
   const numbers = [epoch, node, session, no, unfinished, files];
-  if (numbers.every((n) => Number.isSafeInteger(n) && n >= 0) && typeof has_files === 'boolean')
+  if (numbers.every((n) => Number.isSafeInteger(n) && n >= 0) && typeof has_files === 'boolean') {
     return { epoch, node, session, no, unfinished, has_files, files, ...flagsOf(saved) };
+  }
   throw notSaved(text);
 }
 

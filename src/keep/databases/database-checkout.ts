@@ -135,8 +135,9 @@ export class DatabaseCheckout implements Updater {
     const before = tree.root.entries?.get(name);
     const is_same = before?.is(stats) === true && stats !== undefined;
     // A reader that runs as root gives the WAL the owner that it already has.
-    if (is_same && suffix === '-wal' && equalsIgnoringCtime(stampOf(stats), before.stamp))
+    if (is_same && suffix === '-wal' && equalsIgnoringCtime(stampOf(stats), before.stamp)) {
       before.stamp = stampOf(stats);
+    }
     const is_unchanged = is_same && before.stamp === stampOf(stats);
     if (is_unchanged && before.id === (id ?? 0)) return { ...slot, local: { file: before, stats } };
     for (const file of [before, stats && tree.byStats(stats)]) if (file !== undefined) tree.forget(file);
@@ -174,8 +175,9 @@ export class DatabaseCheckout implements Updater {
     if (local === undefined || !this.#uncompared.delete(local.file) || this.#isCurrent(slot)) return;
     if (inode?.size !== Number(local.stats.size)) return;
     const content = contentOf(id, inode);
-    if (!(yield* needsReplacement(this.#tree.pathOf(local.file) ?? '', this.#store, id)))
+    if (!(yield* needsReplacement(this.#tree.pathOf(local.file) ?? '', this.#store, id))) {
       local.file.content = content;
+    }
   }
 
   /** Empties the path of a database. `unproven` are its files that may have other contents than the log. */
@@ -218,8 +220,9 @@ export class DatabaseCheckout implements Updater {
 
   *#write(number: number, suffix: Suffix, lock: DatabaseLock): Work {
     const { id, local } = this.#examine(number, suffix);
-    if (local?.file.content !== undefined && id !== undefined && (yield* this.#writer.update(local.file)))
+    if (local?.file.content !== undefined && id !== undefined && (yield* this.#writer.update(local.file))) {
       return;
+    }
     // The file may have changed during the update.
     const slot = this.#examine(number, suffix);
     if (slot.local !== undefined) {

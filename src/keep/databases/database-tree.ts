@@ -44,8 +44,9 @@ export class DatabaseTree extends Tree {
   #findDirectories(): void {
     for (const [name, path] of this.paths) {
       const stats = lstat(dirname(path));
-      if (stats?.isDirectory() !== true)
+      if (stats?.isDirectory() !== true) {
         throw new KeepError('missing', `${shown(dirname(path))} is not a directory`);
+      }
       const directory = this.directories.get(dirname(path)) ?? new LocalFile(0, stats);
       this.directories.set(dirname(path), directory);
       const names = this.#names.get(directory) ?? new Map<string, string>();
@@ -98,8 +99,9 @@ export class DatabaseTree extends Tree {
     const names = file && this.#names.get(file);
     const name = names === undefined ? file?.links[0]?.name : names.get(local_name);
     // Every connection in WAL mode opens the WAL for writing. `paxosd copy` does that only with the main file.
-    if (name !== undefined && (mask & (name.includes('-') ? USE_EVENTS : IN.modify)) !== 0)
+    if (name !== undefined && (mask & (name.includes('-') ? USE_EVENTS : IN.modify)) !== 0) {
       this.used.add(Number.parseInt(name, 10));
+    }
     if (names === undefined) return super.note(file, mask, local_name);
     if (local_name === '') this.unlisted.add(this.root);
     else if (name === undefined) return;

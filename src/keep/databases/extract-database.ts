@@ -77,8 +77,9 @@ function publish(draft: string, target: string, published: string[]): void {
 }
 
 function requireAbsent(path: string): void {
-  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined)
+  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) {
     throw new KeepError('exists', `cannot restore: ${path} exists. Choose another name, or move it away`);
+  }
 }
 
 function flushAndClose(fd: number): void {

@@ -87,11 +87,12 @@ export class PinnedDatabase {
     const [files, before] = [this.#files, this.#before_last_cut];
     this.#before_last_cut = this.#before_cut;
     if (files === undefined) return;
-    if (identity !== files.identity)
+    if (identity !== files.identity) {
       throw new KeepError(
         'replaced',
         `cannot replicate ${this.#path}: it was deleted or replaced. ${RESTORE_ADVICE}`,
       );
+    }
     this.verifyWal();
     const hasCheckpointed = (): boolean => before === undefined || before !== this.#checkpoints;
     // A checkpoint may end between the first two tests.
@@ -119,8 +120,9 @@ export class PinnedDatabase {
   #hasIntactWal({ shm, index }: Attached): boolean {
     const salts = index.refresh() && index.frames > 0 ? index.salts : undefined;
     const wal = (this.#wal ??= openToUse(`${this.#path}-wal`, constants.O_RDONLY));
-    if (!isAt(`${this.#path}-shm`, shm) || (wal !== undefined && !isAt(`${this.#path}-wal`, wal)))
+    if (!isAt(`${this.#path}-shm`, shm) || (wal !== undefined && !isAt(`${this.#path}-wal`, wal))) {
       return false;
+    }
     if (salts === undefined || (wal !== undefined && saltsOf(wal) === salts)) return true;
     // A reset changes the salts in the wal-index before it changes the WAL.
     return index.refresh() && index.salts !== salts;

@@ -65,8 +65,9 @@ export function discardDatabase(path: string, log: Log): void {
 /** The main file has both names while the journals move, so that a crash cannot separate them from it. */
 function moveDatabase(from: string, to: string): void {
   const is_linked = tryLink(from, to);
-  for (const suffix of is_linked ? JOURNALS : [...JOURNALS, ''])
+  for (const suffix of is_linked ? JOURNALS : [...JOURNALS, '']) {
     if (pathExists(from + suffix)) renameSync(from + suffix, to + suffix);
+  }
   removeDatabase(from);
 }
 

@@ -95,13 +95,14 @@ export class ExecSession {
         this.#run(request.words).catch((error: unknown) =>
           this.#end({ type: 'refused', text: describeError(error) }),
         );
-      } else if (request.type === 'input')
+      } else if (request.type === 'input') {
         this.#command?.stdin?.write(Buffer.from(request.data, 'base64'), (error) => {
           if (!error) send(this.#socket, { type: 'input-taken' });
         });
-      else if (request.type === 'input-end') this.#command?.stdin?.end();
-      else if (request.type === 'interrupt')
+      } else if (request.type === 'input-end') this.#command?.stdin?.end();
+      else if (request.type === 'interrupt') {
         this.#command?.terminate(this.#host.program.stop_timeout_ms, request.signal);
+      }
     }
   }
 
@@ -109,13 +110,19 @@ export class ExecSession {
   async #run([name = '', ...args]: readonly string[]): Promise<void> {
     const { program, admission, gate, log } = this.#host;
     const found = await findProgram(name, commandOptions(name, 'exec'));
-    if (typeof found === 'string')
+    if (typeof found === 'string') {
       throw new Error(`${found}. Commands run with the node's PATH, in ${process.cwd()}`);
+    }
     const pipes = await AppPipes.open(log, { take: (stream, type) => this.#forward(stream, type) });
     const until_ms = performance.now() + ADMISSION_TIMEOUT_MS;
     let admitted: Admission;
-    while ((admitted = admission()).type === 'wait' && performance.now() < until_ms && this.#socket.writable)
+    while (
+      (admitted = admission()).type === 'wait' &&
+      performance.now() < until_ms &&
+      this.#socket.writable
+    ) {
       await pause(ADMISSION_POLL_MS);
+    }
     if (admitted.type !== 'ready' || !this.#socket.writable) {
       pipes.drop();
       if (admitted.type === 'wait') throw new Error(admitted.text);
@@ -149,10 +156,11 @@ export class ExecSession {
     stream.on('error', () => undefined);
     stream.on('data', (data: Buffer) => {
       stream.pause();
-      if (this.is_running)
+      if (this.is_running) {
         this.#host.gate(() =>
           send(this.#socket, { type, data: data.toString('base64') }, () => stream.resume()),
         );
+      }
     });
   }
 

@@ -64,8 +64,9 @@ export class IgnoreRules {
    */
   matches(path: string, isDirectory: () => boolean): boolean {
     if (this.#private.has(path) || this.#expression?.test(path) === true) return true;
-    if (this.#sparing_expression?.test(path) === true)
+    if (this.#sparing_expression?.test(path) === true) {
       return !JOURNAL.test(path) || this.matches(path.replace(JOURNAL, ''), () => false) || isDirectory();
+    }
     return (this.#directory_expression?.test(path) === true || UNMOVABLE.test(path)) && isDirectory();
   }
 

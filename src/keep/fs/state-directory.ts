@@ -125,8 +125,9 @@ export function limitDirectoryMarker(state_path: string, end_ms: number): void {
   const periods = marker.periods.map(
     ([since_ms, until_ms]) => [since_ms, Math.min(until_ms, end_ms)] as const,
   );
-  if (!writeDirectoryMarker(state_path, { ...marker, periods }, 'marker.extended'))
+  if (!writeDirectoryMarker(state_path, { ...marker, periods }, 'marker.extended')) {
     removeDirectoryMarker(state_path);
+  }
 }
 
 /** Activity is recorded this far ahead, so that the marker need not be written for each change. */
@@ -207,9 +208,11 @@ export class MarkerWriter {
 export type KnownFiles = Map<string, string>;
 
 export function addKnownFiles(known: KnownFiles, tree: Tree, isProven: (file: LocalFile) => boolean): void {
-  for (const file of tree.files)
-    if (file.content !== undefined && isProven(file))
+  for (const file of tree.files) {
+    if (file.content !== undefined && isProven(file)) {
       known.set(file.identity, `${file.stamp} ${file.content}`);
+    }
+  }
 }
 
 /** Adds the saved files that are not in `known`. */

@@ -153,8 +153,9 @@ export class Tree {
   setName(directory: LocalFile, name: string, file: LocalFile | undefined): LocalFile | undefined {
     const before = directory.entries?.get(name);
     if (before === file) return before;
-    if (before !== undefined)
+    if (before !== undefined) {
       before.links = before.links.filter((link) => link.directory !== directory || link.name !== name);
+    }
     if (file === undefined) directory.entries?.delete(name);
     else {
       directory.entries?.set(name, file);
@@ -261,8 +262,9 @@ export class Tree {
       name !== '' &&
       child === undefined &&
       this.isIgnored(`${this.pathOf(directory) ?? ''}/${name}`, 'file')
-    )
+    ) {
       return false;
+    }
     // The directory has a new mode, or was deleted, after which another may have its identity.
     if (name === '') this.unlisted.add(directory);
     else if (mask === IN.attrib && child?.type === 'file') this.dirty_files.add(child);

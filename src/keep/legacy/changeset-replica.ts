@@ -58,8 +58,9 @@ export class ChangesetReplica {
       replicaPath(this.#replica_dir, number),
     );
     const copies = databases.flatMap((path) => [path, `${path}.twin`, `${path}.twin.part`]);
-    for (const path of ['position', SPOOL_FILE].map((name) => join(this.#replica_dir, name)).concat(copies))
+    for (const path of ['position', SPOOL_FILE].map((name) => join(this.#replica_dir, name)).concat(copies)) {
       rmSync(path, { force: true });
+    }
   }
 
   /** An epoch starts, which drops an incomplete changeset. */
@@ -77,8 +78,9 @@ export class ChangesetReplica {
     if (!has_files || !is_last) return undefined;
     const checked = this.#parts.check(chunk);
     return () => {
-      for (const [number, change] of checked)
+      for (const [number, change] of checked) {
         writeChangeset(this.#database(number), change, this.#target(number));
+      }
       this.#parts.drop();
     };
   }
@@ -117,11 +119,12 @@ export class ChangesetReplica {
     // The initial changeset can be rejected at any chunk, with others in flight; a later one only at its last
     // chunk.
     const in_flight = has_files ? 1 : MAX_CHUNKS_IN_FLIGHT;
-    if (part?.epoch === epoch && part.no > no + in_flight)
+    if (part?.epoch === epoch && part.no > no + in_flight) {
       throw new ChangesetError(
         'This replica has diverged from the others, and so has the state that it was rebuilt from. ' +
           'Replace this node: paxosd replace.',
       );
+    }
   }
 
   #target(number: number): Target {
@@ -162,8 +165,9 @@ export class ChangesetReplica {
       one === null ? undefined : new InitialDatabaseWriter(this.#database(number), this.#target(number), one),
     );
     // Earlier releases also spooled the chunks of the initial changeset.
-    if (!epochs.has_files)
+    if (!epochs.has_files) {
       for (const content of linesOf(this.#files(0).parts)) this.#arrive({ file: 0, content }, false);
+    }
     return epochs;
   }
 

@@ -167,21 +167,24 @@ class ChunkReader {
 
   take(part: Buffer): void {
     if (this.#outcome !== undefined) throw refusal('a chunk follows the last chunk');
-    if (part.length < CHUNK_HEADER_BYTES || part[PART.format] !== FORMAT)
+    if (part.length < CHUNK_HEADER_BYTES || part[PART.format] !== FORMAT) {
       throw refusal('its format is invalid or from a later release');
+    }
     if (part.readUInt32LE(PART.number) !== this.#parts++) throw refusal(`chunk ${this.#parts} is missing`);
     const page_size = part.readUInt32LE(PART.page_size);
     const page = (this.#page ??= Buffer.alloc(requirePageSize(page_size)));
     if (page.length !== page_size) throw refusal('its chunks have different page sizes');
     this.#last_page = readPages(this.#fd, inflate(part), page, this.#last_page, this.#show);
-    if (part[PART.is_last] !== 0)
+    if (part[PART.is_last] !== 0) {
       this.#outcome = { page_size, size: part.readUInt32LE(PART.size), sum: part.readUInt32LE(PART.sum) };
+    }
   }
 
   end(): Outcome {
     if (this.#outcome === undefined) throw refusal('its last chunk is missing');
-    if (this.#outcome.size === 0 || this.#last_page > this.#outcome.size)
+    if (this.#outcome.size === 0 || this.#last_page > this.#outcome.size) {
       throw refusal('it has pages beyond the end of the database');
+    }
     return this.#outcome;
   }
 }

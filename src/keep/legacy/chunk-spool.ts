@@ -69,12 +69,14 @@ export class ChunkSpool {
   }
 
   *#bytesOf(number: number, last: FileChunk): Generator<Buffer> {
-    for (const parts of [this.#kept(), [last]])
+    for (const parts of [this.#kept(), [last]]) {
       for (const { file, content } of parts) if (file === number) yield Buffer.from(content, 'base64url');
+    }
   }
 
   *#kept(): Generator<FileChunk> {
-    for (const line of linesOf(this.#path))
+    for (const line of linesOf(this.#path)) {
       yield line[1] === ' ' ? { file: Number(line[0]), content: line.slice(2) } : { file: 0, content: line };
+    }
   }
 }

@@ -57,8 +57,9 @@ export async function saveSnapshot(
     writeFileSync(path, '\n', { flag: 'a' });
     await appendRange(parts, { start: 0, end: parts_bytes - 1 }, path);
   }
-  for (const [i, database] of databases.entries())
+  for (const [i, database] of databases.entries()) {
     await appendRange(database, { start: 0, end: sizes[i] ?? 0 }, path);
+  }
 }
 
 /** Extracts a snapshot into new files. `filesOf` returns the paths for a number of databases. */

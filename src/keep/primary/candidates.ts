@@ -195,8 +195,9 @@ export class Candidates {
     is_directory: boolean,
   ): readonly ReplicationMember[] | string {
     const missing = this.#peers.voters - voters.length;
-    if (missing > 0)
+    if (missing > 0) {
       return `the first start waits until all members run with --keep; still missing: ${missing}`;
+    }
     const suitable = is_directory ? directorySources(voters) : databaseSources(voters);
     if (typeof suitable === 'string') return suitable;
     const needs_format = is_directory || voters.every(({ node }) => !this.#isLegacy(node));

@@ -203,8 +203,9 @@ export class DirectoryCapture {
     this.#blocked = { since_ms: earlier.since_ms, count: earlier.count + 1, reason, is_held };
     const blocked_ms = this.#blocked.count < MIN_BLOCKED_RESULTS ? 0 : performance.now() - earlier.since_ms;
     if (blocked_ms >= BLOCKED_REPORT_MS) this.#logOnce('blocked', `withholding responses: ${reason}`);
-    if (blocked_ms >= BLOCKED_FAILOVER_MS && !is_held && isReplicated())
+    if (blocked_ms >= BLOCKED_FAILOVER_MS && !is_held && isReplicated()) {
       this.#logOnce('fault', `failing over if another node is eligible: ${reason}`);
+    }
   }
 
   #logOnce(stage: 'slow' | 'blocked' | 'fault', text: string): void {
@@ -216,8 +217,9 @@ export class DirectoryCapture {
   tick(): void {
     const now_ms = performance.now();
     const requested_ms = this.#requested_ms ?? now_ms;
-    if (now_ms - requested_ms >= UNRESPONSIVE_MS)
+    if (now_ms - requested_ms >= UNRESPONSIVE_MS) {
       this.#block('the replica process does not respond. Check the disks of this node', false, requested_ms);
+    }
     if (now_ms - (this.#began_ms ?? now_ms) < SLOW_REPORT_MS || this.problem !== undefined) return;
     this.#activity ||= 'the replica process is busy';
     if (this.#options.hasOutput()) this.#logOnce('slow', `responses are delayed: ${this.#activity}`);

@@ -202,8 +202,9 @@ export class PrimaryEpoch {
    */
   takeRestart(isIdle: () => boolean): boolean {
     const run = this.#run;
-    if (run?.is_checked !== true || !this.#is_restart_due || !this.#options.isRunning() || !isIdle())
+    if (run?.is_checked !== true || !this.#is_restart_due || !this.#options.isRunning() || !isIdle()) {
       return false;
+    }
     const text = `restarting ${this.#options.run} once, to check that it can start on a replicated database`;
     this.#options.log('info', 'keep-restarts', text);
     return true;

@@ -72,9 +72,9 @@ export function assertStep(
   assertPrimary(prior, state, primary);
   for (const effect of effects) {
     if (effect.type === 'release') assertRelease(prior, event, primary, effect.upto);
-    else if (effect.type === 'prepare')
+    else if (effect.type === 'prepare') {
       assertInvariant(program === 'none', 'files are replaced only after the program has exited');
-    else if (effect.type === 'start') {
+    } else if (effect.type === 'start') {
       assertInvariant(prior.program === 'none', 'the previous run has exited');
       assertInvariant(
         completesRound(prior.round, event, primary.epoch),
@@ -122,8 +122,9 @@ function assertRelease(
 /** Whether, after `event`, the log has confirmed the epoch for this round and accepted all of its chunks. */
 function completesRound(round: PriorState['round'], event: ProgramEvent, epoch: number): boolean {
   if (round === undefined || !('request_id' in event) || event.request_id !== round.request_id) return false;
-  if (event.type === 'polled')
+  if (event.type === 'polled') {
     return event.parts === 0 && event.is_partial !== true && round.early_check === 'confirmed';
+  }
   if (event.type !== 'answered') return false;
   const response = parseResponse(event.answer);
   if (response?.type !== 'accepted' || response.epoch !== epoch) return false;

@@ -310,8 +310,9 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
       primary.is_shutdown ||= event.is_shutdown === true;
       return;
     case 'convert':
-      if (primary?.stage === 'preparing' && state.call === undefined)
+      if (primary?.stage === 'preparing' && state.call === undefined) {
         call(state, out, { node: state.node, session: state.session, is_directory: true });
+      }
       return;
     case 'restart':
       if (primary?.stage !== 'running') return;
@@ -432,8 +433,9 @@ function advancePrimary(state: ProgramState, out: ProgramEffect[]): void {
   if (
     primary.round === undefined &&
     (primary.stage === 'confirming' || primary.is_due || hasBufferedOutput(primary))
-  )
+  ) {
     poll(state, out, primary);
+  }
 }
 
 /** Whether the epoch has its capture. Before that, its program has not run. */
@@ -567,8 +569,9 @@ function onAccepted(
   }
   const { round } = primary;
   onAcknowledged(state, out, primary, is_latest);
-  if (primary.stage === 'confirming' && primary.round === undefined && round?.is_partial === false)
+  if (primary.stage === 'confirming' && primary.round === undefined && round?.is_partial === false) {
     startProgram(state, out, primary);
+  }
 }
 
 /** The outcome of the request is unknown. The epoch continues until the log reports its end. */
@@ -707,8 +710,9 @@ function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState):
     ends: output,
   };
   out.push({ type: 'poll', request_id });
-  if (typeof early_check === 'number' && input_check === undefined)
+  if (typeof early_check === 'number' && input_check === undefined) {
     out.push({ type: 'check-epoch', request_id: early_check, text: formatEpochCheck(primary.epoch) });
+  }
 }
 
 /**
@@ -740,8 +744,9 @@ function onPolled(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
   const early_check = has_later_bytes ? undefined : round.early_check;
   if (early_check === 'confirmed') return onAcknowledged(state, out, primary, false);
   round.request_id = early_check ?? ++state.last_request_id;
-  if (early_check === undefined)
+  if (early_check === undefined) {
     out.push({ type: 'check-epoch', request_id: round.request_id, text: formatEpochCheck(primary.epoch) });
+  }
 }
 
 function sendPart(state: ProgramState, out: ProgramEffect[], primary: PrimaryState, round: SyncRound): void {
@@ -798,9 +803,9 @@ function onAcknowledged(
 }
 
 function endRound(out: ProgramEffect[], primary: PrimaryState): void {
-  if (primary.round?.is_idle === true)
+  if (primary.round?.is_idle === true) {
     out.push({ type: 'set-timer', timer: 'idle', after_ms: IDLE_CHECK_MS });
-  else out.push({ type: 'set-timer', timer: 'poll', after_ms: POLL_INTERVAL_MS });
+  } else out.push({ type: 'set-timer', timer: 'poll', after_ms: POLL_INTERVAL_MS });
   primary.round = undefined;
 }
 

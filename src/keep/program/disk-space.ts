@@ -60,9 +60,9 @@ export class DiskSpace {
       const was_full = this.is_full;
       this.is_full = free_bytes < (was_full ? this.#recovered_bytes : MIN_FREE_BYTES);
       if (this.is_full === was_full) return;
-      if (was_full)
+      if (was_full) {
         this.#log('info', 'keep-room', `the volume of ${this.#file} has free space again`, { free_bytes });
-      else {
+      } else {
         const text = `less than ${MIN_FREE_BYTES / MIB} MiB free for ${this.#file}; failing over if another node has space. Free disk space on this node`;
         this.#log('error', 'keep-full', text, { free_bytes });
       }

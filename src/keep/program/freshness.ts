@@ -62,8 +62,9 @@ function freshnessNow(database: string): Freshness {
   if (marker !== undefined) return freshnessOfMarker(marker);
   const path = markerPath(database);
   if (!pathExists(path)) return freshnessInDirectory(database);
-  if (!isStatelessMarker(path))
+  if (!isStatelessMarker(path)) {
     return { type: 'unknown', reason: `the role of its node in ${path} is unreadable` };
+  }
   return isLocked(path) ? { type: 'current' } : stale('the program is not running on this machine');
 }
 
@@ -106,11 +107,13 @@ function freshnessInDirectory(database: string): Freshness {
     }
     const rules = new IgnoreRules(...marker.excluded);
     const names = toBytePath(relative(top, database)).split('/');
-    if (names.some((_, i) => rules.matches(names.slice(0, i + 1).join('/'), () => i < names.length - 1)))
+    if (names.some((_, i) => rules.matches(names.slice(0, i + 1).join('/'), () => i < names.length - 1))) {
       continue;
+    }
     // The marker outlives its node, and the directory may have been restored or used otherwise since.
-    if (!isLocked(join(state_path, NODE_LOCK)))
+    if (!isLocked(join(state_path, NODE_LOCK))) {
       return { type: 'unknown', reason: `the node that wrote ${state_path} is not running` };
+    }
     return freshnessOfMarker({ ...marker, lock: join(state_path, marker.lock) });
   }
   return { type: 'current' };

@@ -83,8 +83,9 @@ export class ProgramHealth {
   get condition(): ProgramCondition {
     const { program } = this.#options;
     if (program.is_pre_start) return 'pre-start';
-    if (!this.is_listening)
+    if (!this.is_listening) {
       return this.#has_listened || this.#user_check?.has_passed === true ? 'unhealthy' : 'starting';
+    }
     if (this.#user_check === undefined) return 'listening';
     return this.#user_check.failures > 0 ? 'failing' : 'healthy';
   }
@@ -111,8 +112,9 @@ export class ProgramHealth {
     const { run, program } = this.#options;
     const check = this.#user_check;
     if (program.is_pre_start) return 'the pre-start command is running';
-    if (check?.has_failed === true || check?.has_passed === false)
+    if (check?.has_failed === true || check?.has_passed === false) {
       return `the health check ${check.error === undefined ? 'has not passed yet' : `fails: ${check.error}`}`;
+    }
     if (this.#stopped_checks >= 2) return `${run} was stopped by a signal. Send it SIGCONT, or kill it`;
     const { port, is_foreign } = this.#ports.find(({ host }) => host === undefined) ?? {};
     if (port === undefined) return undefined;
@@ -181,8 +183,9 @@ export class ProgramHealth {
       if (port.host === undefined) await probe(port);
     }
     const [host, settings] = [this.#host, program.supervision.health];
-    if (host !== undefined && settings !== undefined && !this.#hasEnded())
+    if (host !== undefined && settings !== undefined && !this.#hasEnded()) {
       this.#user_check ??= new HealthCheck({ settings, program, host, log, onChange });
+    }
     this.#has_listened ||= this.is_listening;
     if (this.is_listening || program.is_frozen) this.#progress_ms = performance.now();
   }

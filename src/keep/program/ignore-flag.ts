@@ -64,8 +64,9 @@ export function whyInvalidPatterns(values: readonly string[], is_directory: bool
     const mistake = MISTAKES.find(
       ({ syntax, may_be_path }) => (is_directory || may_be_path !== true) && syntax.test(bare),
     );
-    if (mistake !== undefined)
+    if (mistake !== undefined) {
       return `--keep-ignore: "${value.replace(/\p{Cc}/gu, (one) => JSON.stringify(one).slice(1, -1))}" ${mistake.text}`;
+    }
   }
   return undefined;
 }

@@ -24,25 +24,30 @@ export function classifyKeepPaths(names: readonly string[]): KeepPaths {
   const [directory, second] = names.filter(
     (name) => name.endsWith('/') || isDirectory(name) || names.some((other) => contains(name, other)),
   );
-  if (second !== undefined)
+  if (second !== undefined) {
     throw new OptionError(
       `--keep: ${directory} and ${second} are both directories, but only one can be replicated. Name a directory that contains both, and exclude the rest with --keep-ignore`,
     );
+  }
   const databases = names.filter((name) => name !== directory);
-  if (databases.length > MAX_FILES)
+  if (databases.length > MAX_FILES) {
     throw new OptionError(`--keep: at most ${MAX_FILES} databases can be named`);
-  if (directory === undefined)
+  }
+  if (directory === undefined) {
     return {
       databases,
       directory: names.length === 1 && !isAccessible(names[0] ?? '') ? names[0] : undefined,
     };
-  if (isAccessible(resolve(directory)) && !isDirectory(directory))
+  }
+  if (isAccessible(resolve(directory)) && !isDirectory(directory)) {
     throw new OptionError(`--keep: ${directory} is not a directory`);
+  }
   const outside = databases.find((name) => !contains(directory, name));
-  if (outside !== undefined)
+  if (outside !== undefined) {
     throw new OptionError(
       `--keep: ${outside} is outside ${directory}. Move it into that directory, or name a directory that contains both`,
     );
+  }
   return { databases, directory };
 }
 
@@ -72,8 +77,9 @@ export function unsupportedFileSystem(path: string): string | undefined {
 /** Returns why the resolved `directory` cannot be replicated, or undefined. `isIgnored` takes a relative path. */
 export function whyUnsupported(directory: string, isIgnored: (path: string) => boolean): string | undefined {
   const type = unsupportedFileSystem(directory);
-  if (type !== undefined)
+  if (type !== undefined) {
     return `--keep: ${directory} is on ${type}, where changes can go unnoticed. Use a local file system`;
+  }
   const mount = mountPoints().find((path) => {
     if (!path.startsWith(`${directory}/`)) return false;
     const names = path.slice(directory.length + 1).split('/');

@@ -218,8 +218,9 @@ export class KeptDirectory {
   check(): string | undefined {
     if (!this.is_certain) return undefined;
     const { path } = this;
-    if (this.#private_paths.includes('') || isWithin(path, resolveLinks(this.#options.replica_dir)))
+    if (this.#private_paths.includes('') || isWithin(path, resolveLinks(this.#options.replica_dir))) {
       return `--keep: ${path} holds the node's own data. Give --data-dir another directory`;
+    }
     const rules = this.#rules;
     const isIgnored = (one: string): boolean =>
       rules.matches(toBytePath(one), () => isRealDirectory(toBytePath(`${path}/${one}`)));
@@ -241,8 +242,9 @@ export class KeptDirectory {
     if (!is_repairable) accessSync(this.path, constants.R_OK | constants.W_OK | constants.X_OK);
     if (!this.#options.is_shared && this.#owner?.path !== lock) {
       const fd = openLocked(lock);
-      if (fd === undefined)
+      if (fd === undefined) {
         return `--keep: another node on this machine replicates ${this.path}. Give each node its own directory, or use "paxosd cluster"`;
+      }
       if (this.#owner !== undefined) closeSync(this.#owner.fd);
       this.#owner = { path: lock, fd };
     }
@@ -330,12 +332,14 @@ export class KeptDirectory {
   /** Call on the primary once the program has exited. The replica process renews the marker, but may have exited first. */
   async endEpoch(is_stalled = false): Promise<void> {
     this.#status &&= { ...this.#status, is_ready: false };
-    if (this.#has_tree && !is_stalled && this.#epoch_state_path !== undefined)
+    if (this.#has_tree && !is_stalled && this.#epoch_state_path !== undefined) {
       extendDirectoryMarker(this.#epoch_state_path);
-    if (!this.#has_tree && this.#migrations.size >= MAX_MIGRATIONS)
+    }
+    if (!this.#has_tree && this.#migrations.size >= MAX_MIGRATIONS) {
       this.abandonMigration(
         `The copy was interrupted ${MAX_MIGRATIONS} times. If the machines are overloaded, raise --leader-timeout-ms`,
       );
+    }
     await unlessUnavailable(this.#options.control.request('release', {}), true);
   }
 
@@ -375,8 +379,9 @@ export class KeptDirectory {
       else this.#problem = describeError(error);
     }
     const { ineligible } = this;
-    if (ineligible !== undefined && ineligible !== this.#logged)
+    if (ineligible !== undefined && ineligible !== this.#logged) {
       log('warn', 'keep-ineligible', `this node cannot become the primary: ${ineligible}`);
+    }
     this.#logged = ineligible;
   }
 
@@ -407,8 +412,9 @@ export class KeptDirectory {
       this.#has_tree &&
       ignore !== undefined &&
       ignore.join() !== forStatus(() => this.patterns, ignore).join()
-    )
+    ) {
       return `its --keep-ignore patterns differ from the cluster's (${ignore.join(' ') || 'none'}), and replace them when it becomes the primary`;
+    }
     return this.#has_tree ? this.checkout_wait : undefined;
   }
 

@@ -57,8 +57,9 @@ async function writtenFile(descriptor: string, kind: FileKind): Promise<string |
   try {
     const path = await readlink(descriptor);
     // The mode of the link is the access mode of the descriptor.
-    if (!path.startsWith('/') || isTransient(path) || ((await lstat(descriptor)).mode & 0o200) === 0)
+    if (!path.startsWith('/') || isTransient(path) || ((await lstat(descriptor)).mode & 0o200) === 0) {
       return undefined;
+    }
     if (!(await lstat(path)).isFile()) return undefined;
     const database = path.replace(/-(wal|shm|journal)$/, '');
     if (isDatabase(toBytePath(database))) return database;

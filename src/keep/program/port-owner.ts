@@ -56,8 +56,9 @@ export class PortOwner {
     if (this.#cached?.host === host && this.#cached.until_ms > now_ms) return this.#cached.is_own;
     try {
       const sockets = socketsAt(this.#port, host);
-      if (!this.#isUnchanged(sockets))
+      if (!this.#isUnchanged(sockets)) {
         this.pid = sockets.length === 0 ? undefined : ownerOf(sockets, this.#pids());
+      }
       this.#sockets = sockets.join();
       const is_own = this.pid !== undefined;
       this.#cached = { host, is_own, until_ms: now_ms + this.#cache_ms };
@@ -99,8 +100,9 @@ const listeners = new Map<number, { readonly socket: string; readonly is_other: 
 export function isUsedByOther(port: number): boolean {
   const [socket] = socketsAt(port, '127.0.0.1');
   if (socket === undefined) return false;
-  if (listeners.get(port)?.socket !== socket)
+  if (listeners.get(port)?.socket !== socket) {
     listeners.set(port, { socket, is_other: !processesWithOpen(socket).some(isTagged) });
+  }
   return listeners.get(port)?.is_other === true;
 }
 

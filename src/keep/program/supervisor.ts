@@ -86,8 +86,9 @@ export class Program {
       const checked = await checkCommand(command);
       if (!checked.ok) return checked.text;
       const missing = missingProgram([checked.file, ...checked.args]);
-      if (missing !== undefined)
+      if (missing !== undefined) {
         return `${command.flag}: ${missing} does not exist. Install the program on every machine`;
+      }
     }
     return undefined;
   }
@@ -145,8 +146,9 @@ export class Program {
 
   async #startOne(command: CommandOptions, inherited: number): Promise<SupervisedProcess | string> {
     const [checked, pipes] = await Promise.all([checkCommand(command), AppPipes.open(this.#log)]);
-    if (checked.ok && !this.#is_ending)
+    if (checked.ok && !this.#is_ending) {
       return (this.#current = this.#launch({ ...checked, pipes, inherited }));
+    }
     pipes.drop();
     return checked.ok ? 'was stopped before it started' : checked.text;
   }
@@ -221,8 +223,9 @@ export class Program {
   #abortIfStuck(): void {
     clearTimeout(this.#abortTimer);
     const current = this.#current;
-    if (this.#is_ending && current !== undefined && this.#freezes.has(UNCONFIRMED))
+    if (this.#is_ending && current !== undefined && this.#freezes.has(UNCONFIRMED)) {
       this.#abortTimer = setTimeout(() => current.kill(), ABORT_TIMEOUT_MS);
+    }
   }
 
   /** Asks the program to exit, and kills it after `timeout_ms`. */

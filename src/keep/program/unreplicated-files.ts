@@ -98,8 +98,9 @@ export class UnreplicatedFiles {
       file,
       name: names[i] ?? file,
     }));
-    if (is_first && this.#started_ms === 0)
+    if (is_first && this.#started_ms === 0) {
       log('info', 'keep-calls', `email and other outbound calls of ${run} do not wait for replication`);
+    }
     // Files that the first start creates count, although the program is restarted afterwards.
     if (!is_first || this.#started_ms === 0) this.#started_ms = Date.now();
     this.#timer = setInterval(() => void this.poll(Date.now()), SCAN_MS).unref();
@@ -140,8 +141,9 @@ export class UnreplicatedFiles {
   async #scanOpen(pids: readonly number[], roots: readonly string[]): Promise<void> {
     for (const file of await filesOpenForWriting(pids, this.#directory === undefined ? 'databases' : 'all')) {
       if (this.#isOwn(file) || roots.some((root) => isWithin(file, root))) continue;
-      if (lastWriteOf(file) > this.#started_ms && this.#warnings.size < MAX_WARNINGS)
+      if (lastWriteOf(file) > this.#started_ms && this.#warnings.size < MAX_WARNINGS) {
         this.#warnFile(file, file, file);
+      }
     }
   }
 
@@ -160,11 +162,12 @@ export class UnreplicatedFiles {
 
   #checkExists({ file, name }: Database, now_ms: number): void {
     if ((statOf(file)?.size ?? 0) > 0) this.#warnings.delete(file);
-    else if (now_ms - this.#started_ms >= NO_DATABASE_MS)
+    else if (now_ms - this.#started_ms >= NO_DATABASE_MS) {
       this.#warn(
         file,
         `${this.#options.run} has not created a database at ${name}. Check that --keep names the file that it opens`,
       );
+    }
   }
 
   #checkSize({ file, name }: Database): void {
@@ -203,8 +206,9 @@ export class UnreplicatedFiles {
           return;
         }
         if (entry.isDirectory()) directories.push(path);
-        else if (((await lstat(path).catch(() => undefined))?.mtimeMs ?? 0) > this.#started_ms)
+        else if (((await lstat(path).catch(() => undefined))?.mtimeMs ?? 0) > this.#started_ms) {
           this.#warnFile(subject, path, join(named, relative(root, path)));
+        }
       }
     }
   }

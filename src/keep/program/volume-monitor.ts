@@ -130,8 +130,9 @@ export class VolumeMonitor {
 
   /** Returns why the probe failed. `flushed` are the devices that need no further flush. */
   async #probe(name: string, directory: string, flushed: Set<number>): Promise<string | undefined> {
-    if (this.#without_inodes.has(name) && (await this.#freeInodes(name, directory)) < RECOVERED_INODES)
+    if (this.#without_inodes.has(name) && (await this.#freeInodes(name, directory)) < RECOVERED_INODES) {
       return noInodes(name);
+    }
     this.#without_inodes.delete(name);
     try {
       const file = await this.#timed(name, (this.#options.create ?? createUnnamed)(directory));
@@ -148,8 +149,9 @@ export class VolumeMonitor {
     } catch (error) {
       const code = errorCode(error as Error);
       if (UNRELATED_ERRORS.includes(code)) return undefined;
-      if (code !== 'ENOSPC' || (await this.#freeInodes(name, directory)) > 0)
+      if (code !== 'ENOSPC' || (await this.#freeInodes(name, directory)) > 0) {
         return `cannot write to the volume of ${name} (${code}). ${REMEDIES[code] ?? CHECK_DEVICE}`;
+      }
       this.#without_inodes.add(name);
       return noInodes(name);
     }
@@ -170,14 +172,15 @@ export class VolumeMonitor {
     const [{ log }, before] = [this.#options, this.#broken];
     this.#broken = broken;
     if (broken?.text === before?.text) return;
-    if (broken === undefined)
+    if (broken === undefined) {
       log('info', 'keep-volume', `the volume of ${before?.name} accepts writes again`);
-    else
+    } else {
       log(
         'error',
         'keep-volume',
         `${broken.text}. Until then, the program runs on another node if one is eligible`,
       );
+    }
   }
 }
 

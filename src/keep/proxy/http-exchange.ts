@@ -235,12 +235,13 @@ export class HttpExchange implements UpstreamListener {
     const request = this.#request;
     const chunks = this.#chunks;
     this.#flushHead();
-    if (trailers.length > 0)
+    if (trailers.length > 0) {
       this.#response.addTrailers(
         trailers.flatMap((name, i): [string, string][] =>
           i % 2 === 0 ? [[name, trailers[i + 1] ?? '']] : [],
         ),
       );
+    }
     if (this.#stopBody !== undefined) this.#endAttempt()?.close();
     // A program that has ignored the body would parse it as further requests, and respond to them.
     else this.#endAttempt()?.release(!WITHOUT_BODY.has(request.method ?? '') || !hasBody(request));

@@ -62,8 +62,9 @@ export function requestHead(
   const { headers, rawHeaders: fields, method = '', url = '' } = request;
   const { 'content-length': length, 'transfer-encoding': coding } = headers;
   if (!TOKEN.test(method) || !TARGET.test(url)) return undefined;
-  if (coding !== undefined && (length !== undefined || !/^([\w-]+ *, *)*chunked$/i.test(coding)))
+  if (coding !== undefined && (length !== undefined || !/^([\w-]+ *, *)*chunked$/i.test(coding))) {
     return undefined;
+  }
   const connection = headers.connection?.toLowerCase() ?? '';
   let head = `${method} ${url} HTTP/1.1\r\n`;
   for (let i = 0; i < fields.length; i += 2) {
@@ -79,8 +80,9 @@ export function requestHead(
     : peer.address;
   const scheme = (trusted && listIn(headers['x-forwarded-proto']).at(-1)) ?? 'http';
   head += `X-Forwarded-For: ${address}\r\nX-Real-IP: ${address}\r\nX-Forwarded-Proto: ${scheme}\r\n`;
-  if (headers.host === undefined)
+  if (headers.host === undefined) {
     head += `Host: ${formatAddress({ address: peer.local_address, port: String(peer.local_port) })}\r\n`;
+  }
   if (coding !== undefined) head += `Transfer-Encoding: ${coding}\r\n`;
   // Trailers are passed on, but transfer codings are not.
   if (request.httpVersion !== '1.0' && listIn(headers['te']).includes('trailers')) head += 'TE: trailers\r\n';
@@ -125,8 +127,9 @@ export function responseHeaders(
     const name = fields[i] ?? '';
     const lower = name.toLowerCase();
     const is_framing = lower === 'content-length' || lower === 'transfer-encoding';
-    if (lower === 'trailer' ? is_chunked : !is_framing && !isHopByHop(lower, connection))
+    if (lower === 'trailer' ? is_chunked : !is_framing && !isHopByHop(lower, connection)) {
       kept.push(name, fields[i + 1] ?? '');
+    }
   }
   // Node.js re-encodes a Content-Disposition that follows Content-Length, which damages UTF-8 file names.
   if (content_length !== undefined) kept.push('Content-Length', content_length);

@@ -73,10 +73,11 @@ export class HttpProxy {
       insecureHTTPParser: false,
     });
     server.maxHeadersCount = 0;
-    for (const event of ['request', 'checkContinue', 'checkExpectation'])
+    for (const event of ['request', 'checkContinue', 'checkExpectation']) {
       server.on(event, (request: IncomingMessage, response: ServerResponse) =>
         this.#clients.get(request.socket)?.enqueue(request, response),
       );
+    }
     server.on('upgrade', (request, socket, head) => this.#clients.get(socket)?.upgrade(request, head));
     server.on('clientError', (error, socket) => this.#clients.get(socket)?.reject(error));
     // The server never listens by itself. This event starts its check of `headersTimeout`.

@@ -131,8 +131,9 @@ export class ResponseParser {
     this.#left_bytes = Number(content_length ?? Infinity);
     if (isBodiless(this.#method, status)) {
       // Some programs send the body anyway. It could arrive late, and pass for the next response.
-      if (this.#method === 'HEAD' || head.coding !== undefined || Number(content_length) > 0)
+      if (this.#method === 'HEAD' || head.coding !== undefined || Number(content_length) > 0) {
         this.allows_reuse = false;
+      }
       this.#left_bytes = 0;
     }
     if (this.#left_bytes < Infinity) this.#stage = 'body';

@@ -52,9 +52,10 @@ export class HttpUpstream {
   release(allows_reuse: boolean): void {
     this.#listener = undefined;
     if (!allows_reuse || this.#parser?.allows_reuse !== true) this.#end();
-    if (!this.channel.is_closed)
+    if (!this.channel.is_closed) {
       this.#timer =
         this.#timer?.refresh() ?? setTimeout(() => this.#listener ?? this.close(), IDLE_MS).unref();
+    }
     this.channel.resume();
   }
 

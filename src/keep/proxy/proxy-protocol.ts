@@ -43,10 +43,11 @@ export function formatProxyHeader(version: 1 | 2, client: Endpoints): Buffer {
   const hosts = [client.address, client.local_address]
     .map(canonical)
     .map((host) => (!is_v4 && isIPv4(host) ? `::ffff:${host}` : host));
-  if (version === 1)
+  if (version === 1) {
     return Buffer.from(
       `PROXY TCP${is_v4 ? 4 : 6} ${hosts.join(' ')} ${client.port} ${client.local_port}\r\n`,
     );
+  }
   const ports = Buffer.alloc(4);
   ports.writeUInt16BE(client.port);
   ports.writeUInt16BE(client.local_port, 2);
@@ -95,8 +96,9 @@ function parseV2(bytes: Buffer): ParsedHeader {
   const length = V2_FIXED_BYTES + bytes.readUInt16BE(14);
   if ((command !== V2.local && command !== V2.proxy) || length > V2_MAX_BYTES) return 'invalid';
   if (bytes.length < length) return 'incomplete';
-  if (command === V2.local || (family !== V2.tcp4 && family !== V2.tcp6))
+  if (command === V2.local || (family !== V2.tcp4 && family !== V2.tcp6)) {
     return { length, client: undefined };
+  }
   const size = family === V2.tcp4 ? 4 : 16;
   const body = bytes.subarray(V2_FIXED_BYTES, length);
   if (body.length < 2 * size + 4) return 'invalid';
@@ -127,8 +129,9 @@ export function readProxyHeader(
   const finish = (header: ProxyHeader | 'invalid' | 'closed'): void => {
     clearTimeout(timer);
     socket.off('data', onData).off('end', onEnd).off('close', onEnd).pause();
-    if (typeof header !== 'string' && header.length < bytes.length)
+    if (typeof header !== 'string' && header.length < bytes.length) {
       socket.unshift(bytes.subarray(header.length));
+    }
     onDone(header);
   };
   const onData = (chunk: Buffer): void => {

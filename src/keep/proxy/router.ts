@@ -121,8 +121,9 @@ export class Router {
     for (const front of this.#options.fronts.keys()) {
       const upstream = this.#upstream(front);
       if (upstream?.type === 'tunnel') this.#tunnelTo(upstream);
-      else if (upstream?.type === 'there' && this.#dials[front]?.is_reachable !== true)
+      else if (upstream?.type === 'there' && this.#dials[front]?.is_reachable !== true) {
         void this.#dial(front, upstream).then((channel) => channel?.reset());
+      }
     }
   }
 
@@ -167,8 +168,9 @@ export class Router {
     if (upstream?.type !== 'here' || upstream.epoch !== epoch || this.local_drain.is_active) return undefined;
     const channel = await this.#dial(front, upstream);
     const mode = this.#options.fronts[front]?.mode;
-    if (mode === 'proxy-v1' || mode === 'proxy-v2')
+    if (mode === 'proxy-v1' || mode === 'proxy-v2') {
       channel?.write(formatProxyHeader(mode === 'proxy-v1' ? 1 : 2, client));
+    }
     return channel;
   }
 

@@ -94,8 +94,9 @@ export class TunnelStream extends Channel {
 
   protected sendData(chunk: Buffer): boolean {
     let rest = chunk;
-    for (; rest.length > MAX_DATA_BYTES; rest = rest.subarray(MAX_DATA_BYTES))
+    for (; rest.length > MAX_DATA_BYTES; rest = rest.subarray(MAX_DATA_BYTES)) {
       this.#transport.send(Frame.Data, this.#id, rest.subarray(0, MAX_DATA_BYTES));
+    }
     this.#transport.send(Frame.Data, this.#id, rest);
     this.#credit_bytes -= chunk.length;
     return this.#credit_bytes > 0;

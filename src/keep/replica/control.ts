@@ -101,8 +101,9 @@ function onLines(socket: Socket, onLine: (line: string) => void): void {
   const pieces: Buffer[] = [];
   socket.on('data', (bytes: Buffer) => {
     let start = 0;
-    for (let end; (end = bytes.indexOf('\n', start)) >= 0; start = end + 1)
+    for (let end; (end = bytes.indexOf('\n', start)) >= 0; start = end + 1) {
       onLine(Buffer.concat([...pieces.splice(0), bytes.subarray(start, end)]).toString());
+    }
     if (start < bytes.length) pieces.push(bytes.subarray(start));
   });
 }
@@ -168,8 +169,9 @@ export class ControlClient {
     return socket.once('close', () => {
       closeSync(fd);
       this.#socket = undefined;
-      for (const { reject } of this.#pending.values())
+      for (const { reject } of this.#pending.values()) {
         reject(new ReplicaUnavailableError('the replica process is not running'));
+      }
       this.#pending.clear();
     });
   }

@@ -136,8 +136,9 @@ export class DirectoryService implements Methods, ReplicaListener {
       session.marker.owner = { ...session.marker.owner, entry: this.#options.replica.store.contents.entry };
       session.is_unsaved = true;
       if (session.follower === undefined) session.marker.coverAll();
-      else if (commit.has_settings && session.settings.filter === undefined)
+      else if (commit.has_settings && session.settings.filter === undefined) {
         session.tree.ignore = rulesOf(this.#options.replica.store.ignore, session.settings);
+      }
       session.follower?.onCommit(commit);
     }
     this.#onApplied?.();
@@ -277,18 +278,19 @@ export class DirectoryService implements Methods, ReplicaListener {
       previous.epoch === epochs.epoch - 1 && previous.node === epochs.node && previous.no > 0;
     const reason = was_primary ? whyNotIntact(tree, marker) : 'this node did not replicate the last writes';
     const { path } = tree;
-    if (reason === undefined)
+    if (reason === undefined) {
       this.#log(
         'info',
         'keep-sends',
         `comparing all of ${shown(path)} with the replica, to add the writes that release 0.4.0 has missed`,
       );
-    else
+    } else {
       this.#log(
         'warn',
         'keep-aside',
         `--keep-adopt has no effect on ${shown(path)}, because ${reason}. Files that differ from the replica are set aside`,
       );
+    }
     return reason === undefined;
   }
 
@@ -300,8 +302,9 @@ export class DirectoryService implements Methods, ReplicaListener {
       const session = this.#open(settings, true);
       const { follower } = session;
       // Otherwise the local files would replace the cluster's.
-      if (follower === undefined && settings.filter !== undefined && replica.epochs.has_files)
+      if (follower === undefined && settings.filter !== undefined && replica.epochs.has_files) {
         throw new Error('cannot check out the databases: --keep differs from the flags of the other nodes');
+      }
       session.displaced.is_promoting = true;
       try {
         if (follower !== undefined) await this.#prepare();
@@ -311,8 +314,9 @@ export class DirectoryService implements Methods, ReplicaListener {
         return session;
       } catch (error) {
         if (error instanceof DamagedReplicaError) this.#options.onDamaged(error);
-        if (!(error instanceof KeepError) || error.code !== 'in-use' || performance.now() > end_ms)
+        if (!(error instanceof KeepError) || error.code !== 'in-use' || performance.now() > end_ms) {
           throw error;
+        }
       } finally {
         session.displaced.is_promoting = false;
       }
@@ -331,8 +335,9 @@ export class DirectoryService implements Methods, ReplicaListener {
   async promote(settings: DirectorySettings & { readonly epoch: number }): Promise<boolean> {
     const { replica } = this.#options;
     const session = await this.#checkOut(settings);
-    if (session === undefined || session !== this.#session || replica.epochs.epoch !== settings.epoch)
+    if (session === undefined || session !== this.#session || replica.epochs.epoch !== settings.epoch) {
       return false;
+    }
     this.#startCapture(session, settings);
     return true;
   }
@@ -459,8 +464,9 @@ export class DirectoryService implements Methods, ReplicaListener {
       replica.finish();
     }
     const primary = this.#primary;
-    if (replica.epochs.no < primary.chunks)
+    if (replica.epochs.no < primary.chunks) {
       return { outcome: 'partial', chunks: [], needs_pause: request.paused !== undefined, reason: APPLYING };
+    }
     assertInvariant(replica.epochs.no === primary.chunks, 'the store has exactly the chunks of this capture');
     if (primary.is_adopting && !primary.capture.is_replacing) {
       primary.is_adopting = false;
@@ -487,8 +493,9 @@ export class DirectoryService implements Methods, ReplicaListener {
     // A file that has taken the place of a database, or was moved in, is the user's. The rollback must retain it.
     const is_replaced =
       primary.filter !== undefined && error instanceof KeepError && !isDiskError(error.cause);
-    if (is_replaced || (primary.capture.has_only_copies && this.#holds(session.settings)))
+    if (is_replaced || (primary.capture.has_only_copies && this.#holds(session.settings))) {
       session.marker.suspend(true);
+    }
     return primary.failure;
   }
 
@@ -557,8 +564,9 @@ export class DirectoryService implements Methods, ReplicaListener {
       this.#has_failed_flush ||
       !this.#holds(settings) ||
       follower?.is_ready === false
-    )
+    ) {
       return session.saving ?? Promise.resolve();
+    }
     return (session.saving ??= (async () => {
       const now_ms = Date.now();
       const promotions = this.#promotions;
@@ -628,8 +636,9 @@ function copyProgress(
   }
   if (follower?.is_ready !== false) return undefined;
   let done_bytes = 0;
-  for (const { id, content } of tree.files)
+  for (const { id, content } of tree.files) {
     if (content !== undefined && content !== MIXED) done_bytes += store.table.get(id)?.size ?? 0;
+  }
   return { kind: 'checkout', done_bytes, total_bytes: store.bytes };
 }
 

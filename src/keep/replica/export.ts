@@ -36,9 +36,10 @@ export async function exportReplica(
       renameSync(staging, target);
       published.push(to);
     } else moveEntries(from, to, published);
-    for (const [path, mode] of modes)
+    for (const [path, mode] of modes) {
       if (is_new || path !== '') chmodSync(raw(to + path), mode);
       else setTopMode(target, mode);
+    }
     if (!(await flushFileSystem(target))) await flushFile(target);
     if (is_new) await flushFile(dirname(target));
     rmSync(staging, { recursive: true, force: true });
@@ -51,8 +52,9 @@ export async function exportReplica(
 function moveEntries(from: string, to: string, published: string[]): void {
   const names = list(from);
   const taken = names.find((name) => lstat(`${to}/${name}`) !== undefined);
-  if (taken !== undefined)
+  if (taken !== undefined) {
     throw new KeepError('exists', `cannot restore: ${shown(`${to}/${taken}`)} exists. Move it away`);
+  }
   for (const name of names) {
     renameSync(raw(`${from}/${name}`), raw(`${to}/${name}`));
     published.push(`${to}/${name}`);

@@ -42,8 +42,9 @@ export function openToUse(path: string, flags: number, mode?: number): number | 
     return openSync(path, flags, mode);
   } catch (error) {
     if (hasCode(error, 'ENOENT')) return undefined;
-    if (hasCode(error, 'EISDIR'))
+    if (hasCode(error, 'EISDIR')) {
       throw new KeepError('foreign', `${path} is a directory. Specify a SQLite database.`);
+    }
     throw new KeepError('unreadable', `cannot open ${path}: ${describeError(error)}.`, { cause: error });
   }
 }
@@ -60,8 +61,9 @@ export function lockShared(path: string, db: number): void {
 /** Returns the journal mode in the header; undefined if the file is encrypted or not a SQLite database. */
 export function readMode(path: string, db: number): JournalMode | undefined {
   const header = readHeader(db);
-  if (header.length === 0)
+  if (header.length === 0) {
     throw new KeepError('empty', `${path} is empty. Wait until its program has created a table in it.`);
+  }
   if (header.length < HEADER_BYTES || header.toString('latin1', 0, MAGIC.length) !== MAGIC) return undefined;
   const version = Math.max(header[HEADER.write_version] ?? 0, header[HEADER.read_version] ?? 0);
   if (version === ROLLBACK) return 'rollback';

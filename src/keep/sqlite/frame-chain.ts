@@ -50,8 +50,9 @@ export class FrameChain {
   add(bytes: Buffer, offset: number): void {
     const limit = Math.min(this.#end, offset + bytes.length - (bytes.length % STEP_BYTES));
     const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length >>> 2);
-    while (this.#offset >= offset && this.#offset < limit)
+    while (this.#offset >= offset && this.#offset < limit) {
       this.#offset += this.#step(bytes, words, this.#offset - offset, limit - this.#offset);
+    }
   }
 
   /** Consumes a field or a part of a page at index `at` of `bytes`. Returns its length. */

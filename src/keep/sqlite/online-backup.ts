@@ -108,8 +108,9 @@ async function writeNew(
   try {
     ftruncateSync(file);
     const bytes = writeBlocks(file, blocks);
-    if (bytes === 0)
+    if (bytes === 0) {
       throw new KeepError('missing', `cannot write ${target}: the database was deleted meanwhile.`);
+    }
     fdatasyncSync(file);
     await confirm?.();
     publishFile(part, target);
@@ -133,8 +134,9 @@ function claimPart(part: string, target: string, rights: number): number {
   const leftover = unlessInaccessible(() => statSync(part), undefined);
   if (leftover?.isFile() === true && leftover.nlink > 1) unlinkSync(part);
   const file = openToUse(part, constants.O_RDWR | constants.O_CREAT, rights);
-  if (file === undefined)
+  if (file === undefined) {
     throw new KeepError('missing', `cannot write ${target}: its directory does not exist. Create it first.`);
+  }
   try {
     // Concurrent backups to one target would mix their data, even after the file has its final name.
     if (tryClaim(file) && isAt(part, file)) return file;
@@ -177,17 +179,19 @@ function flushDirectory(path: string): void {
  * reset.
  */
 function holdCommits(path: string, { shm, index }: Attached): Overlay {
-  if (!tryLockRange(shm, READ_FILE, 'shared'))
+  if (!tryLockRange(shm, READ_FILE, 'shared')) {
     throw new KeepError(
       'in-use',
       `cannot lock ${path}: another process is checkpointing it. Try again when the program is less busy.`,
     );
+  }
   const is_made = index.refresh();
   const { pageSize: page_size, size, frames, copied, salts } = index;
   const pages = frames > copied ? readPageNumbers(`${path}-wal`, frames, page_size, salts) : [];
   // A reset changes the salts first, and then the number of checkpointed frames.
-  if (!is_made || pages === undefined || !index.refresh() || index.salts !== salts)
+  if (!is_made || pages === undefined || !index.refresh() || index.salts !== salts) {
     throw new KeepError('in-use', `cannot read ${path}-wal: it does not match the -shm file. Try again.`);
+  }
   return { page_size, size, pages };
 }
 

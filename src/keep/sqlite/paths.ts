@@ -19,8 +19,9 @@ const MAX_LINKS = 40;
  * `realpath`, this also resolves dangling links and missing directories.
  */
 export function resolveLinks(path: string, depth = 0): string {
-  if (depth > MAX_LINKS)
+  if (depth > MAX_LINKS) {
     throw new KeepError('unreadable', `Cannot resolve ${path}: its symbolic links form a loop.`);
+  }
   try {
     return realpathSync.native(path);
   } catch (error) {

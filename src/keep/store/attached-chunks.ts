@@ -38,8 +38,9 @@ let scratch: WeakRef<Buffer> | undefined;
 function encodeGroup(records: readonly ChangeRecord[], bytes: number, data_dir: string): Iterable<string> {
   if (bytes < MIN_ATTACHED_BYTES) return encodeRecords(records);
   let body = scratch?.deref();
-  if (body === undefined || body.length < bytes)
+  if (body === undefined || body.length < bytes) {
     scratch = new WeakRef((body = Buffer.allocUnsafeSlow(bytes)));
+  }
   let end = 0;
   for (const record of records) end = writeRecord(body, end, record);
   try {

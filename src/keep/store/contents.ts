@@ -104,8 +104,9 @@ export class Contents {
     const fd = this.#descriptors.get(id) ?? this.#open(id);
     this.#descriptors.delete(id);
     this.#descriptors.set(id, fd);
-    if (this.#descriptors.size > MAX_OPEN_FILES)
+    if (this.#descriptors.size > MAX_OPEN_FILES) {
       this.#close([...this.#descriptors.keys()].find((one) => one >= FIRST_FREE_INODE) ?? id);
+    }
     return fd;
   }
 
@@ -220,9 +221,11 @@ export class Contents {
   /** Adds blocks to the checksums, or removes them. */
   #toggle(id: number, content: Content, blocks: Buffer, offset: number): void {
     content.checksum ^= checksumOfBlocks(blocks, offset);
-    for (const cursor of this.#cursors)
-      if (cursor.id === id && cursor.offset > offset)
+    for (const cursor of this.#cursors) {
+      if (cursor.id === id && cursor.offset > offset) {
         cursor.checksum ^= checksumOfBlocks(blocks.subarray(0, cursor.offset - offset), offset);
+      }
+    }
   }
 
   /** Prepares a change from `offset` on, which needs the first `kept_bytes` of the file. */
@@ -310,8 +313,9 @@ export class Contents {
   /** Deletes the files of earlier runs that belong to no inode. */
   sweep(): void {
     const directory = join(this.#directory, 'store');
-    for (const name of readdirSync(directory))
+    for (const name of readdirSync(directory)) {
       if (!this.#contents.has(Number(name))) rmSync(join(directory, name), { force: true });
+    }
   }
 
   /** Throws a DamagedReplicaError if a file lacks its checksum. The file may be written meanwhile. */
@@ -333,8 +337,9 @@ export class Contents {
     } finally {
       this.#cursors.delete(cursor);
     }
-    if (content.is_unverified === true)
+    if (content.is_unverified === true) {
       Object.assign(content, { checksum: cursor.checksum, is_unverified: false });
+    }
     const { size, nlink } = fstatSync(this.#descriptor(id));
     if (nlink === 0) throw this.damaged(id, 'it was deleted or replaced');
     if (size !== content.size) throw this.damaged(id, `it has ${size} bytes instead of ${content.size}`);

@@ -56,8 +56,9 @@ function* copyData(from: string, to: string): Work {
     ftruncateSync(copy, size);
     for (let offset = 0; offset < size;) {
       const bytes = buffer.subarray(0, Math.min(buffer.length, size - offset));
-      if (readFullySync(source, bytes, offset) < bytes.length)
+      if (readFullySync(source, bytes, offset) < bytes.length) {
         throw new Error(`cannot copy ${from}: it was truncated meanwhile`);
+      }
       for (const [position, run] of changedRuns(bytes, offset)) writeFullySync(copy, run, position);
       offset = nextRead(bytes, offset, size, (at) => nextData(source, at));
       yield;

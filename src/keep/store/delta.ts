@@ -85,12 +85,14 @@ export function expandDelta({ id, offset, bytes }: DeltaRecord, { table, content
     const source = bytes.readUIntLE(start, NUMBER_BYTES);
     const from = bytes.readUIntLE(start + NUMBER_BYTES, NUMBER_BYTES);
     // Bytes beyond the committed size may be staged, and would depend on the order of the chunks.
-    if (from + length > (source === RESULT ? size : (table.get(source)?.size ?? -1)))
+    if (from + length > (source === RESULT ? size : (table.get(source)?.size ?? -1))) {
       throw invalid('a delta copies bytes that do not exist');
+    }
     if (source === RESULT) result.copyWithin(at, from, from + length);
     else contents.read(source, result.subarray(at, at + length), from);
   }
-  if (crc32(result) !== bytes.readUInt32LE(LENGTH_BYTES))
+  if (crc32(result) !== bytes.readUInt32LE(LENGTH_BYTES)) {
     throw contents.damaged(id, 'it or its database does not match a delta');
+  }
   return { kind: 'data', id, offset, bytes: result };
 }

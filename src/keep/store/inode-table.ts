@@ -91,8 +91,9 @@ export class InodeTable {
   #check(inodes: ReadonlyMap<number, InodeRecord>, names: readonly NameRecord[]): void {
     const typeOf = (id: number): string | undefined => (inodes.get(id) ?? this.#inodes.get(id))?.type;
     if (typeOf(ROOT) !== 'directory') throw invalid('the root is not a directory');
-    for (const [id, { type }] of inodes)
+    for (const [id, { type }] of inodes) {
       if (type !== (this.#inodes.get(id)?.type ?? type)) throw invalid('an inode changes its type');
+    }
     /** The directories whose parent changes. */
     const parents = new Map<number, number>();
     const seen = new Set<string>();

@@ -169,8 +169,9 @@ function* manifestLines(frozen: Frozen, spool: Spool): Generator<string> {
 function* recordsOf({ inodes, ignore }: Frozen): Generator<ChangeRecord> {
   yield { kind: 'settings', ignore };
   for (const [id, inode] of inodes) yield { kind: 'inode', id, ...inode };
-  for (const [parent, , entries] of inodes)
+  for (const [parent, , entries] of inodes) {
     for (const [name, id] of entries ?? []) yield { kind: 'name', parent, name, id };
+  }
 }
 
 /** Fills an empty store. The objects are linked, not read: scrubbing and the checkout verify them. */
@@ -190,8 +191,9 @@ export async function loadManifest(path: string, store: Store): Promise<Epochs> 
     }
     const epochs = loadEpochs(next());
     store.table.next_id = Number(next());
-    for (let chunk; (chunk = next()) !== '';)
+    for (let chunk; (chunk = next()) !== '';) {
       for (const record of decodeRecords(chunk)) restore(store, record);
+    }
     for (const chunk of lines) store.spool.append(chunk);
     for (const [id] of store.contents.all()) if (!isShareable(id, store.has_root)) store.contents.unshare(id);
     store.contents.sweep();
@@ -211,8 +213,9 @@ function restore(store: Store, record: ChangeRecord): void {
 async function loadObject({ contents }: Store, from: string, name: string): Promise<void> {
   const object = parseObjectName(name);
   const source = object && statSync(from, { bigint: true, throwIfNoEntry: false });
-  if (object === undefined || source === undefined || source.size < BigInt(object.size))
+  if (object === undefined || source === undefined || source.size < BigInt(object.size)) {
     throw new DamagedReplicaError(`the snapshot object ${from} is missing or has the wrong size`);
+  }
   const { id, size, checksum, version } = object;
   const to = contents.path(id);
   const present = statSync(to, { bigint: true, throwIfNoEntry: false });

@@ -122,8 +122,9 @@ function writeFields(to: Buffer, record: ChangeRecord, start: number): number {
   let at = to.writeUInt8(KINDS.indexOf(record.kind), start);
   if (record.kind === 'settings') return at;
   at = to.writeUIntLE(record.id, at, NUMBER_BYTES);
-  if (record.kind === 'data' || record.kind === 'delta')
+  if (record.kind === 'data' || record.kind === 'delta') {
     return to.writeUIntLE(record.offset, at, NUMBER_BYTES);
+  }
   if (record.kind === 'name') return to.writeUIntLE(record.parent, at, NUMBER_BYTES);
   at = to.writeUInt16LE(record.mode, to.writeUInt8(FILE_TYPES.indexOf(record.type), at));
   return to.writeDoubleLE(record.mtime_ms, to.writeUIntLE(record.size, at, NUMBER_BYTES));
@@ -188,8 +189,9 @@ function readRecord(reader: FieldReader): ChangeRecord {
   if (kind === 'inode') return { kind, id, ...readAttributes(reader) };
   const offset = reader.number(NUMBER_BYTES);
   const bytes = reader.payload();
-  if (bytes.length > MAX_DATA_BYTES || offset + bytes.length > MAX_FILE_BYTES)
+  if (bytes.length > MAX_DATA_BYTES || offset + bytes.length > MAX_FILE_BYTES) {
     throw invalid('a write is too large');
+  }
   return { kind, id, offset, bytes };
 }
 
@@ -209,8 +211,14 @@ function readAttributes(reader: FieldReader): Attributes {
   const is_target_valid =
     (type === 'symlink') === (target !== '') && target.length <= MAX_TARGET_BYTES && !target.includes('\0');
   const is_in_range = mode <= PERMISSION_BITS && mtime_ms >= 0 && mtime_ms <= MAX_MTIME_MS;
-  if (type === undefined || !is_target_valid || !is_in_range || size > (type === 'file' ? MAX_FILE_BYTES : 0))
+  if (
+    type === undefined ||
+    !is_target_valid ||
+    !is_in_range ||
+    size > (type === 'file' ? MAX_FILE_BYTES : 0)
+  ) {
     throw invalid('an inode has invalid attributes');
+  }
   return { type, mode, size, mtime_ms, target };
 }
 

@@ -125,11 +125,12 @@ export class Store {
   stage(chunk: string): () => undefined {
     const { early, late } = this.#split(this.#decode(chunk));
     return () => {
-      for (const { id, offset } of early)
+      for (const { id, offset } of early) {
         assertInvariant(offset >= (this.table.get(id)?.size ?? 0), 'staging changes no committed byte', {
           id,
           offset,
         });
+      }
       this.#write(early);
       for (const spooled of encodeRecords(late)) this.spool.append(spooled);
     };
@@ -207,20 +208,23 @@ export class Store {
     for (const encoded of records) {
       const record = encoded.kind === 'delta' ? expandDelta(encoded, this) : encoded;
       const is_reserved = record.kind !== 'settings' && record.id > ROOT && record.id < FIRST_FREE_INODE;
-      if (is_reserved && this.table.get(record.id) === undefined)
+      if (is_reserved && this.table.get(record.id) === undefined) {
         throw invalid('an inode number is reserved');
+      }
       if (record.kind !== 'data') {
         late.push(record);
         continue;
       }
       const { id, offset, bytes } = record;
       const inode = this.table.get(id);
-      if (id === ROOT || (inode?.type ?? 'file') !== 'file')
+      if (id === ROOT || (inode?.type ?? 'file') !== 'file') {
         throw invalid('it writes to a directory or link');
+      }
       const committed = Math.min(Math.max(0, (inode?.size ?? 0) - offset), bytes.length);
       if (committed > 0) late.push({ ...record, bytes: bytes.subarray(0, committed) });
-      if (committed < bytes.length)
+      if (committed < bytes.length) {
         early.push({ ...record, offset: offset + committed, bytes: bytes.subarray(committed) });
+      }
     }
     return { early, late };
   }

@@ -82,8 +82,9 @@ export class DatagramSize {
 
   /** Records a datagram from the peer. */
   received(bytes: number, now_ms: number): void {
-    for (let level = 1; level < SIZES.length && bytes > (SIZES[level - 1] ?? 0); level++)
+    for (let level = 1; level < SIZES.length && bytes > (SIZES[level - 1] ?? 0); level++) {
       this.#received_ms[level] = now_ms;
+    }
   }
 
   /** Records a message from the peer. */
@@ -136,8 +137,9 @@ export class DatagramSize {
   #tryNext(now_ms: number): number {
     const next = this.#level + 1;
     const stay_ms = this.#level === 0 ? ACK_WAIT_MS : MIN_BACKOFF_MS;
-    if (next < SIZES.length && now_ms >= Math.max(this.#from_ms[next] ?? 0, this.#since_ms + stay_ms))
+    if (next < SIZES.length && now_ms >= Math.max(this.#from_ms[next] ?? 0, this.#since_ms + stay_ms)) {
       this.#enter(next, now_ms);
+    }
     return this.#level;
   }
 

@@ -278,8 +278,9 @@ export class PeerAuth {
     if (error instanceof HandshakeError && error.code === 'unknown') {
       peer.lacks = this.#keyring.keys[0].name;
       this.#options.log('warn', 'no-seal', this.refusalOf(to) ?? '');
-    } else if (this.#options.now_ms() - peer.unknown_seal_ms < SEAL_EXPIRY_MS)
+    } else if (this.#options.now_ms() - peer.unknown_seal_ms < SEAL_EXPIRY_MS) {
       this.#options.log('warn', 'no-seal', `${name} sends datagrams but is unreachable over TCP: ${why}`);
+    }
   }
 
   #hold(socket: Socket): void {
@@ -312,10 +313,12 @@ export function unknownKey({ self, peer, key_name, with_key, lacking }: UnknownK
   const what = `${there} does not have the key ${key_name} of ${here}`;
   const list = (agents: readonly AgentIndex[]): string =>
     new Intl.ListFormat('en-GB').format(agents.map((agent) => `member ${nameOf(agent)}`));
-  if (with_key.length > 0)
+  if (with_key.length > 0) {
     return `${what}, which ${list(with_key)} ${with_key.length === 1 ? 'has' : 'have'}: copy the key file of ${here} to ${there}`;
-  if (lacking.length > 0)
+  }
+  if (lacking.length > 0) {
     return `${what}, and neither ${lacking.length === 1 ? 'does' : 'do'} ${list(lacking)}: copy their key file to ${here}`;
+  }
   return `${what}: their key files differ, or they belong to different clusters`;
 }
 

@@ -115,8 +115,9 @@ export class PeerResolver {
   }
 
   #found(named: NamedMember, found: readonly string[], hint: string | undefined): void {
-    if (found.length === 0)
+    if (found.length === 0) {
       return this.#notFound(named, "none of its addresses is reachable from this node's listen address");
+    }
     named.is_unknown = false;
     // Rotate through multiple addresses.
     const next = found[(found.indexOf(named.at ?? '') + 1) % found.length];
@@ -177,9 +178,10 @@ export async function numericAddress(
   if (isNumeric(address)) return address;
   const found = await find(address.address);
   const [host] = found.filter((one) => !isLinkLocal(one)).sort((a, b) => rank(b) - rank(a));
-  if (host === undefined)
+  if (host === undefined) {
     throw new Error(
       `no usable address; link-local addresses are not supported (found: ${found.join(', ') || 'none'})`,
     );
+  }
   return { ...address, address: host };
 }

@@ -86,10 +86,11 @@ export class AdmissionControl<Source extends InputSource> {
     // each.
     const must_wait = !(is_first && this.#queue.size === 0) && !this.#options.isExempt(source);
     if (must_wait) this.#queue.add(source);
-    else
+    else {
       this.#batch(() => {
         if (!this.#serve(source, Infinity)) this.#queue.add(source);
       });
+    }
   }
 
   /** Removes a source from the queue. */

@@ -285,8 +285,9 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
       budget.hold(bytes - this.#pending_bytes);
       this.#pending_bytes = bytes;
       const own_bytes = this.buffered_bytes;
-      if (own_bytes > limits.max_buffered_bytes || budget.exceededBy(own_bytes, 0))
+      if (own_bytes > limits.max_buffered_bytes || budget.exceededBy(own_bytes, 0)) {
         return this.#cutSlowReader();
+      }
     }
     this.#pending = [];
     this.#pending_bytes = 0;

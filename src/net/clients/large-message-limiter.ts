@@ -55,8 +55,9 @@ export class LargeMessageLimiter<Source extends TextSource> {
   /** Frees the slots of completed requests and reassigns them. */
   wake(): void {
     if (this.#slots.size + this.#waiting.size === 0) return;
-    for (const [source, timer] of this.#slots)
+    for (const [source, timer] of this.#slots) {
       if (timer === undefined && !source.isAwaited) this.#slots.delete(source);
+    }
     for (const source of this.#assignSlots()) source.readOn();
   }
 

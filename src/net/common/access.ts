@@ -154,12 +154,19 @@ export class Access {
       this.#is_peer = true;
       return undefined;
     }
-    if (isForAgents(message))
+    if (isForAgents(message)) {
       return this.agent === undefined ? 'only authenticated agents may send this message' : undefined;
+    }
     const needed = roleFor(message);
     const why = needed === undefined ? undefined : this.whyNotAs(needed);
-    if (why !== undefined || needed !== 'write' || !this.#config.members_write || holds(this.role, 'operate'))
+    if (
+      why !== undefined ||
+      needed !== 'write' ||
+      !this.#config.members_write ||
+      holds(this.role, 'operate')
+    ) {
       return why;
+    }
     return 'this cluster replicates a program (--keep), so only its nodes may write to the log; use another cluster for other values';
   }
 
@@ -167,8 +174,9 @@ export class Access {
   whyNotAs(needed: Role): string | undefined {
     const { role } = this;
     if (holds(role, needed)) return undefined;
-    if (this.#token !== undefined)
+    if (this.#token !== undefined) {
       return `"${this.#token.name}" may ${PERMISSIONS[this.#token.role]}; this request requires role ${needed}`;
+    }
     if (role === undefined) return `this node requires a token: ${TOKEN_HINT}`;
     return `clients without a token may ${PERMISSIONS[role]}; this request requires role ${needed}: ${TOKEN_HINT}`;
   }

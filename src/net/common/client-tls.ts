@@ -48,8 +48,13 @@ export class ClientTls {
     const key = keyring.keys.at(-1) ?? keyring.keys[0];
     const all = names.join(' ');
     const generated = this.#generated;
-    if (generated?.key_name === key.name && generated.names === all && !isDue(generated.certificate, now_ms))
+    if (
+      generated?.key_name === key.name &&
+      generated.names === all &&
+      !isDue(generated.certificate, now_ms)
+    ) {
       return generated.context;
+    }
     const certificate = nodeCertificate(key, names, now_ms);
     const { cert, key: own } = certificate;
     const context = createSecureContext({ cert, key: own, minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' });

@@ -52,8 +52,9 @@ export class AppFiles {
    * that point; rejects if the snapshot is not written.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
-    if (this.#save !== undefined)
+    if (this.#save !== undefined) {
       return Promise.reject(new Error('the application is already saving a snapshot'));
+    }
     return new Promise((resolve, reject) => {
       this.#save = { entry, file, stage: 'due', open: [], resolve, reject };
     });
@@ -88,8 +89,9 @@ export class AppFiles {
     const reason = textOf(value);
     const save = this.#save;
     if (saved !== undefined) {
-      if (save?.file !== saved || save.stage === 'due')
+      if (save?.file !== saved || save.stage === 'due') {
         return `the application acknowledged a save that was not requested: ${saved}`;
+      }
       this.#save = undefined;
       this.onBusy(false);
       if (reason === '') save.resolve(save.open);
@@ -97,8 +99,9 @@ export class AppFiles {
       return undefined;
     }
     const loading = this.#loading;
-    if (loading?.file !== loaded)
+    if (loading?.file !== loaded) {
       return `the application acknowledged a load that was not requested: ${loaded ?? ''}`;
+    }
     if (reason !== '') return `the application cannot load its state from ${loading?.file ?? ''}: ${reason}`;
     this.#loading = undefined;
     this.onBusy(false);

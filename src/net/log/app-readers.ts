@@ -173,8 +173,9 @@ export class LogReaders {
       connection.refuse('not-allowed', text, message.request);
       return;
     }
-    if (message.request.noset && (message.snapshot === NEWEST_SNAPSHOT || message.objects !== undefined))
+    if (message.request.noset && (message.snapshot === NEWEST_SNAPSHOT || message.objects !== undefined)) {
       return this.#sendSnapshot(connection, message);
+    }
     const { source } = this.#options;
     const first = message.entry;
     const is_reader = message.request.noset || connection.may_be_app === false;
@@ -185,9 +186,9 @@ export class LogReaders {
     const lacksState = first === 0 || first < source.first() || this.#options.mustLoad?.(first) === true;
     if (may_answer && message.later === true && first > 0) return this.#refuseState(connection, message);
     const needs_state = may_answer && message.saves === true && lacksState;
-    if (needs_state && this.#options.state !== undefined)
+    if (needs_state && this.#options.state !== undefined) {
       void this.#choose(connection, message, this.#options.state);
-    else this.#begin(connection, message, may_answer);
+    } else this.#begin(connection, message, may_answer);
   }
 
   async #openAfter(until: Promise<void>, connection: ReaderConnection, message: ClientApp): Promise<void> {
@@ -225,9 +226,9 @@ export class LogReaders {
       if (may_answer) this.#reportStateless(first);
       this.#openCompacted(connection, message);
     } else if (message.request.noset) {
-      if (message.snapshot !== undefined && first < (source.firstIntact?.() ?? 0))
+      if (message.snapshot !== undefined && first < (source.firstIntact?.() ?? 0)) {
         this.#sendSnapshot(connection, message);
-      else this.#add(connection, this.#stream(connection, first, { kind: 'raw' }));
+      } else this.#add(connection, this.#stream(connection, first, { kind: 'raw' }));
     } else if (!may_answer) {
       this.#add(connection, this.#stream(connection, first, { kind: 'reader' }));
     } else {
@@ -270,8 +271,9 @@ export class LogReaders {
         onSent: () => {
           const reader = this.#readers.get(connection.id);
           if (wanted === NEWEST_SNAPSHOT || objects !== undefined) connection.close();
-          else if (reader !== undefined)
+          else if (reader !== undefined) {
             reader.stream = this.#stream(connection, snapshot.entry, { kind: 'raw' });
+          }
         },
         onFailed,
       });

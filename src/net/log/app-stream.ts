@@ -188,11 +188,12 @@ export class AppStream {
 
   #read({ entry, decree }: StoredEntry): SystemContent {
     if (decree.id !== NO_CLIENT) return NOTHING;
-    if (this.#seen?.entry !== entry)
+    if (this.#seen?.entry !== entry) {
       this.#seen = {
         entry,
         content: { own: systemEntryOf(decree), void_from: configurationOf(decree)?.app?.void_from },
       };
+    }
     return this.#seen.content;
   }
 
@@ -269,8 +270,9 @@ export class AppStream {
   #recordActions(response: AppResponse): AnswerVerdict {
     const { entry } = response;
     const text = validateActions(response);
-    if (text !== undefined)
+    if (text !== undefined) {
       return { verdict: 'refused', text: `the application's response to entry ${entry} ${text}` };
+    }
     const { later = [], call = [] } = response;
     this.pending_actions.answered(entry, { later, call: this.#time?.mayCall(entry) === true ? call : [] });
     return { verdict: 'answered' };

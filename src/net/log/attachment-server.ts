@@ -44,12 +44,13 @@ export class AttachmentServer {
       }
     } catch (error) {
       // Within the contents, only the end of the connection can report a failure.
-      if (!has_started)
+      if (!has_started) {
         connection.refuse(
           'not-allowed',
           printable(`cannot send the attachment: ${describeError(error)}`),
           request,
         );
+      }
       connection.close();
     }
     this.#is_sending.set(connection, false);

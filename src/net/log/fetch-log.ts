@@ -295,26 +295,28 @@ class Fetch implements LogFetch {
     }
     const { peer, name = peer } = this.#options;
     const { from = peer } = decoded;
-    if (!sameAddress(from, peer) && !sameAddress(from, name))
+    if (!sameAddress(from, peer) && !sameAddress(from, name)) {
       this.#end(`the response came from ${formatAddress(from)} instead of ${formatAddress(peer)}`);
-    else this.#handle(decoded.message);
+    } else this.#handle(decoded.message);
   }
 
   #handle(message: Message): void {
-    if (message.type === MessageType.LogResponse && message.snapshot !== undefined)
+    if (message.type === MessageType.LogResponse && message.snapshot !== undefined) {
       this.#takePart(message, message.snapshot);
-    else if (message.type === MessageType.LogResponse)
+    } else if (message.type === MessageType.LogResponse) {
       this.#take(message.entry, decreeOf(message.request, message.value));
-    else if (message.type === MessageType.Error) this.#end(`the peer refused (${message.error})`);
-    else if (message.type !== MessageType.Empty)
+    } else if (message.type === MessageType.Error) this.#end(`the peer refused (${message.error})`);
+    else if (message.type !== MessageType.Empty) {
       this.#end(`the peer sent ${MESSAGE_NAMES[message.type] ?? 'a message'} instead of LogResponse`);
+    }
   }
 
   #takePart({ entry: at, value, file, offset = 0, raw_bytes = 0 }: LogResponse, snapshot: string): void {
     const { snapshots } = this.#options;
     const known = SNAPSHOT_FILES.find((name) => name === file);
-    if (snapshots === undefined || known === undefined || at < this.#options.first)
+    if (snapshots === undefined || known === undefined || at < this.#options.first) {
       return this.#end(`the peer sent an unexpected snapshot chunk (${snapshot})`);
+    }
     if (raw_bytes > MAX_RAW_BYTES) return this.#end(`the peer announced a chunk of ${raw_bytes} bytes`);
     const bytes = raw_bytes > 0 ? Buffer.allocUnsafeSlow(raw_bytes) : Buffer.from(textOf(value), 'base64');
     if (known === 'app' && bytes.length === 0) this.#next = at;

@@ -245,8 +245,9 @@ export class PendingActions {
   #prune(): void {
     const before = this.#deadlines;
     this.#deadlines = newDeadlines();
-    for (let one = before.pop(); one !== undefined; one = before.pop())
+    for (let one = before.pop(); one !== undefined; one = before.pop()) {
       if (this.#isOpen(one)) this.#deadlines.push(one);
+    }
   }
 }
 
@@ -288,8 +289,9 @@ export function countActions({ later = [], call = [] }: RequestedActions): numbe
  */
 export function validateActions(requested: RequestedActions): string | undefined {
   const count = countActions(requested);
-  if (count > MAX_SCHEDULED_ACTIONS)
+  if (count > MAX_SCHEDULED_ACTIONS) {
     return `requests ${count} alarms and calls; the limit is ${MAX_SCHEDULED_ACTIONS}`;
+  }
   const { later = [], call = [] } = requested;
   const oversized = [...later, ...call].find(({ value }) => !fitsLog(value));
   if (oversized === undefined) return undefined;
@@ -306,7 +308,8 @@ export function digestOfActions({ later = [], call = [] }: RequestedActions): nu
   // The last request for the same alarm or call wins.
   const last = new Map<string, string>();
   for (const { value, at_ms = 0 } of later) last.set(`\0${value}`, JSON.stringify([value, at_ms]));
-  for (const { name, value, until_ms } of call)
+  for (const { name, value, until_ms } of call) {
     last.set(`${name}\0${value}`, JSON.stringify([name, value, until_ms ?? null]));
+  }
   return crc32([...last.values()].sort().join('\n'));
 }

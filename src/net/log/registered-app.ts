@@ -161,12 +161,13 @@ export class RegisteredApp {
       this.#bookkeeping.discardResponse();
       if (code === 'line-too-long') this.#answerTooLarge(entry);
       else this.#options.callbacks.onAnswerTooLarge(entry);
-      if (code === 'line-too-long' && this.pending_actions.is_enabled)
+      if (code === 'line-too-long' && this.pending_actions.is_enabled) {
         this.#reportIgnoredActions(
           { entry },
           'together with the response they exceed the line limit; ' +
             'return less data, or keep it in the application state and pass its key instead',
         );
+      }
     }
     this.#onProgress();
   }

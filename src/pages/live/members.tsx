@@ -10,8 +10,9 @@ function styleOf({ leads, presence, report }: MemberView): string {
 
 /** Describes a member's reachability or replication progress. */
 function progressText({ leads, behind, keeps_up, presence, last_heard_ms_ago, report }: MemberView): string {
-  if (presence !== 'here')
+  if (presence !== 'here') {
     return last_heard_ms_ago === null ? 'never seen' : `last seen ${ago(last_heard_ms_ago)}`;
+  }
   if (leads) return report?.ready === false ? 'not serving clients' : 'serving clients';
   if (behind === null) return 'lag unknown';
   return keeps_up ? 'up to date' : `${number(behind)} entries behind`;

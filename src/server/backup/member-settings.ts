@@ -84,17 +84,21 @@ export class MemberSettings {
 
   #difference(theirs: SharedSettings | undefined): readonly [text: string, effect: string] | undefined {
     const own = this.#own;
-    if (theirs?.target !== own.target)
+    if (theirs?.target !== own.target) {
       return ['has a different --backup-to, or none', 'This backup stops while that node leads'];
-    if (theirs.key !== own.key)
+    }
+    if (theirs.key !== own.key) {
       return ['has a different --backup-key', 'The backup fails while a node with the wrong key leads'];
-    if (theirs.sync !== own.sync && this.state.learner.membership.voters.length <= 2)
+    }
+    if (theirs.sync !== own.sync && this.state.learner.membership.voters.length <= 2) {
       return [
         theirs.sync ? 'runs with --backup-sync, but this node does not' : 'runs without --backup-sync',
         'While the node without it runs alone, the loss of its disk can lose acknowledged writes',
       ];
-    if (theirs.retain_s !== own.retain_s)
+    }
+    if (theirs.retain_s !== own.retain_s) {
       return ['has a different --backup-retain', 'The leader applies the longest period that it knows of'];
+    }
     return undefined;
   }
 }

@@ -144,11 +144,13 @@ export class NodeBackup {
     const { options, log } = this.#node;
     const note = (this.#note = await readBackupNote(options.data_dir));
     const url = this.#settings?.url;
-    if (url === undefined && note.url !== undefined && note.was_interrupted !== true)
+    if (url === undefined && note.url !== undefined && note.was_interrupted !== true) {
       log('warn', 'backup-off', `this node was backed up to ${note.url}, but now runs without --backup-to`);
+    }
     // After the first use, a missing directory is a missing mount. The uploader reports a failure.
-    if (url !== undefined && url !== note.url && isAbsolute(url))
+    if (url !== undefined && url !== note.url && isAbsolute(url)) {
       await createStoreDirectory(url).catch(() => undefined);
+    }
     this.#setNote(noteAtStart(note, url));
     await this.#members.open();
     await this.#noting;
@@ -164,8 +166,9 @@ export class NodeBackup {
 
   /** Call when the commit index advances. */
   committed(): void {
-    if (this.#settings !== undefined)
+    if (this.#settings !== undefined) {
       this.#lag.committed(this.#node.state.learner.committed, this.#node.now_ms());
+    }
   }
 
   /** Returns the entry to log before a client message: `time_entry` if there is one, or else a timestamp. */
@@ -211,8 +214,12 @@ export class NodeBackup {
     if (!voters.some((voter) => this.#members.of(voter)?.sync === true)) return undefined;
     if (this.#progress.timeline === '') return 'the backup is not restorable yet';
     const leader = knownLeader(this.#node.state);
-    if (this.#check_error !== '' || voters.some((voter) => voter !== leader && this.#members.hasError(voter)))
+    if (
+      this.#check_error !== '' ||
+      voters.some((voter) => voter !== leader && this.#members.hasError(voter))
+    ) {
       return 'a member cannot read the backup';
+    }
     const is_stuck = this.#error !== '' && this.#lag.lag_ms(this.#node.now_ms()) > this.#interval_ms;
     return is_stuck ? 'the backup is failing' : undefined;
   }
@@ -327,8 +334,9 @@ export class NodeBackup {
     this.#upload();
     if (this.#node.state.proposer.term === undefined) void this.#check?.poll(this.#progress.timeline);
     else this.#check?.reset();
-    if (now_ms - this.#confirmed.at_ms >= CONFIRM_MS && this.uploaded !== this.#confirmed.uploaded)
+    if (now_ms - this.#confirmed.at_ms >= CONFIRM_MS && this.uploaded !== this.#confirmed.uploaded) {
       void this.#confirmTimeline();
+    }
     if (now_ms >= this.#note_retry_ms) this.#writeNote();
     this.#logProblems();
     this.#ping(now_ms);
@@ -376,8 +384,9 @@ export class NodeBackup {
     this.#has_timeline = false;
     let counted = noRequests();
     const onReport = ({ progress, error, requests, outcome }: UploaderReport): void => {
-      for (const name of Object.keys(requests) as Operation[])
+      for (const name of Object.keys(requests) as Operation[]) {
         this.#requests[name] += requests[name] - counted[name];
+      }
       counted = requests;
       if (error !== '' || progress !== undefined) this.#error = printable(error, MAX_ERROR_LENGTH);
       this.#has_timeline = progress !== undefined;
@@ -410,8 +419,9 @@ export class NodeBackup {
 
   #finish(has_failed: boolean): void {
     this.#is_uploading = false;
-    if (has_failed)
+    if (has_failed) {
       this.#retry_ms = this.#node.now_ms() + Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** this.#failures);
+    }
     this.#failures = has_failed ? this.#failures + 1 : 0;
     this.#upload();
   }
@@ -430,10 +440,12 @@ export class NodeBackup {
       timeline !== this.#note.timeline ||
       this.#note.is_stored !== true ||
       (is_same && uploaded > before.uploaded)
-    )
+    ) {
       this.#setNote({ ...this.#note, timeline, is_stored: true, was_interrupted: false });
-    if (!is_same)
+    }
+    if (!is_same) {
       this.#node.log('info', 'backup-timeline', `backing up to timeline ${timeline}`, { reason, uploaded });
+    }
     if (uploaded === before.uploaded) return;
     this.#lag.uploaded(uploaded);
     this.committed();
@@ -463,29 +475,33 @@ export class NodeBackup {
     const { now_ms, time_ms } = this.#node;
     const { reason, started_ms, verified_ms } = this.#progress;
     const found = new Map<string, BackupProblem>();
-    if (this.#error !== '')
+    if (this.#error !== '') {
       found.set(this.#error.split(':')[0] ?? '', {
         text: `The backup is failing: ${this.#error}.`,
         advice: 'The service continues, and the leader retries.',
       });
-    if (this.#check_error !== '')
+    }
+    if (this.#check_error !== '') {
       found.set('unreadable', {
         text: `This node cannot read the backup: ${this.#check_error}.`,
         advice:
           'The backup stops if this node becomes the leader. Check its credentials, or mount the same directory on every node.',
       });
+    }
     const lag_ms = this.#lag.lag_ms(now_ms());
-    if (lag_ms > Math.max(MAX_LAG_MS, 2 * this.#interval_ms))
+    if (lag_ms > Math.max(MAX_LAG_MS, 2 * this.#interval_ms)) {
       found.set('lag', {
         text: `The backup is ${spanText(lag_ms)} behind.`,
         advice: "Check the store, and the leader's log and network.",
       });
+    }
     const unverified_ms = started_ms === 0 ? 0 : time_ms() - (verified_ms || started_ms);
-    if (unverified_ms > MAX_UNVERIFIED_MS)
+    if (unverified_ms > MAX_UNVERIFIED_MS) {
       found.set('unverified', {
         text: `The backup has not been verified for ${spanText(unverified_ms)}.`,
         advice: 'Old objects are not deleted meanwhile. Run "paxosd backup --check".',
       });
+    }
     const restart = TIMELINE_PROBLEMS[reason];
     if (restart !== undefined && time_ms() - started_ms < DAY_MS) found.set(reason, restart);
     for (const [key, problem] of this.#members.problems) found.set(key, problem);
@@ -495,10 +511,12 @@ export class NodeBackup {
   #logProblems(): void {
     const { log } = this.#node;
     const problems = this.#problems();
-    for (const [key, { text, advice }] of problems)
+    for (const [key, { text, advice }] of problems) {
       if (!this.#logged.includes(key)) log('warn', 'backup-problem', `${text} ${advice}`);
-    if (problems.size === 0 && this.#logged.length > 0)
+    }
+    if (problems.size === 0 && this.#logged.length > 0) {
       log('info', 'backup-healthy', 'the backup is healthy again');
+    }
     this.#logged = [...problems.keys()];
   }
 
@@ -509,8 +527,9 @@ export class NodeBackup {
     if (url === undefined || !is_healthy || now_ms - this.#pinged_ms < PING_MS) return;
     this.#pinged_ms = now_ms;
     void ping(url).then((cause) => {
-      if (cause !== undefined)
+      if (cause !== undefined) {
         this.#node.log('warn', 'backup-ping', `cannot request --backup-ping: ${cause}`);
+      }
     });
   }
 }

@@ -26,8 +26,9 @@ export interface BackupNote {
 
 /** The note of a node that starts with this store, or with none. */
 export function noteAtStart(note: BackupNote, url: string | undefined): BackupNote {
-  if (url === undefined)
+  if (url === undefined) {
     return (note.url ?? note.timeline) === undefined ? note : { ...note, was_interrupted: true };
+  }
   if (note.url === undefined || note.url === url) return { ...note, url };
   return { url, may_replace: note.is_stored !== true && note.may_replace !== false };
 }

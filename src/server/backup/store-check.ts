@@ -26,8 +26,13 @@ export class StoreCheck {
 
   /** Reads a timeline's description when it is new, and then hourly. Never rejects. */
   async poll(timeline: string): Promise<void> {
-    if (timeline === '' || this.#is_running || (timeline === this.#timeline && this.now_ms() < this.#due_ms))
+    if (
+      timeline === '' ||
+      this.#is_running ||
+      (timeline === this.#timeline && this.now_ms() < this.#due_ms)
+    ) {
       return;
+    }
     this.#is_running = true;
     this.error = await this.#read(timeline).then(
       (body) => (body === undefined ? `timeline ${timeline} is missing from ${this.store.url}` : ''),

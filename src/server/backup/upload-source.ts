@@ -64,8 +64,9 @@ export function uploadSource(
         log_format: learner.configuration?.format,
       }),
     read: async (first, end) => {
-      if (first < learner.first || end > learner.committed)
+      if (first < learner.first || end > learner.committed) {
         throw new Error(`cannot read entries ${first} to ${end - 1}: they are not in this node's log`);
+      }
       const limit = { entries: Math.min(end - first, READ_ENTRIES), bytes: READ_BYTES };
       return (await entries.readLines(entryOf(first), limit)).bytes;
     },

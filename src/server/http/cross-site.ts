@@ -25,8 +25,9 @@ export function whyNotFromPage(headers: IncomingHttpHeaders): string | undefined
 export function whyNotUnderName(host: string | undefined, known: readonly string[]): string | undefined {
   const name = nameIn(host);
   const is_local = !name.includes('.') || name.endsWith('.localhost');
-  if (name !== '' && (is_local || isIP(name) !== 0 || known.some((one) => one.toLowerCase() === name)))
+  if (name !== '' && (is_local || isIP(name) !== 0 || known.some((one) => one.toLowerCase() === name))) {
     return undefined;
+  }
   return (
     `unknown host name "${name}"; use the node's IP address or, if ` +
     'the name is yours, start the node with --http-name and that name'

@@ -101,7 +101,7 @@ async function answerTo(
 ): Promise<Answer> {
   const { method = '', url = '', headers } = request;
   const [path = '', query] = url.split('?', 2);
-  if (requests?.serves(path) === true)
+  if (requests?.serves(path) === true) {
     return requests
       .answer(request, response, path, {
         has_token: check !== undefined && bearerToken(headers) !== undefined,
@@ -110,6 +110,7 @@ async function answerTo(
       .catch((error: unknown) =>
         json(500, { error: `the request failed with an internal error: ${(error as Error).message}` }),
       );
+  }
   const route = Object.hasOwn(routes, path) ? routes[path] : undefined;
   // Unknown paths need a role too, so that an unauthorized client cannot list the routes.
   const open_to = route?.open_to ?? 'read';

@@ -48,8 +48,9 @@ export class TokenCheck {
       incoming?.stay();
       return undefined;
     }
-    if (incoming?.is_plain !== false && this.#guard.plain !== 'all' && !isLocal(socket))
+    if (incoming?.is_plain !== false && this.#guard.plain !== 'all' && !isLocal(socket)) {
       return json(403, { error: OVER_TLS });
+    }
     const access = new Access(this.#guard);
     const token = bearerToken(headers);
     const denial = token === undefined ? undefined : access.show(token);

@@ -113,11 +113,12 @@ function addReplacementConditions(state: AgentState, inputs: ConditionInputs, ad
   add(inputs.is_disk_full === true && CONDITIONS.disk_full, ...serve, 'lead', 'stay-leader');
   add(state.config.is_witness === true && CONDITIONS.witness, 'lead');
   add(state.catchup.installs && CONDITIONS.receiving, 'lead');
-  if (!runsActiveVersion(state))
+  if (!runsActiveVersion(state)) {
     add(
       { code: 'app-standby', text: `version ${state.clients.answers.version ?? ''} is on standby` },
       'lead',
     );
+  }
   add(inputs.version ?? replacementCondition(app, inputs.is_compared), ...serve, ...lead, 'stay-leader');
   add(inputs.missing_app, ...lead, 'stay-leader');
   add(!has_ready_app && { code: 'app-starting', text: `${subjectOf(app)} is not ready` }, 'lead');

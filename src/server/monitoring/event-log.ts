@@ -75,8 +75,9 @@ export class EventLog {
       if (this.#not_ready_ticks >= LASTING_TICKS && this.#has_served) this.note({ kind: 'serves' });
       this.#not_ready_ticks = 0;
       this.#has_served = true;
-    } else if (leads && ++this.#not_ready_ticks === LASTING_TICKS && this.#has_served)
+    } else if (leads && ++this.#not_ready_ticks === LASTING_TICKS && this.#has_served) {
       this.note({ kind: 'hindered', text: reason });
+    }
   }
 
   get events(): (NodeEvent & { readonly ago_ms: number })[] {

@@ -71,8 +71,9 @@ function service({ status, stopwatch }: MetricSources): Metric[] {
 
 function requests({ status, stopwatch }: MetricSources): Metric[] {
   const refusals = new Map(Object.entries(status.refused));
-  for (const [reason, times] of Object.entries(stopwatch.errors.all()))
+  for (const [reason, times] of Object.entries(stopwatch.errors.all())) {
     refusals.set(reason, (refusals.get(reason) ?? 0) + times);
+  }
   const { connections, sessions, waiting, watches } = status.clients;
   return [
     {

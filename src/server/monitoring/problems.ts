@@ -106,8 +106,9 @@ function withoutProgram({ list, reports }: ProblemInputs): Problem[] {
   const kept = [...reports.values()].flatMap(({ member, kept: one }) => (one ? [{ member, ...one }] : []));
   if (list.leader === null || kept.length === 0 || kept.some(({ runs_on }) => runs_on !== null)) return [];
   const members = new Map<string, number[]>();
-  for (const { member, problem } of kept)
+  for (const { member, problem } of kept) {
     if (problem !== null) members.set(problem, [...(members.get(problem) ?? []), member]);
+  }
   const reasons = [...members].map(
     ([problem, ids]) =>
       `${ids.length > 1 ? 'nodes' : 'node'} ${listed(ids.sort((a, b) => a - b))}: ${problem}`,
@@ -140,7 +141,7 @@ function failingCheck({ members }: MemberList): Problem[] {
 function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: CommandLine): Problem[] {
   const { id, address, role, presence } = member;
   const refusal = refusalOf(id);
-  if (refusal !== undefined)
+  if (refusal !== undefined) {
     return [
       {
         text: `The votes of node ${id} are ignored: ${refusal}.`,
@@ -148,6 +149,7 @@ function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: Co
         command: command(`replace ${id} ${address}`),
       },
     ];
+  }
   // A joining member is covered by `stalledChange`.
   if (role === 'joining' || presence === 'here') return [];
   return [

@@ -60,8 +60,9 @@ export class StatusCollector {
   /** Returns the cluster view as JSON, cached for `CACHE_MS`. */
   collect(): Promise<string> {
     const now_ms = this.#options.now_ms();
-    if (this.#last === undefined || now_ms - this.#last.at_ms > CACHE_MS)
+    if (this.#last === undefined || now_ms - this.#last.at_ms > CACHE_MS) {
       this.#last = { at_ms: now_ms, text: this.#gather().then((view) => JSON.stringify(view)) };
+    }
     return this.#last.text;
   }
 

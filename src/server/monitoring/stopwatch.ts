@@ -91,8 +91,9 @@ export class Stopwatch {
       return;
     }
     const timed = this.#timed.get(connection);
-    if (timed !== undefined && !message.request.noset)
+    if (timed !== undefined && !message.request.noset) {
       this.#end(connection, timed, message.request.no, is_answer);
+    }
   }
 
   #end(connection: ConnectionId, timed: Timed[], answered: number, is_answer: boolean): void {

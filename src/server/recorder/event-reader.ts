@@ -159,8 +159,9 @@ export class EventReader {
     const length = this.number();
     const from = this.at;
     this.at += length;
-    if (this.at > this.bytes.length)
+    if (this.at > this.bytes.length) {
       throw new RangeError(`the recorded value at offset ${from} is truncated`);
+    }
     if (kind === ValueKind.Text) return this.bytes.toString('utf16le', from, this.at);
     return new RawValue(this.bytes.subarray(from, this.at));
   }

@@ -100,12 +100,14 @@ export class FlightRecorder {
         open_to: 'operate',
         answer: () => {
           const recorder = this.#recorder;
-          if (recorder === undefined)
+          if (recorder === undefined) {
             return json(404, {
               error: 'the flight recorder is disabled: this node was started with --record-bytes 0',
             });
-          if (recorder.is_read)
+          }
+          if (recorder.is_read) {
             return json(503, { error: 'another download of the recording is in progress; try again' });
+          }
           return {
             code: 200,
             type: 'application/jsonl',

@@ -148,8 +148,9 @@ export class Recorder {
       yield* inPieces(writer.nodeByParts(addressOf(this.state), first));
       let steps = 0;
       for (const [i, part] of parts.entries()) {
-        if (part.gap !== undefined && i > 0)
+        if (part.gap !== undefined && i > 0) {
           yield* inPieces(writer.stateByParts(node, part.began_ms, part.state, part.gap));
+        }
         for (const notes = new EventReader(part.bytes); notes.at < part.end; steps++) {
           const at_ms = part.began_ms + notes.number() / TICKS_PER_MS;
           writer.step(node, at_ms, writer.prepare(notes.event()), notes.digests());
@@ -157,8 +158,9 @@ export class Recorder {
         }
       }
       const failed = this.#failed;
-      if (failed !== undefined)
+      if (failed !== undefined) {
         writer.step(node, failed.at_ms, writer.prepare(failed.event), [], failed.message);
+      }
       writer.end();
       yield lines.join('');
       const until_ms = failed?.at_ms ?? this.#at_ms;

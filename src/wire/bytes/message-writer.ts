@@ -80,8 +80,9 @@ export class MessageWriter {
     read = false,
     time_ms = 0,
   ): EncodedRaw | undefined {
-    if (typeof value === 'string' || request.id === 0 || request.no === 0 || entry === 0 || request.noset)
+    if (typeof value === 'string' || request.id === 0 || request.no === 0 || entry === 0 || request.noset) {
       return undefined;
+    }
     const template = (this.#templates[type] ??= templateOf(type, this.from, this.before(type)));
     return new EncodedRaw(template, request, value, entry, round, last, this.#end(read, time_ms));
   }

@@ -103,8 +103,9 @@ export class RawReader<Type extends RawType = RawType> {
     round: number,
   ): RawValue {
     const { at: end, cost } = this.#cursor;
-    if (this.kept === undefined)
+    if (this.kept === undefined) {
       return new RawValue(bytes, value_start, value_end, cost, start, end, this.template, entry, round);
+    }
     // Include the following byte, so that adjacent messages stay contiguous.
     const { bytes: held, at } = this.kept.keep(bytes, start, Math.min(end + 1, bytes.length));
     const moved = at - start;

@@ -67,8 +67,9 @@ export class Scanner {
       const is_possible = byte >= SPACE && byte !== QUOTE;
       this.#memory[COSTS_AT + byte] = is_possible ? literalCost(Uint8Array.of(byte), 0, 1) : NOT_THERE;
     }
-    for (const letter of Buffer.from('"\\bfnrt'))
+    for (const letter of Buffer.from('"\\bfnrt')) {
       this.#memory[ESCAPES_AT + letter] = literalCost(Uint8Array.of(BACKSLASH, letter), 0, 2);
+    }
   }
 
   /**

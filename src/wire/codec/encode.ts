@@ -60,8 +60,9 @@ function piece(name: string, field: Field): string {
 
 function requestPieces({ id, no, noset }: Request, entry: number, value: string): string {
   // Fast path for a request in a session, the most common case.
-  if (id !== 0 && no !== 0 && entry !== 0 && !noset && value === '')
+  if (id !== 0 && no !== 0 && entry !== 0 && !noset && value === '') {
     return `,"id":${id},"no":${no},"entry":${entry}`;
+  }
   return (
     (id === 0 ? '' : `,"id":${id}`) +
     (no === 0 ? '' : `,"no":${no}`) +

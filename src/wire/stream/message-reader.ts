@@ -115,8 +115,9 @@ export class MessageReader {
     if (this.#next >= this.#waiting.length) this.clear();
     if (oldest === undefined) return undefined;
     if (typeof oldest === 'string') return { decoded: decodeMessage(oldest), length: oldest.length };
-    if ('code' in oldest)
+    if ('code' in oldest) {
       return { decoded: { ok: false, ...oldest, request: NO_REQUEST }, length: oldest.text.length };
+    }
     const { message_start, message_end } = oldest.value;
     return { decoded: { ok: true, message: oldest, from: undefined }, length: message_end - message_start };
   }

@@ -39,8 +39,9 @@ function refusalOf(bytes: Buffer): string {
 
 /** Identifies common mistakes, such as a wrong port or encoding, from the first bytes decoded as latin1. */
 function nameOf(beginning: string): string {
-  if (HTTP.test(beginning))
+  if (HTTP.test(beginning)) {
     return 'this looks like HTTP, which this port does not serve: the status of a node is at its --http address';
+  }
   if (beginning.startsWith(TLS)) return 'this looks like TLS, which this port does not serve';
   if (UTF_16.some((mark) => beginning.startsWith(mark))) return 'this looks like UTF-16: send UTF-8';
   return 'this is not a message';

@@ -84,8 +84,9 @@ describe('a call that posts to a URL', () => {
       again: [408, 409, 425, 429, 500, 502, 503, 504, 599],
     };
     const refused = [300, 301, 307, 308, 400, 401, 403, 404, 410, 422, 451, 499, 501, 505];
-    for (const [outcome, statuses] of Object.entries({ ...by, refused }))
+    for (const [outcome, statuses] of Object.entries({ ...by, refused })) {
       for (const status of statuses) expect(outcomeOf(status), String(status)).to.equal(outcome);
+    }
   });
 
   it('reads Retry-After as seconds or as a date', async () => {
@@ -98,8 +99,9 @@ describe('a call that posts to a URL', () => {
       'Sun Nov  6 08:50:37 1994',
     ];
     for (const text of formats) expect(retryAfter_ms({ 'retry-after': text, date }), text).to.equal(60_000);
-    for (const text of ['', '-1', '1.5', 'soon', date])
+    for (const text of ['', '-1', '1.5', 'soon', date]) {
       expect(retryAfter_ms({ 'retry-after': text, date }), text).to.equal(undefined);
+    }
   });
 
   it('allows each address of a name several seconds to accept the connection', async () => {
@@ -197,8 +199,9 @@ describe('a call that posts to a URL', () => {
   });
 
   it('allows localhost or a literal address in the URL without a lookup', async () => {
-    for (const host of [LOOPBACK, 'localhost', '2130706433'])
+    for (const host of [LOOPBACK, 'localhost', '2130706433']) {
       expect(await post(posting(host)), host).to.include({ outcome: 'done' });
+    }
   });
 });
 

@@ -176,10 +176,11 @@ describe('Application', () => {
       if (step === 'restart') {
         app.onDetached(true);
         app.onAttached(entry(0), true, false);
-      } else
+      } else {
         application.read(entry(step[0]), [
           { ticket: readTicket(reads.indexOf(step)), request: NO_REQUEST, value: step[1] },
         ]);
+      }
     }
     expect(answered).to.deep.equal(reads.map(([index, value]) => `${value} at ${index}`));
     return forwarded;

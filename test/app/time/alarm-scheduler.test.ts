@@ -55,8 +55,9 @@ class Leader {
   /** Delivers `count` alarms to the application. */
   deliver(count = 1): void {
     const time_ms = this.#schedule.now_ms;
-    for (const { key: of } of this.pending_actions.due(time_ms, count).due)
+    for (const { key: of } of this.pending_actions.due(time_ms, count).due) {
       this.pending_actions.applySystemEntry({ time_ms, of }, time_ms);
+    }
     this.done = entry((this.done ?? 0) + count);
     this.due.poll();
   }

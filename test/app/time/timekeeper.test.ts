@@ -74,8 +74,9 @@ describe('logging the time (spec.md, "Time")', () => {
       const { term } = one.state.proposer;
       one.state.proposer.term = term && { ...term, gap: entry(began) };
       one.lacking = OLD;
-      for (const [i, greeting] of greetings.entries())
+      for (const [i, greeting] of greetings.entries()) {
         one.timekeeper.onGreeting(agentIndex(i + 1), { time_ms: 1_000_000, ...greeting });
+      }
       one.lacking = undefined;
       one.timekeeper.poll();
       return one.last && systemEntryOf(one.last)?.calls_from;

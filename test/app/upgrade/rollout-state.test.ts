@@ -96,9 +96,10 @@ const CASES: readonly [string, Partial<RolloutInputs>, RegExp][] = [
 ];
 
 describe('the rollout state (spec.md, "Rollout states")', () => {
-  for (const [description, changes, expected] of CASES)
+  for (const [description, changes, expected] of CASES) {
     it(`with ${description}`, () => {
       const { state, reason, is_veto } = rolloutState({ ...CANARY, ...changes });
       expect(`${is_veto && state === 'blocked' ? 'veto' : state}: ${reason}`).to.match(expected);
     });
+  }
 });

@@ -177,7 +177,7 @@ describe('continuous backup', () => {
       expect(await failure(restored({ at_ms: start_ms - 1 }))).to.include('does not reach back');
     });
 
-    for (const cause of ['compaction', 'a run without the backup'])
+    for (const cause of ['compaction', 'a run without the backup']) {
       it(`refuses a time in the gap after ${cause}`, async () => {
         const a_ms = await node.upload('a');
         const b_ms = node.write('b');
@@ -192,6 +192,7 @@ describe('continuous backup', () => {
         ]);
         expect(await failure(restored({ at_ms: b_ms }))).to.include('has a gap');
       });
+    }
 
     it('does not cross a missing segment, and the uploader then starts a new timeline', async () => {
       const a_ms = await node.upload('a');
@@ -214,8 +215,9 @@ describe('continuous backup', () => {
       await node.upload('b');
       await node.maintain();
       for (const key of store.keys(`${node.timeline}/log/`)) store.objects.delete(key);
-      for (const options of [{}, { at_ms: store.time_ms }])
+      for (const options of [{}, { at_ms: store.time_ms }]) {
         expect(await failure(restored(options))).to.include(`timeline ${node.timeline} is incomplete`);
+      }
       expect([await restored({ name: earlier }), await restored({ at_ms: a_ms })]).to.deep.equal(['a', 'a']);
       for (const key of store.keys(earlier)) store.objects.delete(key);
       expect(await failure(restored())).to.include('is incomplete');
@@ -279,7 +281,7 @@ describe('continuous backup', () => {
       expect(await restored({ at_ms: history.timeline.started_ms + 100_500 })).to.have.length(100);
     });
 
-    for (const may_delete of [true, false])
+    for (const may_delete of [true, false]) {
       it(`retains every moment forever, ${may_delete ? 'in merged segments' : 'without permission to delete'}`, async () => {
         node.retain_ms = Infinity;
         store.fault = (operation) => (operation === 'delete' && !may_delete ? 'refused' : undefined);
@@ -289,6 +291,7 @@ describe('continuous backup', () => {
         expect([node.maintenance.error, store.keys('/log/').length]).to.deep.equal(['', may_delete ? 1 : 6]);
         expect([await restored({ at_ms }), await restored()]).to.deep.equal(['a', 'abcd']);
       });
+    }
 
     it('keeps the retention period restorable, including reused chunks, and deletes the rest', async () => {
       store.objects.set('tiebreaker/marker', Buffer.alloc(1));
@@ -312,7 +315,7 @@ describe('continuous backup', () => {
       'the application cannot save': () => (node.can_save = false),
       'it retains forever': () => (node.retain_ms = Infinity),
     };
-    for (const [title, arrange] of Object.entries(obstacles))
+    for (const [title, arrange] of Object.entries(obstacles)) {
       it(`deletes nothing by age alone if ${title}`, async () => {
         arrange();
         const at_ms = await node.upload('a');
@@ -322,6 +325,7 @@ describe('continuous backup', () => {
         }
         expect(await restored({ at_ms })).to.equal('a');
       });
+    }
 
     it("deletes nothing when the cluster's clock jumps forward", async () => {
       for (let day = 0; day < 4; day++) {

@@ -108,7 +108,7 @@ describe('attachments in a continuous backup', () => {
       expect((await node.restore({ at_ms })).values).to.deep.equal(['a']);
     });
 
-    for (const has_snapshot of [false, true])
+    for (const has_snapshot of [false, true]) {
       it(`starts a new timeline if verification finds that one ${has_snapshot ? 'after the last snapshot ' : ''}${problem}`, async () => {
         await node.upload('a');
         await node.save();
@@ -119,6 +119,7 @@ describe('attachments in a continuous backup', () => {
         expect(node.uploader.progress?.reason).to.equal('damaged');
         expect((await node.restore()).values).to.deep.equal(node.values);
       });
+    }
   }
 
   it('does not resume a timeline whose last segment lacks an attachment', async () => {

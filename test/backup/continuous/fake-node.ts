@@ -182,8 +182,9 @@ export class FakeNode implements UploadSource {
 
   /** Stores an attachment, after raising the log's format if necessary. Returns a value that names it. */
   async attach(bytes: Buffer): Promise<string> {
-    if (this.log_format === undefined)
+    if (this.log_format === undefined) {
       this.log.push(decreeOfConfiguration({ no: 1, cluster: 'c'.repeat(32), format: ATTACHMENTS_FORMAT }));
+    }
     this.log_format = ATTACHMENTS_FORMAT;
     const name = newAttachmentName(bytes);
     await mkdir(attachmentsPath(this.directory), { recursive: true });
@@ -196,8 +197,9 @@ export class FakeNode implements UploadSource {
     const time_ms = this.write(...values);
     await this.uploader.upload();
     const { timeline } = this.uploader.progress!;
-    if (timeline !== this.timeline || !this.is_stored)
+    if (timeline !== this.timeline || !this.is_stored) {
       Object.assign(this, { timeline, was_interrupted: false, is_stored: true });
+    }
     return time_ms;
   }
 
@@ -253,11 +255,13 @@ export class FakeNode implements UploadSource {
     const files = new Map<number, Buffer>();
     for (const path of source.snapshots.map((name) => appPath(directory, name))) {
       values.push(...(JSON.parse((await readFile(path, 'utf8')).split('\n').at(-1)!) as string[]));
-      for (const object of (await readObjectList(disk, path)) ?? [])
+      for (const object of (await readObjectList(disk, path)) ?? []) {
         files.set(object.id, await readFile(join(objectsDirectory(path), objectName(object))));
+      }
     }
-    for await (const batch of source.entries(source.state.learner.first))
+    for await (const batch of source.entries(source.state.learner.first)) {
       for (const value of valuesOf(batch.map(({ decree }) => decree))) values.push(value);
+    }
     await source.close();
     await rm(scratch, { recursive: true });
     return { values, files };

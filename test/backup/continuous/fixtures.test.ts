@@ -18,7 +18,7 @@ describe('continuous backups of each release (make-fixture.ts)', () => {
   beforeEach(async () => (directory = await mkdtemp(join(tmpdir(), 'paxosd-fixture-'))));
   afterEach(() => rm(directory, { recursive: true }));
 
-  for (const name of readdirSync(FIXTURES))
+  for (const name of readdirSync(FIXTURES)) {
     it(`restores ${name} to a past time, and never overwrites the result`, async () => {
       await runToEnd(['tar', '-xzf', join(FIXTURES, name), '-C', directory]);
       const expected = JSON.parse(await readFile(join(directory, 'expected.json'), 'utf8')) as {
@@ -40,16 +40,18 @@ describe('continuous backups of each release (make-fixture.ts)', () => {
       ];
       await succeed(...words);
       expect(await notesIn(is_directory ? join(target, 'data.db') : target)).to.deep.equal(expected.notes);
-      if (expected.large !== undefined)
+      if (expected.large !== undefined) {
         expect(await readFile(join(target, 'large'), 'utf8')).to.equal(
           expected.large.text.repeat(expected.large.count),
         );
+      }
       expect((await runToEnd(paxosd(...words))).stderr).to.include(
         `${target} ${is_directory ? 'is not empty' : 'exists'}`,
       );
     });
+  }
 
-  for (const name of readdirSync(FIXTURES))
+  for (const name of readdirSync(FIXTURES)) {
     it(`stops ${name} before the first timestamp after each of its times`, async () => {
       await runToEnd(['tar', '-xzf', join(FIXTURES, name), '-C', directory]);
       const archive = await Archive.open(join(directory, 'store'), join(directory, 'key'));
@@ -57,8 +59,9 @@ describe('continuous backups of each release (make-fixture.ts)', () => {
       const { history } = await chooseRestorePoint(archive, catalog, {});
       const base = history.bases[0]!;
       const times: number[] = [];
-      for await (const { lines } of readLog(archive, history, base, history.end))
+      for await (const { lines } of readLog(archive, history, base, history.end)) {
         times.push(...lines.map((line) => timeOfLine(line) ?? 0));
+      }
       const later = times.filter((time_ms) => time_ms > base.time_ms);
       expect(later).to.not.be.empty;
       for (const at_ms of [base.time_ms, ...later.flatMap((time_ms) => [time_ms - 1, time_ms])]) {
@@ -67,4 +70,5 @@ describe('continuous backups of each release (make-fixture.ts)', () => {
         expect(end).to.equal(next < 0 ? history.end : base.entry + next);
       }
     });
+  }
 });

@@ -34,8 +34,9 @@ describe('continuous backup of a sparse file', function () {
     // Release 0.4.0 restores by concatenating the parts.
     const { parts } = manifest.files.at(-1)!;
     expect(parts.reduce((sum, [, , length]) => sum + length, 0)).to.equal(object.size);
-    for (const [index, offset, length] of parts)
+    for (const [index, offset, length] of parts) {
       expect(offset + length).to.be.at.most(manifest.chunks[index]!.bytes);
+    }
     await downloadSnapshot(node.archive, manifest, join(directory, 'restored'), () => undefined);
     await expectSparse(join(objectsPath(join(directory, 'restored')), objectName(object)), object);
   });

@@ -78,7 +78,7 @@ describe('continuous backup when the nth system call fails', function () {
     }),
   );
 
-  for (const name of ['', 'log'])
+  for (const name of ['', 'log']) {
     it(`repeats the failed flush of ${name === '' ? 'a new directory' : "an object's name"} before it relies on it`, async () => {
       const store = new DirectoryStore(root);
       const only = (call: string, path: string): boolean => call === 'fsync' && path === join(root, name);
@@ -91,6 +91,7 @@ describe('continuous backup when the nth system call fails', function () {
       faults().disarm();
       expect(await put()).to.be.oneOf(['stored', 'exists']);
     });
+  }
 
   it('does not take an unreadable note for a missing one', async () => {
     const note = { url: 'store', is_stored: true };

@@ -73,8 +73,8 @@ describe('continuous backup: timelines', () => {
   afterEach(() => rm(root, { recursive: true }));
 
   describe('after a restore', () => {
-    for (const how of ['automatic', {}] as const)
-      for (const is_compacted of [false, true])
+    for (const how of ['automatic', {}] as const) {
+      for (const is_compacted of [false, true]) {
         it(`uploads a write with one PUT (${how === 'automatic' ? how : 'manual'}, from ${is_compacted ? 'a snapshot at the end' : 'the log'})`, async () => {
           await node.upload('a');
           if (is_compacted) await node.maintain(DAY_MS);
@@ -84,6 +84,8 @@ describe('continuous backup: timelines', () => {
           await node.upload('b');
           expect([store.requests.put - put, timelines(), await restored()]).to.deep.equal([1, 1, 'ab']);
         });
+      }
+    }
 
     it('restores the identity and the key requirement of the cluster at the restore point', async () => {
       const at_ms = await node.upload('a', 'b');
@@ -220,7 +222,7 @@ describe('continuous backup: timelines', () => {
       expect(node.timeline).to.equal(parent);
     });
 
-    for (const skew_ms of [600_000, 400 * DAY_MS])
+    for (const skew_ms of [600_000, 400 * DAY_MS]) {
       it(`does not depend on a clock that was ${skew_ms / 60_000} minutes ahead`, async () => {
         node = Object.assign(new FakeNode((store = new MemoryStore()), root), { skew_ms });
         await node.upload('a');
@@ -230,6 +232,7 @@ describe('continuous backup: timelines', () => {
         await node.upload('c');
         expect([timelines(), await restored()]).to.deep.equal([2, 'abc']);
       });
+    }
 
     it("is not changed by a deposed leader's delayed upload", async () => {
       const deliver = await delaySegment(() => node.upload('a'));
@@ -281,7 +284,7 @@ describe('continuous backup: timelines', () => {
       expect([timelines(), node.uploader.conflict]).to.deep.equal([1, '']);
     });
 
-    for (const is_same_cluster of [true, false])
+    for (const is_same_cluster of [true, false]) {
       it(`is ${is_same_cluster ? 'kept' : 'in conflict'} when the first upload of ${is_same_cluster ? 'a deposed leader' : 'another cluster at the same address'} arrives late`, async () => {
         node = new FakeNode((store = new MemoryStore()), root);
         const deliver = await delaySegment(() => node.upload('a', 'b'));
@@ -290,6 +293,7 @@ describe('continuous backup: timelines', () => {
         deliver();
         expect(await restored().catch(describeError)).to.include(is_same_cluster ? 'abc' : CONFLICT);
       });
+    }
 
     describe("after a deposed leader's first timeline has grown beyond its successor's barrier", () => {
       let deposed: FakeNode;
@@ -455,7 +459,7 @@ describe('continuous backup: timelines', () => {
   });
 
   describe('a cluster that lacks uploaded writes', () => {
-    for (const rewritten of [[], ['x'], ['x', 'y', 'z']])
+    for (const rewritten of [[], ['x'], ['x', 'y', 'z']]) {
       it(`does not replace them after a disk rollback and ${rewritten.length} other writes`, async () => {
         await node.upload('a');
         const [rolled_back, name] = [node.clone(), node.timeline!];
@@ -471,8 +475,9 @@ describe('continuous backup: timelines', () => {
         await node.maintain(60_000);
         expect([node.uploader.conflict, await restored()]).to.deep.equal(['', `a${rewritten.join('')}`]);
       });
+    }
 
-    for (const is_compacted of [false, true])
+    for (const is_compacted of [false, true]) {
       it(`does not replace those of its replacement when it returns with a ${is_compacted ? 'compacted' : 'whole'} log`, async () => {
         await node.upload('a');
         const [old, name] = [node.clone(), node.timeline!];
@@ -488,6 +493,7 @@ describe('continuous backup: timelines', () => {
         await node.upload('c');
         expect([node.uploader.conflict, await restored()]).to.deep.equal(['', 'abc']);
       });
+    }
 
     it('does not replace them because a later segment is damaged', async () => {
       const rolled_back = node.clone();
@@ -549,7 +555,7 @@ describe('continuous backup: timelines', () => {
       expect(await failure(restored())).to.include(CONFLICT);
     });
 
-    for (const is_hidden of [false, true])
+    for (const is_hidden of [false, true]) {
       it(`reports a clone that continues the previous timeline below the ${is_hidden ? 'snapshot' : 'barrier'}`, async () => {
         await node.upload('a');
         const [clone, name] = [node.clone(), node.timeline!];
@@ -569,6 +575,7 @@ describe('continuous backup: timelines', () => {
         expect(node.uploader.conflict).to.include(name);
         expect(await restored({ name })).to.equal('ax');
       });
+    }
 
     it("reports a clone's delayed upload that only a replaced timeline hides", async () => {
       await node.upload('a');
@@ -586,7 +593,7 @@ describe('continuous backup: timelines', () => {
       expect(await failure(restored())).to.include(CONFLICT);
     });
 
-    for (const how of ['restart', 'restore'])
+    for (const how of ['restart', 'restore']) {
       it(`reports a clone that adds a shorter branch to a timeline that a ${how} has replaced`, async () => {
         await node.upload('a');
         const [clone, name] = [node.clone(), node.timeline!];
@@ -606,6 +613,7 @@ describe('continuous backup: timelines', () => {
         await node.upload('y');
         expect([node.uploader.conflict, await restored()]).to.deep.equal(['', 'axy']);
       });
+    }
 
     it('keeps those of a restored cluster whose last segment is damaged during retention', async () => {
       await node.upload('a');
@@ -641,8 +649,9 @@ describe('continuous backup: timelines', () => {
       await node.upload('a');
       const keys = store.keys('');
       const other = new FakeNode(store, root);
-      for (const values of [[], ['x', 'y', 'z']])
+      for (const values of [[], ['x', 'y', 'z']]) {
         expect(await failure(other.upload(...values))).to.include('the backup of another cluster');
+      }
       expect(store.keys('')).to.deep.equal(keys);
     });
 
@@ -666,8 +675,8 @@ describe('continuous backup: timelines', () => {
       'a year ahead': 365 * DAY_MS,
       'a year behind': -365 * DAY_MS,
     };
-    for (const [title, skew_ms] of Object.entries(steps))
-      for (const layout of ['a segment per write', 'one segment', 'merged segments'])
+    for (const [title, skew_ms] of Object.entries(steps)) {
+      for (const layout of ['a segment per write', 'one segment', 'merged segments']) {
         it(`leaves the other times restorable after it was ${title}, with ${layout}`, async () => {
           const times = new Map<string, number>();
           for (const value of 'abSdeSgh') {
@@ -678,9 +687,12 @@ describe('continuous backup: timelines', () => {
           await node.upload();
           if (layout === 'merged segments') await node.maintain(2 * HOUR_MS);
           // A write whose timestamp is too early is restored with the one before it.
-          for (const [values, at_ms] of times)
+          for (const [values, at_ms] of times) {
             expect(await restored({ at_ms })).to.be.oneOf(skew_ms < 0 ? [values, `${values}S`] : [values]);
+          }
         });
+      }
+    }
 
     it('is reported by a restore whose time it has passed twice', async () => {
       const before_ms = await node.upload('a');

@@ -27,8 +27,9 @@ describe('times of a backup', () => {
       '-90s': '11-12T11:58:30.000',
       '@1799742600': '01-12T08:30:00.000',
     };
-    for (const [text, utc] of Object.entries(cases))
+    for (const [text, utc] of Object.entries(cases)) {
       expect(new Date(parseTime(text, now_ms)).toISOString(), text).to.equal(`2027-${utc}Z`);
+    }
     expect(['7d', '500ms', '7', '1 month'].map(readDuration)).to.deep.equal([
       604_800_000,
       500,
@@ -38,8 +39,9 @@ describe('times of a backup', () => {
   });
 
   it('are rejected if they are invalid, ambiguous or in the future', () => {
-    for (const text of ['', '10m', '2027', '01/02/2027', '2027-02-30', '25:00', '13:00 pm', '10 ago', 'z'])
+    for (const text of ['', '10m', '2027', '01/02/2027', '2027-02-30', '25:00', '13:00 pm', '10 ago', 'z']) {
       expect(() => parseTime(text, now_ms), text).to.throw('expected a time');
+    }
     expect(() => parseTime('2027-10-31 02:30', now_ms)).to.throw('occurs twice');
     expect(() => parseTime('2027-03-28 02:30', now_ms)).to.throw('does not exist');
     expect(() => parseTime('14:00', now_ms)).to.throw('in the future');

@@ -95,8 +95,9 @@ export class Bucket {
       if (fault === 'response lost') return;
       const headers = { etag: '"0"', date: new Date(scheduler.now_ms).toUTCString() };
       scheduler.after(1 + random.below(MAX_LATENCY_MS), sender, () => {
-        if (fault === 'connection reset')
+        if (fault === 'connection reset') {
           return void emit('error', Object.assign(new Error('socket hang up'), { code: 'ECONNRESET' }));
+        }
         const response = Object.assign(new EventEmitter(), { statusCode: status, headers });
         emit('response', response);
         response.emit('data', Buffer.from(contents));
@@ -106,8 +107,9 @@ export class Bucket {
   }
 
   #execute(method: string, key: string, { searchParams }: URL, body: Uint8Array | undefined): Response {
-    if (key === '')
+    if (key === '') {
       return this.#list(searchParams.get('prefix') ?? '', searchParams.get('continuation-token'));
+    }
     if (method === 'GET') {
       const stored = this.objects.get(key);
       return stored === undefined ? errorResponse(404, 'NoSuchKey') : { status: 200, body: stored };

@@ -70,8 +70,9 @@ export class Checker {
     };
     const segment =
       kind === 'attachments' ? [...this.simulation.bucket.objects.keys()].find(hasEntry) : undefined;
-    if (segment !== undefined)
+    if (segment !== undefined) {
       this.#premature_deletion ??= new Violation('attachments', `${key} is deleted before ${segment}`);
+    }
   }
 
   /** Restores the latest state from a copy of the store. */
@@ -83,8 +84,9 @@ export class Checker {
     this.#checked = version;
     this.latest_flags = [];
     let result = await this.#restoreCopy([]);
-    if (result instanceof Error && this.has_rival && result.message.includes('several clusters'))
+    if (result instanceof Error && this.has_rival && result.message.includes('several clusters')) {
       result = await this.#chooseTimeline(result);
+    }
     if (result instanceof Error) {
       if (this.#latest === undefined && this.clusters.every(({ uploaded }) => uploaded === 0)) return;
       throw new Violation('restorable', `a restore fails: ${result.message}`);
@@ -102,8 +104,9 @@ export class Checker {
     const unrelated = this.clusters.findLast(
       ({ origin, writes }) => origin === 'unrelated' && isPrefix(contents.writes, writes),
     );
-    if (unrelated !== undefined)
+    if (unrelated !== undefined) {
       throw new Violation('no-replacement', `${found}: cluster ${unrelated.name} has replaced the backup`);
+    }
     const { name, writes, acknowledged } = this.#last_uploader ?? this.clusters[0]!;
     throw new Violation(
       'latest',
@@ -185,11 +188,13 @@ export class Checker {
 
 /** A restored node must have a quorum alone, and must not expose writes that a key has protected. */
 function requireUsable({ identity, membership, has_key, writes }: Contents): void {
-  if (membership.voters.length !== 1 || membership.voters[0]! + 1 !== identity.joined?.id)
+  if (membership.voters.length !== 1 || membership.voters[0]! + 1 !== identity.joined?.id) {
     throw new Violation('usable', 'the restored member is not the only voter');
-  if (writes.at(-1)?.has_key === true && !has_key)
+  }
+  if (writes.at(-1)?.has_key === true && !has_key) {
     throw new Violation(
       'usable',
       `the restored node needs no key, but ${writes.at(-1)!.value} was written with one`,
     );
+  }
 }

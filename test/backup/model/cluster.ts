@@ -71,8 +71,9 @@ export class Cluster {
 
   /** Those at the end of the log. */
   get log_hashes(): HashWindow[] {
-    for (; this.#hashed < this.log.length; this.#hashed++)
+    for (; this.#hashed < this.log.length; this.#hashed++) {
       applyToHashes(this.#log_hashes, this.#hashed, this.log[this.#hashed]!);
+    }
     return copyWindows(this.#log_hashes);
   }
 

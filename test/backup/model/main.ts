@@ -41,12 +41,14 @@ const failures = new Map<string, number[]>();
 for (let seed = seeds[0]; seed <= seeds[1]; seed++) {
   const result = await runSeed(subject, seed, { steps, upgrade });
   const { failure } = result;
-  if (failure !== undefined)
+  if (failure !== undefined) {
     failures.set(failure.property, [...(failures.get(failure.property) ?? []), seed]);
+  }
   // Only the first failure of each property is printed with its steps.
   if (trace) console.log(report(seed, result, Infinity));
-  else if (failure !== undefined)
+  else if (failure !== undefined) {
     console.log(report(seed, failures.get(failure.property)!.length > 1 ? { ...result, trace: [] } : result));
+  }
 }
 const failed = [...failures.values()].flat().length;
 console.log(`\n${seeds[1] - seeds[0] + 1 - failed} passed, ${failed} failed`);

@@ -81,8 +81,9 @@ describe('the continuous backup against a simulated store', function () {
     for (let seed = first; seed <= last; seed++) {
       const result = await runSeed(subject, seed, { upgrade });
       const flags = `--seeds ${seed}${upgrade ? ' --upgrade-from 0.4.0' : ''}`;
-      if (result.failure !== undefined)
+      if (result.failure !== undefined) {
         expect.fail(`${report(seed, result)}\nReplay: npm run test:backup -- ${flags} --trace`);
+      }
       for (const step of result.steps) steps.add(step);
     }
     return steps;
@@ -101,13 +102,15 @@ describe('the continuous backup against a simulated store', function () {
     });
   }
 
-  for (const { mutant, steps, property } of DETECTED_MUTANTS)
+  for (const { mutant, steps, property } of DETECTED_MUTANTS) {
     itSlow(`detects the mutant ${mutant}`, async () => {
       const mutated = await loadSubject(undefined, mutant);
-      for (let seed = 1; seed <= SEARCH_SEEDS; seed++)
+      for (let seed = 1; seed <= SEARCH_SEEDS; seed++) {
         if ((await runSeed(mutated, seed, { steps })).failure?.property === property) return;
+      }
       expect.fail(`none of ${SEARCH_SEEDS} seeds violates ${property}`);
     });
+  }
 
   it('uploads all data again within two minutes of a write to a bucket that was emptied', async () => {
     expect(await restoreAfterEmptying(subject)).to.deep.equal(['w1', 'w2']);
@@ -126,11 +129,13 @@ describe('the continuous backup against a simulated store', function () {
       await expectPass(1, SEEDS_PER_TEST, await release());
     });
 
-    for (const { title, steps, property } of FAULTS_OF_0_4_0)
+    for (const { title, steps, property } of FAULTS_OF_0_4_0) {
       itSlow(`detects ${title}`, async () => {
-        for (let seed = 1; seed <= SEARCH_SEEDS; seed++)
+        for (let seed = 1; seed <= SEARCH_SEEDS; seed++) {
           if ((await runSeed(await release(), seed, { steps })).failure?.property === property) return;
+        }
         expect.fail(`none of ${SEARCH_SEEDS} seeds violates ${property}`);
       });
+    }
   });
 });

@@ -190,8 +190,9 @@ export class Node {
     if (this.#is_halted) return;
     this.environment.scheduler.after(HEARTBEAT_MS, this.process, () => this.#heartbeat());
     if (this.is_isolated) return;
-    if (cluster.leader?.is_running !== true || cluster.leader.is_isolated)
+    if (cluster.leader?.is_running !== true || cluster.leader.is_isolated) {
       cluster.leader = cluster.has_quorum ? this : undefined;
+    }
     const { leader } = cluster;
     if (leader === this && cluster.configuration === undefined) cluster.configure();
     // The backup only tests whether a term exists.

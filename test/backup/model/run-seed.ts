@@ -91,8 +91,9 @@ export async function runSeed(
       world.confirmPoints();
       const { checker } = world;
       await checker.checkLatest();
-      if (checker.points.length > 0 && random.chance(0.4))
+      if (checker.points.length > 0 && random.chance(0.4)) {
         await checker.checkPoint(random.pick(checker.points));
+      }
     }
     return { trace, steps };
   } catch (error) {

@@ -52,8 +52,9 @@ export class Simulation implements Host {
         (error: unknown) => (outcome = { result: error as Error }),
       );
     });
-    if (!(await this.run(COMMAND_LIMIT_MS, () => outcome !== undefined || !process.is_alive)))
+    if (!(await this.run(COMMAND_LIMIT_MS, () => outcome !== undefined || !process.is_alive))) {
       throw new Violation('progress', `${process.name} does not finish`);
+    }
     return outcome === undefined ? new Error(`${process.name} was killed`) : outcome.result;
   }
 

@@ -88,11 +88,12 @@ async function restoreLatest(world: World, machine: Machine, is_automatic: boole
     throw new Violation('restorable', `a restore fails although the store works: ${result.message}`);
   }
   const is_new = result.identity.joined === undefined;
-  if (is_new && checker.has_backup)
+  if (is_new && checker.has_backup) {
     throw new Violation(
       'no-replacement',
       '--restore-if-empty creates an empty cluster although there is a backup',
     );
+  }
   if (!is_new) checker.requireLatest(result);
   await world.adopt(is_new ? 'first' : flags.length > 0 ? 'rewound' : 'restored', [machine]);
   await (is_automatic ? world.startPrepared(world.cluster!.replicas[0]!) : world.start());
@@ -207,8 +208,9 @@ const addMember: Step = {
         configuration: cluster.configuration!,
         log_hashes: cluster.log_hashes,
       };
-      if (replica.first > 0)
+      if (replica.first > 0) {
         replica.snapshots.push(await saveSnapshot(world.subject, machine.data_dir, state, cluster.writes));
+      }
     });
     await world.startPrepared(replica);
     await writeSome(world);
@@ -297,8 +299,9 @@ const newCluster: Step = {
       world.newMachine(pickClockError(world, wrong_clock_rate), address),
     );
     const agents = machines.map(({ address }) => address);
-    for (const { name, address: self, data_dir } of machines)
+    for (const { name, address: self, data_dir } of machines) {
       await world.must(new Process(name), () => world.subject.initialise(data_dir, { self, agents }));
+    }
     // A late request could still complete a first upload.
     if (!checker.has_backup) await world.run(UPLOAD_LIMIT_MS, () => world.bucket.pending === 0);
     await checker.checkLatest();
@@ -380,11 +383,12 @@ const loseOneDisk: Step = {
     const { address } = node.replica.machine;
     const machine = world.newMachine(0, world.random.chance(0.7) ? address : undefined);
     await world.prepare(machine, { restoreIfEmpty: true });
-    if (existsSync(identityPath(machine.data_dir)))
+    if (existsSync(identityPath(machine.data_dir))) {
       throw new Violation(
         'no-second-cluster',
         `--restore-if-empty creates a second cluster while ${world.cluster!.name} runs`,
       );
+    }
     await world.start();
   },
 };
@@ -405,8 +409,9 @@ const measureRestore: Step = {
     const puts = world.stored
       .slice(start)
       .filter((key) => !/^write-test\/|\/attachments\//.test(key) && !known.has(key));
-    if (puts.length > 1 && !world.checker.has_rival)
+    if (puts.length > 1 && !world.checker.has_rival) {
       throw new Violation('one-put', `${value}, the first write after a restore, costs ${puts.length} PUTs`);
+    }
   },
 };
 
@@ -424,8 +429,12 @@ const outliveRetention: Step = {
     const days = RETENTION_DAYS + (checker.has_wrong_clock ? CLOCK_RECOVERY_DAYS : 0);
     for (let day = 0; day < days; day++) {
       scheduler.skip(25 * HOUR_MS);
-      if (random.chance(replacement_rate) && !(await restoreLatest(world, await loseCluster(world, 0), true)))
+      if (
+        random.chance(replacement_rate) &&
+        !(await restoreLatest(world, await loseCluster(world, 0), true))
+      ) {
         return;
+      }
       await writeAndUpload(world);
       await world.run(MAINTENANCE_MS);
     }
@@ -435,8 +444,9 @@ const outliveRetention: Step = {
       );
     const old = [...bucket.objects.keys()].find(isOld);
     // A late upload of a lost cluster causes a conflict, whose timelines must not be deleted.
-    if (old !== undefined && !checker.has_rival)
+    if (old !== undefined && !checker.has_rival) {
       throw new Violation('retention', `${days} days after ${value}, the store still has ${old}`);
+    }
   },
 };
 
@@ -453,8 +463,9 @@ export function upgradeFrom(release: Subject): Step {
       for (let count = 1 + random.below(3); count > 0; count--) {
         await restoreLatest(world, await loseCluster(world, 0), true);
         await writeAndUpload(world);
-        for (const step of [idle, addMember, compact, write])
+        for (const step of [idle, addMember, compact, write]) {
           if (random.chance(0.4)) await step.run(world, { wrong_clock_rate: 0 });
+        }
         await writeAndUpload(world);
         world.confirmPoints();
       }

@@ -87,8 +87,9 @@ export async function loadSubject(release?: '0.4.0', mutant?: Mutant): Promise<S
   const changed = new Map(
     [...CHANGES, ...(mutant === undefined ? [] : [MUTANTS[mutant]])].map(([file, pattern, replacement]) => {
       const text = readFileSync(pathOf(file), 'utf8');
-      if (!pattern.test(text))
+      if (!pattern.test(text)) {
         throw new Error(`${file} no longer matches ${pattern}; update CHANGES or MUTANTS`);
+      }
       return [pathOf(file), text.replace(pattern, replacement)];
     }),
   );
@@ -120,7 +121,8 @@ export async function loadSubject(release?: '0.4.0', mutant?: Mutant): Promise<S
   const sandbox = new Sandbox();
   const exports = sandbox.evaluate(code) as Exports;
   sandbox.runUploader = exports.runUploader;
-  for (const output of [exports.standardOutput, exports.standardError])
+  for (const output of [exports.standardOutput, exports.standardError]) {
     output.write = (text) => sandbox.host.trace(text.split('\n', 1)[0]!);
+  }
   return { ...exports, sandbox, release };
 }

@@ -141,8 +141,9 @@ export class World extends Simulation implements NodeEnvironment {
     for (const replica of replicas.filter(({ node }) => node?.is_running !== true)) {
       const error = await this.prepare(replica.machine);
       if (error === undefined) await this.startPrepared(replica);
-      else if (this.bucket.fault_rate === 0 && origin !== 'unrelated' && !this.checker.has_rival)
+      else if (this.bucket.fault_rate === 0 && origin !== 'unrelated' && !this.checker.has_rival) {
         throw new Violation('progress', `${replica.machine.name} does not start: ${error.message}`);
+      }
     }
   }
 
@@ -182,8 +183,9 @@ export class World extends Simulation implements NodeEnvironment {
     if (
       typeof timeline === 'string' &&
       cluster.replicas.every(({ machine }) => machine.clock.offset_ms === 0)
-    )
+    ) {
       this.#unconfirmed.push({ cluster, write, timeline, time_ms: this.scheduler.now_ms });
+    }
     await this.run(WRITE_INTERVAL_MS);
     return write;
   }

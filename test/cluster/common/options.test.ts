@@ -21,8 +21,9 @@ describe('node options', () => {
   });
 
   it('accepts a version name of up to 64 characters without white space', () => {
-    for (const text of ['2.4.1', '3f2a91c0', 'größer', '-', 'x'.repeat(64)])
+    for (const text of ['2.4.1', '3f2a91c0', 'größer', '-', 'x'.repeat(64)]) {
       expect(parseAppVersion(text)).to.equal(text);
+    }
     for (const [text, message] of [
       ['', 'the value is empty'],
       ['x'.repeat(65), 'the value has 65 characters, and the maximum is 64'],
@@ -30,8 +31,9 @@ describe('node options', () => {
       ['2\u00a04', 'contains whitespace'],
       ['2\n', '"2\\n" contains whitespace'],
       ['\u001b[2J', 'control character'],
-    ] as const)
+    ] as const) {
       expect(() => parseAppVersion(text), text).to.throw(OptionError, message);
+    }
   });
 
   it('parses HOST:PORT and rejects anything else with an error', () => {

@@ -54,10 +54,11 @@ describe("a node's TLS options", () => {
       return subjectAltName;
     };
     expect(await names('db.example')).to.include('DNS:db.example');
-    for (const other of ['paxosd', 'lb.example'])
+    for (const other of ['paxosd', 'lb.example']) {
       expect(await names(other))
         .to.include('DNS:lb.example')
         .and.not.include('db.example');
+    }
   });
 
   it('rejects incomplete or invalid options with the cause', async () => {

@@ -20,8 +20,9 @@ describe('greetings (spec.md, "Greetings")', () => {
     expect(network.now_ms).to.be.below(TIMEOUT_MS);
     for (const member of [a!, b!, c!]) {
       expect(member.log).to.be.empty;
-      for (const port of [7001, 7002, 7003])
+      for (const port of [7001, 7002, 7003]) {
         if (ADDRESSES[port - 7001] !== member.self) expect(member.communicatesWith(port)).to.equal(true);
+      }
     }
     expect(a!.kept.get(agentIndex(1))).to.deep.equal({
       journal: 'bb'.padEnd(32, '0'),
@@ -280,8 +281,9 @@ describe('greetings (spec.md, "Greetings")', () => {
     const network = new SimulatedNetwork();
     const last = network.start(7001, fresh('aa'));
     last.greetings.follow([]);
-    for (const port of ['7002', '7003'])
+    for (const port of ['7002', '7003']) {
       last.greetings.meet({ address: '127.0.0.1', port }, { ...sample(last), journal: port });
+    }
     await network.pass(100);
     expect(last.greetings.rejection).to.equal(undefined);
     expect(last.log).to.be.empty;
@@ -303,8 +305,9 @@ describe('greetings (spec.md, "Greetings")', () => {
       expect(one.refusal(7003)).to.match(/^127\.0\.0\.1:7003 belongs to another cluster that was rebuilt/);
       for (const member of [old, one, another]) {
         expect(member.greetings.rejection, 'each node keeps running').to.equal(undefined);
-        for (const port of [7001, 7002, 7003])
+        for (const port of [7001, 7002, 7003]) {
           if (ADDRESSES[port - 7001] !== member.self) expect(member.communicatesWith(port)).to.equal(false);
+        }
       }
     });
 

@@ -105,7 +105,7 @@ describe('a membership change that concerns the primary', () => {
     return { response: await responseTo({ around }, command), calls };
   }
 
-  for (const command of COMMANDS)
+  for (const command of COMMANDS) {
     it(`switches over before "${command}"`, async () => {
       const redirected = await run(command, 1, 2);
       expect(redirected.response).to.include({ leaderaddress: '10.0.0.2' });
@@ -118,6 +118,7 @@ describe('a membership change that concerns the primary', () => {
       expect((await run(command, 1, 3)).calls, 'a replica').to.eql(['change']);
       expect((await run(command, 2, 2, 1)).calls, 'the only voter').to.eql(['change']);
     });
+  }
 });
 
 describe('a move-program request', () => {

@@ -94,7 +94,8 @@ describe('polling unreachable members', () => {
     ]);
     expect(parseMembershipUpdate(responseOf({ cluster: '1'.repeat(32) }), list)).to.equal(undefined);
     expect(parseMembershipUpdate(responseOf({ agents: [] }), list)).to.equal(undefined);
-    for (const odd of ['', 'null', '7', '{}', responseOf({ member: 'x' }), responseOf({ membership: [] })])
+    for (const odd of ['', 'null', '7', '{}', responseOf({ member: 'x' }), responseOf({ membership: [] })]) {
       expect(parseMembershipUpdate(odd, list), odd).to.equal(undefined);
+    }
   });
 });

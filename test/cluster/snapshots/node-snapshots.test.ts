@@ -192,8 +192,9 @@ describe('a node\'s snapshots (spec.md, "Snapshots")', () => {
     await before.grow(DUE);
     const storage = before.storage.clone();
     await storage.makeDirectory(objectsPath(DIRECTORY));
-    for (let id = 0; id < 100; id++)
+    for (let id = 0; id < 100; id++) {
       storage.put(`${objectsPath(DIRECTORY)}/${id}-1-0-0000000000000000`, Buffer.alloc(0));
+    }
     const node = await follower(undefined, storage);
     node.learn(DUE);
     await node.attach();

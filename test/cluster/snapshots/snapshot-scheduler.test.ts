@@ -284,7 +284,7 @@ describe('log retention (spec.md, "Compaction")', () => {
     'the backup': (fixture) => (fixture.backup_needs = entry(15)),
   };
 
-  for (const [holder, hold] of Object.entries(HOLDERS))
+  for (const [holder, hold] of Object.entries(HOLDERS)) {
     it(`ends for ${holder} when less is free than it retains, without a commit`, async () => {
       const fixture = await holding(hold);
       fixture.free_bytes = 40 * MIB;
@@ -295,11 +295,12 @@ describe('log retention (spec.md, "Compaction")', () => {
       expect(fixture.cuts).to.deep.equal([10, 50]);
       expect(fixture.notes).to.include('compaction-forced');
     });
+  }
 
   for (const [event, applied] of [
     ['has replayed the log', entry(60)],
     ['exits', undefined],
-  ] as const)
+  ] as const) {
     it(`ends when the application ${event}`, async () => {
       const fixture = await holding(({ scheduler }) => scheduler.holdForLoad(entry(10)));
       fixture.applied = entry(49);
@@ -309,6 +310,7 @@ describe('log retention (spec.md, "Compaction")', () => {
       await fixture.tick();
       expect(fixture.cuts).to.deep.equal([10, 50]);
     });
+  }
 
   it('repeats a failed compaction without a commit, and logs it once', async () => {
     const fixture = (await Fixture.of()).configure();

@@ -161,8 +161,9 @@ describe('receiving a snapshot (spec.md, "Installing a snapshot")', () => {
   it('removes a partial snapshot once the log has passed its entry, before or after a restart', async () => {
     const storage = await newDisk();
     const transfer = new SnapshotTransfer(await open(storage), () => undefined);
-    for (const part of (await partsOfOther('state '.repeat(PART_BYTES))).slice(0, 4))
+    for (const part of (await partsOfOther('state '.repeat(PART_BYTES))).slice(0, 4)) {
       await transfer.take(part);
+    }
     const after = storage.clone();
     expect(await (await open(after)).resume(AT)).to.equal(undefined);
     expect(filesOn(after)).to.be.empty;

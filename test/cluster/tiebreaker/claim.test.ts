@@ -71,8 +71,9 @@ function* successors(store: Store, state: State): Generator<State> {
     const step = next(store, node, responses);
     if (step === 'won') yield { ...state, has_won: state.has_won.with(node, true) };
     if (typeof step === 'string') continue;
-    for (const [after, response] of execute(store, state, step))
+    for (const [after, response] of execute(store, state, step)) {
       yield { ...after, responses: state.responses.with(node, [...responses, response]) };
+    }
   }
 }
 
@@ -96,10 +97,11 @@ function winners(store: Store, objects: State['objects'] = { [markerKey('m')]: '
 describe('the claim of a generation, in every interleaving', function () {
   this.timeout(60_000);
 
-  for (const [name, store] of Object.entries({ SOUND: CORRECT, IGNORING, REJECTING, STALE }))
+  for (const [name, store] of Object.entries({ SOUND: CORRECT, IGNORING, REJECTING, STALE })) {
     it(`is won by either node, but never by both, on a ${name.toLowerCase()} store`, () => {
       expect(winners(store)).to.deep.equal(['', 'A', 'B']);
     });
+  }
 
   it('has two winners on a store that lacks both guarantees', () => {
     expect(winners({ condition: 'ignored', has_stale_reads: true })).to.include('AB');
@@ -114,10 +116,11 @@ describe('the claim of a generation, in every interleaving', function () {
     ['claim_unconditional', STALE],
     ['claim_without_flags', IGNORING],
     ['flag_read_first', IGNORING],
-  ] as const)
+  ] as const) {
     itWithMutants(`has two winners with ${mutant}`, () => {
       expect(withMutant(mutant, () => winners(store))).to.include('AB');
     });
+  }
 });
 
 await loadMutantTests(import.meta.url);

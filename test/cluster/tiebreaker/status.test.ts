@@ -92,7 +92,7 @@ describe("the tiebreaker's status", () => {
     'its disk was full': { ineligible: { code: 'disk-full', text: '' } },
     'receiving a snapshot': { ineligible: { code: 'snapshot-receiving', text: '' } },
   };
-  for (const [name, absence] of Object.entries(ABSENCES))
+  for (const [name, absence] of Object.entries(ABSENCES)) {
     it(`delays a readmission until the member has the entries that it missed while ${name}`, async () => {
       const { state, tiebreaker, world, run } = setUp({ ...PRESENT, ...absence });
       const { membership } = state.learner;
@@ -107,6 +107,7 @@ describe("the tiebreaker's status", () => {
       world.peer = { ...PRESENT, committed: entry(20), behind: 0 };
       expect(tiebreaker.whyNotReadmit(demoted)).to.equal(undefined);
     });
+  }
 
   it('is unprotected while --backup-sync would block the survivor', async () => {
     const report = { bucket: bucketDigest('s3://test'), problem: '', claimed: 0 };

@@ -49,9 +49,11 @@ export const rows: Rows = {
       await third.process.end('SIGKILL');
       expect(await expectAddressAtPrimary(machines, 'crashed')).not.to.equal(third);
       const { body } = await send(VIRTUAL, 8090);
-      for (const note of ['started', 'switched', 'partitioned', 'healed', 'crashed'])
+      for (const note of ['started', 'switched', 'partitioned', 'healed', 'crashed']) {
         expect(body).to.include(note);
-      for (const { stderr } of daemons)
+      }
+      for (const { stderr } of daemons) {
         expect(stderr).not.to.match(/unknown keyword|security violation|unsafe/i);
+      }
     }),
 };

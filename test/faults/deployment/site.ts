@@ -110,8 +110,9 @@ export async function withSite(test: (site: Site) => Promise<void>): Promise<voi
   const machines = network.hosts.map((host) => new Machine(host)) as [Machine, Machine, Machine];
   const daemons: Program[] = [];
   await test({ network, machines, daemons }).catch((error: unknown) => {
-    for (const { name, stderr } of [...machines.flatMap(({ incarnations }) => incarnations), ...daemons])
+    for (const { name, stderr } of [...machines.flatMap(({ incarnations }) => incarnations), ...daemons]) {
       process.stderr.write(`\nThe log of ${name}:\n${stderr}`);
+    }
     throw error;
   });
 }

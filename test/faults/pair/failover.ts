@@ -113,11 +113,12 @@ const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await untilAlone(scene, scene.survivor);
   },
   async 'partition with a slow and lossy bucket'({ network, nodes, storeOf, random }) {
-    for (const node of nodes)
+    for (const node of nodes) {
       storeOf(node).fault = async () => {
         await pause(random.next() ** 3 * 3 * PAST_CLAIM_MS);
         return random.chance(0.3) ? 'drop-response' : undefined;
       };
+    }
     await network.partition([0], [1]);
     await pause((0.5 + random.next()) * PAST_CLAIM_MS);
   },
@@ -181,8 +182,9 @@ async function run(
       for (const store of stores) store.fault = () => undefined;
       for (const node of all.running) node.process.signal('SIGCONT');
       await Promise.all(nodes.filter(({ running }) => !running).map(start));
-      for (const node of nodes)
+      for (const node of nodes) {
         await node.until('protection', ({ pair, ready }) => ready && pair?.state === 'protected');
+      }
     };
     await repair();
     const work = program?.load() ?? load(all);
@@ -200,11 +202,12 @@ async function run(
       const onAlone = (): void => void (alone_ms = Math.round(performance.now() - began_ms));
       await FAULTS[name]!({ nodes, victim, survivor, network, work, random, start, storeOf, onAlone });
       await repair();
-      if (REPORT !== undefined)
+      if (REPORT !== undefined) {
         appendFileSync(
           REPORT,
           `${JSON.stringify({ ...about, alone_ms, gap_ms: longestGap_ms(work, first) })}\n`,
         );
+      }
     }
     await work.more(BETWEEN);
     await work.stop();

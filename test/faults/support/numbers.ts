@@ -121,10 +121,11 @@ export class NumberedRequests {
     } catch (error) {
       if (!(error instanceof RequestError)) throw error;
       if (error.code === REUSED) this.#outrun(no, value);
-      else
+      else {
         expect(error.certainty, `${error.message}, for a request that may have been sent before`).to.equal(
           'unknown',
         );
+      }
       return { code: error.code };
     }
   }

@@ -51,8 +51,9 @@ export async function fill(all: Cluster, node: TestNode, entries: number): Promi
     const decree = { id: clientId(1), no: requestNumber(n + 1), noset: false, value: `value ${n}` };
     journal.append({ verdict: 'accepted', entry: entry(n), ...at, decree });
     if (n % BATCH === 0) await journal.read(entry(n));
-    while (journal.waiting_bytes > 0 && n % BATCH === 0)
+    while (journal.waiting_bytes > 0 && n % BATCH === 0) {
       await new Promise((resolve) => setImmediate(resolve));
+    }
   }
   journal.append({ verdict: 'committed', committed: entry(entries) });
   await journal.close();

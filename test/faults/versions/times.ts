@@ -81,8 +81,9 @@ function printSteps(all: Cluster, { from_ms, ms }: Wait): void {
     ),
   );
   const near = lines.filter(({ at }) => at > -AROUND_MS && at < ms + AROUND_MS);
-  for (const { at, node, code, msg } of near.toSorted((a, b) => a.at - b.at))
+  for (const { at, node, code, msg } of near.toSorted((a, b) => a.at - b.at)) {
     process.stdout.write(`  ${String(at).padStart(5)} ms  ${node} ${code}: ${msg}\n`);
+  }
 }
 
 async function takeOver(
@@ -115,10 +116,11 @@ const all = await Cluster.started({
 });
 try {
   const filler = all.client();
-  for (let i = 0; i < state_kib / VALUE_KIB; i++)
+  for (let i = 0; i < state_kib / VALUE_KIB; i++) {
     await filler.request(
       encodeKvRequest({ op: 'put', key: `fill ${i}`, value: 'x'.repeat(VALUE_KIB * 1024) }),
     );
+  }
   const work = new Work(Array.from({ length: CLIENTS }, () => all.client()));
   await work.more();
   const times: number[] = [];

@@ -45,8 +45,9 @@ async function makeApp(all: Cluster): Promise<string[]> {
   await initialize([node]);
   await node.start('--app', 'kvapp', '--app-version', 'v1', '--snapshot-log-bytes', '100000');
   await put(all, [node], 'first');
-  while (((await node.status())?.snapshots?.log_from ?? 0) === 0)
+  while (((await node.status())?.snapshots?.log_from ?? 0) === 0) {
     await put(all, [node], 'filler'.repeat(1_000));
+  }
   await put(all, [node], 'last');
   await node.kill();
   renameSync(node.directory, join(all.directory, 'data'));
@@ -75,8 +76,9 @@ async function makeDirectory(all: Cluster, variant?: 'attachments' | 'pinned'): 
   await upload('large', Buffer.alloc(200_000, 'large'));
   // Two alternating versions of a file fill the log, and yet compress well in the archive.
   const versions = [randomBytes(9_000), randomBytes(9_000)];
-  for (let i = 0; ((await node.status())?.snapshots?.log_from ?? 0) === 0; i++)
+  for (let i = 0; ((await node.status())?.snapshots?.log_from ?? 0) === 0; i++) {
     await upload('rewritten', versions[i % 2]!);
+  }
   if (variant === 'pinned') await node.process.logged('keep-wal');
   if (variant === 'attachments') {
     // With the default threshold no snapshot follows, so the next start needs the attachment.
@@ -89,8 +91,9 @@ async function makeDirectory(all: Cluster, variant?: 'attachments' | 'pinned'): 
   await node.kill();
   writeFileSync(join(all.directory, 'expected.json'), JSON.stringify(expected));
   renameSync(node.directory, join(all.directory, 'data'));
-  for (const suffix of ['', '.paxosd'])
+  for (const suffix of ['', '.paxosd']) {
     renameSync(machine.path + suffix, join(all.directory, `files${suffix}`));
+  }
   return ['data', 'files', 'files.paxosd', 'expected.json'];
 }
 

@@ -86,21 +86,23 @@ describe('the capture of a directory, checked at every response', function () {
   it('releases only correct responses while system calls fail', () =>
     expectExit(0, ['--scenarios', 'commit+ENOMEM,contents+short,names+EIO', '--stride', '5']));
 
-  for (const scenario of Object.keys(FAULT_SCENARIOS))
+  for (const scenario of Object.keys(FAULT_SCENARIOS)) {
     itSlow(`survives the failure of each system call in ${scenario}`, () =>
       expectExit(0, ['--scenarios', scenario]),
     );
+  }
 
   itSlow('passes every pair of a state and a step', () => expectExit(0, ['--scenarios', 'pairs']));
   itSlow('passes seeds 101-200', () => expectExit(0, ['--seeds', '101-200']));
 
   for (const [name, { scenario, file_system = mutant_file_system }] of Object.entries(CAPTURE_MUTANTS)) {
-    if (scenario !== undefined)
+    if (scenario !== undefined) {
       itOn(file_system, `detects ${name}`, (args) => expectViolation(scenario, ['--mistake', name, ...args]));
-    else
+    } else {
       itSlow(`loses nothing with ${name}, which another check covers`, () =>
         expectExit(0, ['--mistake', name, '--scenarios', 'frame_completed_during_cut,wal_reset_during_cut']),
       );
+    }
   }
 
   it('has its mutants listed in the manual', () => expectInTable(Object.keys(CAPTURE_MUTANTS)));

@@ -41,8 +41,9 @@ export class Content {
     for (let at = start, limit = Math.min(end, bytes.length); at < limit;) {
       const [block, from] = [this.blocks[Math.floor(at / BLOCK_BYTES)] ?? ZEROS, at % BLOCK_BYTES];
       const length = Math.min(BLOCK_BYTES - from, limit - at);
-      if (block.compare(bytes, at, at + length, from, from + length) !== 0)
+      if (block.compare(bytes, at, at + length, from, from + length) !== 0) {
         return at + bytes.subarray(at).findIndex((byte, i) => byte !== block[from + i]);
+      }
       at += length;
     }
     return undefined;

@@ -29,11 +29,13 @@ export class DatabaseChecker {
   async digest(listing: Listing, path: string): Promise<string> {
     const files = SUFFIXES.map((suffix) => listing.get(path + suffix)?.bytes);
     const last = this.#last.get(path);
-    if (last?.files.every((bytes, i) => (bytes && files[i] ? bytes.equals(files[i]) : bytes === files[i])))
+    if (last?.files.every((bytes, i) => (bytes && files[i] ? bytes.equals(files[i]) : bytes === files[i]))) {
       return last.digest;
+    }
     for (const suffix of [...SUFFIXES, '-shm']) rmSync(this.#copy + suffix, { force: true });
-    for (const [i, bytes] of files.entries())
+    for (const [i, bytes] of files.entries()) {
       if (bytes !== undefined) writeFileSync(this.#copy + SUFFIXES[i]!, bytes);
+    }
     this.#child.stdin.write(`${this.#copy}\n`);
     const line = await this.#lines.next();
     if (line.done === true) throw new Error('the database checker has exited');

@@ -68,8 +68,9 @@ export class Interceptor {
   #wrap(module: object, name: string): void {
     const calls = module as Record<string, Call | undefined>;
     const call = calls[name];
-    if (typeof call === 'function')
+    if (typeof call === 'function') {
       calls[name] = new Proxy(call, { apply: (_, __, args) => this.#call(name, call, args) });
+    }
   }
 
   #call(name: string, call: Call, args: unknown[]): unknown {
@@ -93,17 +94,20 @@ export class Interceptor {
   #emulate(name: string, call: Call, args: unknown[]): unknown {
     const { tick_ms, lacks_leases, lacks_statx, max_watches } = this.kernel;
     const is_lease = name === 'fcntl' && args[1] === F_SETLEASE;
-    if (is_lease && lacks_leases === true)
+    if (is_lease && lacks_leases === true) {
       throw Object.assign(new Error('EINVAL: fcntl failed'), { code: 'EINVAL' });
-    if (name === 'readFileSync' && args[0] === WATCH_LIMIT && max_watches !== undefined)
+    }
+    if (name === 'readFileSync' && args[0] === WATCH_LIMIT && max_watches !== undefined) {
       return String(max_watches);
+    }
     const result = call(...args);
     if (is_lease) this.has_lease = args[2] !== F_UNLCK;
     if (!STAT_CALLS.has(name) || result === undefined) return result;
     const stats = result as fs.BigIntStats;
     if (tick_ms > 0) roundTimes(stats, tick_ms);
-    if (lacks_statx === true)
+    if (lacks_statx === true) {
       Object.assign(stats, { birthtimeMs: stats.ctimeMs, birthtimeNs: stats.ctimeNs });
+    }
     this.#freezeTimes(stats);
     return stats;
   }
@@ -121,8 +125,9 @@ function roundTimes(result: unknown, tick_ms: number): void {
     const exact = stats[`${time}Ms`]!;
     const rounded = Math.floor(Number(exact) / tick_ms) * tick_ms;
     if (typeof exact === 'number') stats[`${time}Ms`] = rounded;
-    else
+    else {
       Object.assign(stats, { [`${time}Ms`]: BigInt(rounded), [`${time}Ns`]: BigInt(rounded) * 1_000_000n });
+    }
   }
 }
 

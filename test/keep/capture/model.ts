@@ -50,8 +50,9 @@ export function applyEffect(state: FileState, effect: FileEffect): FileState {
   } else if (effect.op === 'remove') next.delete(effect.path);
   else if ('id' in effect) {
     let changed: Inode | undefined;
-    for (const [path, inode] of state)
+    for (const [path, inode] of state) {
       if (inode.id === effect.id) next.set(path, (changed ??= changeInode(inode, effect)));
+    }
   } else if (effect.op === 'rename') {
     const moved = [...state].filter(([path]) => `${path}/`.startsWith(`${effect.source}/`));
     for (const [path] of moved) next.delete(path);
@@ -141,9 +142,11 @@ function compareAttributes(
   const [min, max] = partial?.sizes ?? [size, size];
   if (entry.kind !== inode.kind) return `type ${entry.kind} instead of ${inode.kind}`;
   if (entry.mode !== inode.mode) return `mode ${entry.mode.toString(8)} instead of ${inode.mode.toString(8)}`;
-  if (entry.bytes.length < min || entry.bytes.length > max)
+  if (entry.bytes.length < min || entry.bytes.length > max) {
     return `${entry.bytes.length} bytes instead of ${size}`;
-  if (inode.mtime_ms !== undefined && entry.mtime_ms !== inode.mtime_ms)
+  }
+  if (inode.mtime_ms !== undefined && entry.mtime_ms !== inode.mtime_ms) {
     return `mtime ${entry.mtime_ms} instead of ${inode.mtime_ms}`;
+  }
   return undefined;
 }

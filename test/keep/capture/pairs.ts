@@ -83,8 +83,9 @@ function* pairs(): Generator<[string, Scenario]> {
       yield [`${a}+${b}+coarse`, filePair(state, step, 10)];
     }
   }
-  for (const [a, state] of Object.entries(SQLITE_STEPS))
+  for (const [a, state] of Object.entries(SQLITE_STEPS)) {
     for (const [b, step] of Object.entries(SQLITE_STEPS)) yield [`${a}+${b}`, sqlitePair(state, step)];
+  }
 }
 
 export const PAIRS: Readonly<Record<string, Scenario>> = Object.fromEntries(pairs());

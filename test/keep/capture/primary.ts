@@ -92,8 +92,9 @@ export class Primary {
     } catch (thrown) {
       error = thrown as Error;
     }
-    if (error !== undefined && environment.trace_path !== undefined)
+    if (error !== undefined && environment.trace_path !== undefined) {
       writeFileSync(environment.trace_path, `${primary.#trace.join('\n')}\n`);
+    }
     error = (await primary.#close()) ?? error;
     return {
       error,
@@ -235,16 +236,18 @@ export class Primary {
       this.#log(`cut ${JSON.stringify(request)}`);
       const { outcome, chunks, needs_pause, reason } = await this.#request((service) => service.cut(request));
       this.#log(`${outcome} with ${chunks.length} chunks ${reason ?? ''}`);
-      for (const [i, content] of chunks.entries())
+      for (const [i, content] of chunks.entries()) {
         this.#submit(content, outcome === 'complete' && i === chunks.length - 1);
+      }
       if (outcome === 'blocked') this.#environment.faults.disarm();
       program.setPaused(needs_pause && outcome !== 'complete');
       if (outcome === 'complete') {
         this.has_backlog = false;
         return this.#check(has_output ? instant : undefined);
       }
-      if (performance.now() > end_ms)
+      if (performance.now() > end_ms) {
         throw new Error(`a cut is still ${outcome} after ${TIMEOUT_MS} ms: ${reason ?? ''}`);
+      }
     }
   }
 
@@ -293,9 +296,11 @@ export class Primary {
 
   /** SQLite's check passes over free pages, and over pages that the WAL supersedes. */
   #compareDatabases(): void {
-    for (const [path, { bytes }] of listDirectory(this.#top))
-      if (/\.db(-journal)?$/.test(path) && this.#listing?.get(path)?.bytes.equals(bytes) !== true)
+    for (const [path, { bytes }] of listDirectory(this.#top)) {
+      if (/\.db(-journal)?$/.test(path) && this.#listing?.get(path)?.bytes.equals(bytes) !== true) {
         throw new Violation(`${path} differs from the store after the program's exit`);
+      }
+    }
   }
 
   /** Returns an error if the oracle rejects the directory itself, which is a bug in this test. */

@@ -89,14 +89,16 @@ export class Program {
     else if (record.type === 'end') oracle.end(record.actor, position, record.has_failed);
     else if (record.type === 'wait') this.waits.set(record.actor, record.reason);
     else if (record.type === 'done') this.kinds.add(record.kind);
-    else if (record.type === 'error')
+    else if (record.type === 'error') {
       this.error ??= new Error(`actor ${record.actor} failed: ${record.text}`);
+    }
   }
 
   /** Continues a waiting actor. `message` is a number of gates or a command. */
   send(actor: number, message: string): void {
-    if (!this.#controls.has(actor))
+    if (!this.#controls.has(actor)) {
       this.#controls.set(actor, openSync(join(this.#options.scratch, `control-${actor}`), 'r+'));
+    }
     this.waits.delete(actor);
     writeSync(this.#controls.get(actor)!, message);
   }

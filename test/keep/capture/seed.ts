@@ -16,8 +16,9 @@ const STEP_MS = 20;
 /** Lets the actors create their first files at full speed, so that the seed's time goes to its kinds of change. */
 async function setUp(primary: Primary, { actors, has_failover }: Plan): Promise<void> {
   const { program } = primary;
-  for (const actor of actors.keys())
+  for (const actor of actors.keys()) {
     if (program.join(actor) === undefined) throw program.error ?? new Error(`actor ${actor} has not started`);
+  }
   if (has_failover) await primary.failOver();
   for (const actor of actors.keys()) program.send(actor, 'start');
 }
@@ -47,8 +48,9 @@ export function runSeed(environment: Environment, seed: number, plan: Plan): Pro
 
   /** The program gets ahead of the capture, or the timestamps age. */
   const idle = async (program: Program): Promise<void> => {
-    for (let count = random.pick([0, 1, 1, 2]); count > 0; count--)
+    for (let count = random.pick([0, 1, 1, 2]); count > 0; count--) {
       delay(program, random.pick([2, 6, 40, 200]));
+    }
     if (random.chance(0.04)) await pause(random.pick([2, 5 + tick_ms, 25]));
     else if (random.chance(0.5)) await turn();
   };

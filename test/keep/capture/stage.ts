@@ -131,8 +131,9 @@ export class Stage {
       const remaining = [...steps];
       let calls = 0;
       interceptor.onCall = (is_nested) => {
-        if (!is_nested && this.#primary.program.paused === undefined && calls++ >= skipped)
+        if (!is_nested && this.#primary.program.paused === undefined && calls++ >= skipped) {
           remaining.shift()?.();
+        }
       };
       await this.#primary.cut(true);
       interceptor.onCall = undefined;

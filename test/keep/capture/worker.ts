@@ -37,8 +37,9 @@ const environment: Environment = {
 };
 
 function* runs(): Generator<[title: string, run: () => Promise<Outcome>]> {
-  for (const name of scenarios)
+  for (const name of scenarios) {
     yield [`scenario ${name}`, () => runScenario(environment, ALL_SCENARIOS[name]!)];
+  }
   for (let seed = first; seed <= last; seed++) {
     const plan = planOf(seed, kinds);
     yield [`seed ${seed} (${describePlan(plan)})`, () => runSeed(environment, seed, plan)];
@@ -64,8 +65,9 @@ for (const [title, run] of runs()) {
   if (bail === true) break;
 }
 environment.checker.close();
-if (first <= last && unused.size > 0)
+if (first <= last && unused.size > 0) {
   console.log(`kinds not chosen or not supported: ${[...unused].join(', ')}`);
+}
 console.log(
   `${totals.passed} passed, ${totals.failed} failed, ${totals.responses} responses checked, ${totals.attachments} attachments, ${environment.faults.failures} system calls failed`,
 );

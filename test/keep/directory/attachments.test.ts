@@ -24,7 +24,7 @@ describe('--keep DIR with attachments', () => {
     return pair;
   }
 
-  for (const format of [4, 5])
+  for (const format of [4, 5]) {
     it(`sends a large change ${format < 5 ? 'inline' : 'as attachments'} in format ${format}`, async () => {
       const pair = await promoted(format);
       fs.writeFileSync(pair.primary.at('file'), randomBytes(5 * MIB));
@@ -32,6 +32,7 @@ describe('--keep DIR with attachments', () => {
       expect(characters > 5 * MIB, `${characters} characters`).to.equal(format < 5);
       expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
     });
+  }
 
   it('sends a change inline if no draft can be written', async () => {
     const pair = await promoted();
@@ -89,13 +90,14 @@ describe('--keep DIR with attachments', () => {
       return { capture, path: join(attachmentsPath(data_dir), capture.part(0)!), released, lost };
     }
 
-    for (const end of ['confirm', 'stop'] as const)
+    for (const end of ['confirm', 'stop'] as const) {
       it(`releases a draft at ${end}, and not before`, async () => {
         const { capture, path, released } = await withDraft();
         expect(released).to.deep.equal([]);
         capture[end]();
         expect(released).to.deep.equal([basename(path)]);
       });
+    }
 
     it('ends the epoch if a chunk is submitted again and its draft is gone', async () => {
       const { capture, path, lost } = await withDraft();
@@ -105,14 +107,15 @@ describe('--keep DIR with attachments', () => {
     });
   });
 
-  for (const code of ['missing', 'corrupt'])
+  for (const code of ['missing', 'corrupt']) {
     it(`fails instead of rejecting a chunk whose attachment is ${code}`, async () => {
       const pair = await promoted();
       const { replica, service, replica_dir } = pair.primary;
       fs.writeFileSync(pair.primary.at('file'), randomBytes(MIB / 4));
       let content: string | undefined;
-      while (content === undefined)
+      while (content === undefined) {
         [content] = (await service.cut({ has_output: true, is_held: false, ...pair.request })).chunks;
+      }
       const path = join(attachmentsPath(dirname(replica_dir)), content);
       if (code === 'corrupt') fs.writeFileSync(path, fs.readFileSync(path + DRAFT_SUFFIX).fill(0, 100, 200));
       const chunk = formatChunk({ epoch: 1, no: replica.epochs.no + 1, is_last: true, content });
@@ -120,6 +123,7 @@ describe('--keep DIR with attachments', () => {
         .to.throw(JournalError)
         .with.property('code', code);
     });
+  }
 });
 
 describe('the transfer window', () => {

@@ -44,10 +44,11 @@ describe('keep, directory: extraction', () => {
     replica.replica.finish();
     const files = await runSliced(writeFlat(replica.replica.store, fs.mkdtempSync(join(pair.top, 'flat-'))));
     expect([...files.values()]).to.have.members(names);
-    for (const [path, name] of files)
+    for (const [path, name] of files) {
       for (const suffix of ['', '-wal', '-journal']) {
         const contents = fs.existsSync(path + suffix) ? fs.readFileSync(path + suffix, 'utf8') : undefined;
         expect(contents, name + suffix).to.equal(names.find((one) => one === name + suffix));
       }
+    }
   });
 });

@@ -36,8 +36,9 @@ describe('keep, directory: a failing disk', () => {
     // The comparison reads the store first, and then the encoding of the frames does.
     const only = (call: string, file: string): boolean => call === 'read' && file.includes('/store/');
     faults().arm({ kind: 'ENOMEM', is_lasting: false, skipped: 1, only });
-    for (let attempt = 0; attempt < 2; attempt++)
+    for (let attempt = 0; attempt < 2; attempt++) {
       expect(await pair.step().then(({ outcome }) => outcome, String)).to.include('ENOMEM');
+    }
     expect(await pair.primary.service.isLatest()).to.equal(false);
   });
 
@@ -110,8 +111,9 @@ describe('keep, directory: a failing disk', () => {
     while (Date.now() < fs.statSync(primary.at('file')).ctimeMs + 50) await pair.cut();
     await pair.cut();
     // A test cannot change a file without changing its ctime, so it changes the stores instead.
-    for (const { store } of pair.machines.map(({ replica }) => replica))
+    for (const { store } of pair.machines.map(({ replica }) => replica)) {
       store.contents.write(store.table.child(1, 'file')!, 0, Buffer.from('correct'));
+    }
     await primary.scrub();
     expect(await pair.step().catch(String)).to.include('file is damaged');
     await pair.promote(pair.replica);

@@ -15,18 +15,20 @@ describe('keep, directory: patterns that match SQLite journals', () => {
   const newPair = usePair();
   const JOURNALS = ['a/app.db-wal', 'a/app.db-journal', 'a/app.db-mj0A1B2C93D'];
 
-  for (const pattern of ['*.db-*', '*-wal', '*l', 'app.db?*', '/a/*-*', '**/app.db-???', 'a/**-journal'])
+  for (const pattern of ['*.db-*', '*-wal', '*l', 'app.db?*', '/a/*-*', '**/app.db-???', 'a/**-journal']) {
     it(`spare the journals of a replicated database: ${pattern}`, () => {
       expect(ignored([pattern], JOURNALS)).to.deep.equal([]);
     });
+  }
 
   it('ignore everything else that they match', () => {
     expect(ignored(['*.db-*', '*.db'], JOURNALS)).to.deep.equal(JOURNALS);
     expect(ignored(['*.db-*'], ['app.db', 'app.db-old'])).to.deep.equal(['app.db-old']);
     expect(ignored(['*-journal'], ['systemd-journal'], true)).to.have.length(1);
     expect(ignored(['*-wal'], ['-wal', 'a/-wal'])).to.have.length(2);
-    for (const pattern of ['a/**', '/a/*', '*.db*', 'app*', '*'])
+    for (const pattern of ['a/**', '/a/*', '*.db*', 'app*', '*']) {
       expect(ignored([pattern], [...JOURNALS, 'a/app-wal']), pattern).to.include.members(JOURNALS);
+    }
   });
 
   it('are the only ones whose logged form differs from that of 0.4.0', () => {

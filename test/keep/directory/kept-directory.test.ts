@@ -81,8 +81,9 @@ describe('keep, directory: the node', () => {
 
     it('is current on a replica if the database is not replicated', async () => {
       const { typeOf } = await following();
-      for (const name of ['cache/a/data.db', '.paxosd/before-1/data.db', '../data.db'])
+      for (const name of ['cache/a/data.db', '.paxosd/before-1/data.db', '../data.db']) {
         expect(await typeOf(name), name).to.equal('current');
+      }
     });
 
     it('is unknown if no node holds the directory', async () => {
@@ -130,7 +131,7 @@ describe('keep, directory: the node', () => {
     });
   });
 
-  for (const is_shared of [false, true])
+  for (const is_shared of [false, true]) {
     it(`attributes no later change to a crashed run, whose marker extends into the future (shared: ${is_shared})`, () => {
       const { primary } = newPair();
       const marker = { journal: 'j', entry: 0, top: '', ignore: '', periods: [[0, Date.now() + 600_000]] };
@@ -141,6 +142,7 @@ describe('keep, directory: the node', () => {
         [0, Math.floor(performance.timeOrigin)],
       ]);
     });
+  }
 
   it('refuses a directory that it cannot write, although it can write the parent', () => {
     const pair = newPair();

@@ -118,8 +118,9 @@ describe('keep, directory: replication', function () {
     await pair.promote();
     const before = await pair.replicated();
     fs.writeFileSync(pair.primary.at('file'), randomBytes(20 * MIB), { flag: 'r+' });
-    for (const sent = pair.sent; pair.sent < sent + 12 * MIB;)
+    for (const sent = pair.sent; pair.sent < sent + 12 * MIB;) {
       expect((await pair.step()).outcome).to.equal('partial');
+    }
     await pair.promote(pair.replica);
     expect(describeTree(pair.primary.path)).to.deep.equal(before);
     const { store } = pair.primary.replica;
@@ -315,8 +316,9 @@ describe('keep, directory: replication', function () {
     primary.ignore = ['log/**', '*.pyc', '/local.ini'];
     for (const machine of pair.machines) {
       fs.mkdirSync(machine.at('log'));
-      for (const name of ['log/out', 'x.pyc', 'local.ini'])
+      for (const name of ['log/out', 'x.pyc', 'local.ini']) {
         fs.writeFileSync(machine.at(name), `${machine.number}`);
+      }
     }
     fs.mkdirSync(primary.at('sub'));
     fs.writeFileSync(primary.at('sub/local.ini'), 'shared');
@@ -427,8 +429,9 @@ describe('keep, directory: replication', function () {
     const pair = newPair();
     const { primary } = pair;
     fs.mkdirSync(primary.at('old'));
-    for (const name of ['large', 'old/gone', 'type'])
+    for (const name of ['large', 'old/gone', 'type']) {
       fs.writeFileSync(primary.at(name), randomBytes(100_000));
+    }
     await pair.promote();
     await pair.replicated();
     fs.writeFileSync(primary.at('large'), 'missed', { flag: 'r+' });
@@ -454,8 +457,9 @@ describe('keep, directory: replication', function () {
     await primary.service.release();
     const legacy = { ...readDirectoryMarker(primary.state), version: undefined };
     fs.writeFileSync(join(primary.state, 'marker'), JSON.stringify(legacy));
-    for (const { replica } of pair.machines)
+    for (const { replica } of pair.machines) {
       replica.store.contents.write(replica.store.table.child(1, 'file')!, 0, Buffer.from('missed'));
+    }
     await primary.follow();
     expect(primary.displaced('before-1')).to.deep.equal({ file: 'acknowledged' });
   });

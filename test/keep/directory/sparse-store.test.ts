@@ -23,14 +23,16 @@ function commit(pair: Pair, writes: Writes, size = SPARSE_BYTES): void {
     ...writes.map(([offset, text]) => ({ kind: 'data', id: ID, offset, bytes: Buffer.from(text) }) as const),
     { ...attributes, id: ID, type: 'file', size },
   ];
-  if (!pair.replica.replica.store.has_root)
+  if (!pair.replica.replica.store.has_root) {
     records.push(
       { ...attributes, id: 1, type: 'directory', size: 0 },
       { kind: 'name', parent: 1, name: 'image', id: ID },
     );
+  }
   const chunks = [...encodeRecords(records)];
-  for (const [i, chunk] of chunks.entries())
+  for (const [i, chunk] of chunks.entries()) {
     expect(pair.submit(chunk, i === chunks.length - 1)).to.equal(true);
+  }
   for (const { replica } of pair.machines) replica.finish();
 }
 

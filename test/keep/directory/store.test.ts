@@ -72,8 +72,9 @@ describe('keep, directory: the store', function () {
       reserved: [inode(3, 'file')],
       'data in a directory': [{ kind: 'data', id: 20, offset: 0, bytes: Buffer.of(1) } as const],
     };
-    for (const [why, records] of Object.entries(invalid))
+    for (const [why, records] of Object.entries(invalid)) {
       expect(pair.submit(chunk(...records), true), why).to.equal(false);
+    }
     expect([...table.all()]).to.deep.equal(before);
     expect(pair.append('{"hold":2,"node":1,"session":1}'), 'an epoch for databases').to.include('over');
   });
@@ -215,8 +216,9 @@ describe('keep, directory: the store', function () {
         contents.entry++;
         if (kind === 'write') write(id, offset, randomBytes(length));
         if (kind === 'zeros') write(id, offset, Buffer.alloc(length));
-        if (kind === 'append')
+        if (kind === 'append') {
           write(id, before.length - last.length, Buffer.concat([last, randomBytes(length)]));
+        }
         if (kind === 'truncate') files.set(id, Buffer.concat([before, Buffer.alloc(offset)], offset));
         if (kind === 'truncate') contents.truncate(id, offset);
         if (kind === 'remove' && files.delete(id)) contents.remove(id);
@@ -254,7 +256,7 @@ describe('keep, directory: the store', function () {
     expect(fs.readdirSync(join(top, 'objects'))).to.deep.equal([]);
   });
 
-  for (const may_extend_objects of [true, false])
+  for (const may_extend_objects of [true, false]) {
     it(`${may_extend_objects ? 'shares' : 'does not share'} an appended file with its snapshot object ${may_extend_objects ? 'in' : 'before'} format 5`, async () => {
       const { top } = newPair();
       const store = new Store(join(top, 'other'));
@@ -270,6 +272,7 @@ describe('keep, directory: the store', function () {
       expect(String(await reader.read())).to.equal('first');
       store.reset();
     });
+  }
 
   itDetecting(
     'saves only changed files, and never changes a saved one',
@@ -286,8 +289,9 @@ describe('keep, directory: the store', function () {
         fs.writeFileSync(pair.primary.at('hot'), `write ${i}`, { flag: 'r+' });
         await pair.cut();
       }
-      for (const object of fs.readdirSync(objects))
+      for (const object of fs.readdirSync(objects)) {
         expect(parseObjectName(object)).to.include(await checksumOfFile(join(objects, object)));
+      }
       await pair.replica.replica.load(join(pair.top, 'snapshots', '0.app'));
       expect(describeTree(await pair.exported())).to.deep.equal(first);
     },

@@ -13,7 +13,7 @@ describe('keep, directory: a transaction across attached databases', () => {
   const newPair = usePair();
   const sqlite = useSqlite();
 
-  for (const place of ['inside', 'outside'])
+  for (const place of ['inside', 'outside']) {
     it(`is rolled back at another path if its super-journal was ${place} the directory`, async () => {
       const pair = newPair();
       const { primary, replica } = pair;
@@ -26,8 +26,9 @@ describe('keep, directory: a transaction across attached databases', () => {
       await crashInCommit(main, primary.at('a.db'));
       await pair.replicated();
       // These paths do not exist on another machine.
-      for (const name of fs.readdirSync(join(main, '..')))
+      for (const name of fs.readdirSync(join(main, '..'))) {
         if (name.includes('-mj')) fs.renameSync(join(main, '..', name), join(pair.top, 'super-journal'));
+      }
       const flat = await runSliced(writeFlat(replica.replica.store, fs.mkdtempSync(join(pair.top, 'flat-'))));
       const copies = [...flat].filter(([, name]) => name.endsWith('.db')).map(([path]) => path);
       const tops = [await pair.exported(), replica.path];
@@ -37,6 +38,7 @@ describe('keep, directory: a transaction across attached databases', () => {
         await sqlite.program.close(path);
       }
     });
+  }
 
   it('does not change a file that resembles a journal but has no database', async () => {
     const pair = newPair();

@@ -169,8 +169,9 @@ export class Pair {
     this.primary = machine;
     this.#polled_pids = '';
     this.hold();
-    if (!(await machine.service.promote({ ...machine.settings, epoch: this.epoch })))
+    if (!(await machine.service.promote({ ...machine.settings, epoch: this.epoch }))) {
       throw new Error('not promoted');
+    }
   }
 
   /** One request for a cut, whose chunks go into the log. A request that only ran out of time is repeated. */
@@ -178,12 +179,15 @@ export class Pair {
     if (this.pids.join() !== this.#polled_pids) await this.poll();
     const paused = this.is_paused ? this.pids : undefined;
     const cut = await this.primary.service.cut({ has_output: true, paused, is_held: false, ...this.request });
-    for (const [i, content] of cut.chunks.entries())
-      if (!this.submit(content, cut.outcome === 'complete' && i === cut.chunks.length - 1))
+    for (const [i, content] of cut.chunks.entries()) {
+      if (!this.submit(content, cut.outcome === 'complete' && i === cut.chunks.length - 1)) {
         throw new Error('a chunk was rejected');
+      }
+    }
     const is_paused = cut.needs_pause && cut.outcome !== 'complete';
-    if (is_paused !== this.is_paused)
+    if (is_paused !== this.is_paused) {
       for (const pid of this.pids) process.kill(pid, is_paused ? 'SIGSTOP' : 'SIGCONT');
+    }
     this.is_paused = is_paused;
     return cut.outcome === 'partial' && !cut.needs_pause && cut.chunks.length === 0 ? this.step() : cut;
   }
@@ -191,8 +195,9 @@ export class Pair {
   /** Completes a cut and returns the characters that it added to the log. */
   async cut(): Promise<number> {
     const before = this.sent;
-    for (let cut; (cut = await this.step()).outcome !== 'complete';)
+    for (let cut; (cut = await this.step()).outcome !== 'complete';) {
       if (cut.outcome === 'blocked') throw new Error(cut.reason);
+    }
     return this.sent - before;
   }
 

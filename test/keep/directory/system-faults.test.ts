@@ -223,9 +223,10 @@ describe('keep, directory: each system call fails in turn', function () {
     await program.close(path);
     await promoteAgain(pair, attempt);
     await pair.replicated();
-    for (const machine of pair.machines)
+    for (const machine of pair.machines) {
       expect(await query(program, pair, databaseOf(machine), 'select n from t')).to.deep.equal([
         'acknowledged',
       ]);
+    }
   });
 });

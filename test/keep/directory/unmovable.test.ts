@@ -83,10 +83,12 @@ describe('keep, directory: entries that a replica cannot move', () => {
     const [first, second] = pair.machines;
     nest(first.at('uploads'), 30);
     fs.mkdirSync(first.at('closed/inner'), { recursive: true });
-    for (const name of ['closed/inner/file', 'file', 'db-shm'])
+    for (const name of ['closed/inner/file', 'file', 'db-shm']) {
       fs.writeFileSync(first.at(name), 'private', { mode: 0 });
-    for (const name of ['closed/inner', 'closed', 'uploads/photo', 'uploads'])
+    }
+    for (const name of ['closed/inner', 'closed', 'uploads/photo', 'uploads']) {
       fs.chmodSync(first.at(name), 0);
+    }
     fs.writeFileSync(first.at('huge'), '');
     fs.truncateSync(first.at('huge'), MAX_FILE_BYTES + 1);
     await pair.promote(second);
@@ -113,7 +115,7 @@ describe('keep, directory: entries that a replica cannot move', () => {
   for (const [title, script] of [
     ['a renamed directory', 'mv "$1/uploads" .'],
     ['a symbolic link', `ln -s target ${LONGEST_NAME}`],
-  ] as const)
+  ] as const) {
     it(`does not commit a path beyond PATH_MAX, which no replica could create (${title})`, async () => {
       const pair = await started();
       const [first, second] = pair.machines;
@@ -129,6 +131,7 @@ describe('keep, directory: entries that a replica cannot move', () => {
       expect(describeTree(second.path)).to.deep.equal(committed);
       expect(await pair.replicated()).to.deep.equal(committed);
     });
+  }
 
   it('restores the mode of a directory while names below it change', async () => {
     const pair = await started();
@@ -191,7 +194,7 @@ describe('keep, directory: entries that a replica cannot move', () => {
     ['has changed', 'uploads/photo', (path: string) => fs.writeFileSync(path, 'newer')],
     ['has deleted', 'uploads/photo', (path: string) => fs.rmSync(path)],
     ['has added to', 'uploads', (path: string) => fs.writeFileSync(`${path}/new`, 'new')],
-  ] as const)
+  ] as const) {
     itAsRoot(`is ineligible only while an entry that the cluster ${action} is immutable`, async function () {
       const pair = await started();
       const { primary, replica } = pair;
@@ -212,4 +215,5 @@ describe('keep, directory: entries that a replica cannot move', () => {
       expect(await pair.replicated()).to.deep.equal(describeTree(primary.path));
       expect(await problemOf(replica)).to.equal(undefined);
     });
+  }
 });

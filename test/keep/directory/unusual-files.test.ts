@@ -36,8 +36,9 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
       const before = ctime();
       expect(await pair.cut(), 'the next cut').to.equal(0);
       // On tmpfs, every cut reads a file that cannot be probed for writers.
-      if (testFileSystem(primary.state).timestamps !== 'unreliable')
+      if (testFileSystem(primary.state).timestamps !== 'unreliable') {
         expect(ctime(), 'the mode is not changed again').to.equal(before);
+      }
     });
     const copy = join(await pair.exported(), 'secret');
     for (const path of [primary.at('secret'), copy]) expect(fs.statSync(path).mode & 0o777).to.equal(0);
@@ -240,8 +241,9 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     while (!isSettled()) await pair.cut();
     await pair.cut();
     await pair.cut();
-    for (const { replica } of pair.machines)
+    for (const { replica } of pair.machines) {
       replica.store.contents.write(table.child(1, 'file')!, 0, Buffer.from('x'));
+    }
     await primary.scrub();
     fs.closeSync(fd);
     expect(primary.logged.join()).to.include('file has changed unnoticed');

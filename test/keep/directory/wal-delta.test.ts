@@ -69,8 +69,9 @@ class Stores {
     const delta = this.#delta.encode(this.primary, writes, size, DATABASE, (bytes, offset) =>
       this.#program.contents.read(WAL, Buffer.alloc(bytes.length), offset).equals(bytes),
     );
-    for (const write of delta === undefined ? writes : [expandDelta(delta, this.replica)])
+    for (const write of delta === undefined ? writes : [expandDelta(delta, this.replica)]) {
       this.replica.write(write);
+    }
     for (const write of writes) this.primary.write(write);
     return delta;
   }
@@ -157,9 +158,10 @@ describe('keep, directory: WAL frames as differences', () => {
     writer.copy(0, 8, { id: WAL, offset: 0 });
     const delta = writer.finish(WAL, 0, Buffer.alloc(8));
     expect(() => expandDelta(delta, new Files())).to.throw('copies bytes that do not exist');
-    for (const length of [3, 10, delta.bytes.length - 1])
+    for (const length of [3, 10, delta.bytes.length - 1]) {
       expect(() => expandDelta({ ...delta, bytes: delta.bytes.subarray(0, length) }, new Files())).to.throw(
         /cannot apply the change to the replica: a delta is (truncated|out of range)/,
       );
+    }
   });
 });

@@ -182,7 +182,7 @@ renamed = open('a', 'ab', 0)`);
     });
   }
 
-  for (const blocker of ['denies access to', 'hides'])
+  for (const blocker of ['denies access to', 'hides']) {
     it(`replicates mapped writes if leases miss mappings, as on overlayfs, and /proc ${blocker} the program`, async () => {
       const [{ readFileSync }, { fcntl }] = [fs, libc];
       // Only this process has writable descriptors while a lease is requested.
@@ -190,13 +190,15 @@ renamed = open('a', 'ab', 0)`);
         const path = fs.readlinkSync(`/proc/self/fd/${fd}`);
         const isWriter = (link: string): boolean =>
           linkTarget(link) === path && (fs.lstatSync(link).mode & fs.constants.S_IWUSR) !== 0;
-        if (fs.readdirSync('/proc/self/fd').some((name) => isWriter(`/proc/self/fd/${name}`)))
+        if (fs.readdirSync('/proc/self/fd').some((name) => isWriter(`/proc/self/fd/${name}`))) {
           throw Object.assign(new Error('the file has a writer'), { code: 'EAGAIN' });
+        }
         return 0;
       };
       const readDenied = (path: string, encoding: 'latin1'): string => {
-        if (blocker === 'hides' && path === '/proc/self/mounts')
+        if (blocker === 'hides' && path === '/proc/self/mounts') {
           return 'proc /proc proc rw,hidepid=invisible 0 0\n';
+        }
         if (!/^\/proc\/.*\/maps$/.test(path)) return readFileSync(path, encoding);
         throw Object.assign(new Error('unreadable'), { code: blocker === 'hides' ? 'ENOENT' : 'EACCES' });
       };
@@ -217,6 +219,7 @@ renamed = open('a', 'ab', 0)`);
         libc.fcntl = fcntl;
       }
     });
+  }
 
   it('compares open files for each response if /proc may hide a process of the program', async () => {
     const [pair, program] = await started();

@@ -82,8 +82,9 @@ describe('keep, the databases of --keep FILE', function () {
     for (const path of second.databases) await run(path, "insert into t values ('later')");
     await pair.cut();
     await first.follow();
-    for (const [i, path] of first.databases.entries())
+    for (const [i, path] of first.databases.entries()) {
       expect(await values(pair, path)).to.deep.equal([`${i}`, 'later']);
+    }
     for (const machine of pair.machines) {
       expect(readFileSync(machine.at('d0', '0'), 'utf8')).to.equal(`on ${machine.number}`);
       expect(suffixesOn(machine).join()).to.not.include('before');
@@ -354,8 +355,9 @@ describe('keep, the databases of --keep FILE', function () {
     await create(`${path}.upload`, 'imported');
     renameSync(`${path}.upload`, path);
     await pair.replicated();
-    for (const machine of pair.machines)
+    for (const machine of pair.machines) {
       expect(await values(pair, databaseOf(machine))).to.deep.equal(['imported']);
+    }
   });
 
   it('takes neither touch nor a checkpoint for an overwrite', async () => {

@@ -145,8 +145,9 @@ describe('keep, the replica of a database', () => {
       await replica.save(state);
       const next = new Replica(directory);
       await next.load(state);
-      for (const value of values.slice(saved))
+      for (const value of values.slice(saved)) {
         expect(next.handle(value, SESSION, 0)).to.equal('{"counts":1}');
+      }
       expect(readReplicaState(directory)?.epochs).to.include({ has_files: true, files: 2 });
       const sizes = [0, 1].map((number) => readFileSync(replicaPath(directory, number)).length);
       expect(sizes).to.deep.equal([LARGE_PAGES * PAGE_BYTES, PAGE_BYTES]);

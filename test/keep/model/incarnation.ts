@@ -99,10 +99,11 @@ export class Incarnation {
     } catch (error) {
       checker.false_assertion ??= new Violation('assertion', String(error));
     }
-    if (event.type !== 'members' || effects.length > 0)
+    if (event.type !== 'members' || effects.length > 0) {
       trace?.(
         `${schedule.now_ms.toFixed(1)} node ${this.state.node} ${JSON.stringify(event)} → ${JSON.stringify(effects)}`,
       );
+    }
     if (event.type === 'polled' && effects.some(({ type }) => type === 'call')) this.#expectEmpty();
     for (const effect of effects) this.#execute(effect);
     const { program } = this;

@@ -85,8 +85,9 @@ export class Log {
   append(value: string, session: number): string {
     const { epochs, answer, action } = applyEntry(this.epochs, value, session);
     if (action === undefined && answer.startsWith('{"counts":')) this.counters.add('duplicate entries');
-    if (action?.type === 'begin' && this.epochs.unfinished > 0)
+    if (action?.type === 'begin' && this.epochs.unfinished > 0) {
       this.counters.add('changesets interrupted by a failover');
+    }
     this.epochs = epochs;
     this.entries.push({ value, session });
     this.checker.logged(value, session, answer);

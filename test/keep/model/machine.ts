@@ -85,8 +85,9 @@ export class Program {
 
   #receive(): void {
     const { checker, random, schedule } = this.environment;
-    if (this.machine.sendInput?.(this, random.chance(0.7)) === true)
+    if (this.machine.sendInput?.(this, random.chance(0.7)) === true) {
       this.#request = { requested_at: schedule.now_ms, seen_before: checker.seen };
+    }
   }
 
   #act(): void {

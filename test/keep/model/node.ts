@@ -45,8 +45,9 @@ export class Node {
     incarnation.later(late_ms + random.between(0.1, 3), () => {
       this.#following = undefined;
       if (this.is_cut || this.stalls_until > schedule.now_ms) return this.follow();
-      for (const entry of log.entries.slice(replica.applied))
+      for (const entry of log.entries.slice(replica.applied)) {
         if (replica.apply(entry)) incarnation.handle({ type: 'epoch', epochs: replica.epochs });
+      }
       if (random.chance(0.2)) replica.save();
     });
   }

@@ -116,8 +116,9 @@ class Run implements World {
       this.#view(node);
     }
     this.#elect();
-    for (let at = 500; at < FAULTS_MS; at += random.interval(150))
+    for (let at = 500; at < FAULTS_MS; at += random.interval(150)) {
       schedule.after(at, () => this.#injectFault());
+    }
     while (schedule.step(FAULTS_MS));
     this.#heal();
     const { commits } = checker;

@@ -68,8 +68,9 @@ export class Load {
     this.#clients = Array.from({ length: clients }, (_, client) =>
       this.#repeat(client, this.#writer(client, batch, context)),
     );
-    if (program.connect !== undefined)
+    if (program.connect !== undefined) {
       this.#clients.push(this.#repeat(clients, (_, connection) => this.#backgroundStep(connection)));
+    }
   }
 
   async stop(): Promise<void> {

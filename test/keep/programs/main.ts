@@ -96,8 +96,9 @@ function countLogCodes(cluster: Cluster, min_level = 0): Map<string, number> {
   const counts = new Map<string, number>();
   for (const { level, code } of cluster.nodes.flatMap(({ incarnations: lives }) =>
     lives.flatMap((incarnation) => incarnation.log()),
-  ))
+  )) {
     if (Number(level) >= min_level) counts.set(code, (counts.get(code) ?? 0) + 1);
+  }
   return counts;
 }
 
@@ -147,8 +148,9 @@ async function tryProgram(program: TriedProgram, cluster: Cluster, options: Opti
 async function main(path: string, options: Options): Promise<void> {
   const loaded = await loadProgram(path);
   const program = options.keepFile === true ? withKeepFile(loaded) : loaded;
-  if (options.batch > 1 && program.connect === undefined)
+  if (options.batch > 1 && program.connect === undefined) {
     throw new Error(`--batch needs "connect" in the module of ${program.name}`);
+  }
   const flags = [
     ...['--leader-timeout-ms', String(options.leaderTimeoutMs)],
     ...['--snapshot-log-bytes', String(options.snapshotLogBytes)],

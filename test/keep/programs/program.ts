@@ -55,14 +55,16 @@ export async function loadProgram(path: string): Promise<TriedProgram> {
   const { default: program } = (await import(pathToFileURL(module).href)) as {
     default: TriedProgram;
   };
-  if ((program.write === undefined) === (program.connect === undefined))
+  if ((program.write === undefined) === (program.connect === undefined)) {
     throw new Error(`the module of ${program.name} must have either "write" or "connect"`);
+  }
   return program;
 }
 
 /** The same program with only its database replicated (`--keep FILE`). */
 export function withKeepFile(program: TriedProgram): TriedProgram {
-  if (program.file === undefined)
+  if (program.file === undefined) {
     throw new Error(`--keep-file needs "file" in the module of ${program.name}`);
+  }
   return { ...program, ...program.with_keep_file, directory: undefined };
 }

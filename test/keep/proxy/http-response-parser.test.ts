@@ -16,9 +16,10 @@ function parse(parts: readonly string[], method = 'GET'): string {
       (events += `[${[parser.allows_reuse ? 'reuse' : 'close', ...trailers].join('|')}]`),
   });
   try {
-    for (const part of parts)
+    for (const part of parts) {
       if (part === '<END>') parser.end();
       else parser.push(Buffer.from(part, 'latin1'));
+    }
   } catch {
     events += '[invalid]';
   }
@@ -66,14 +67,17 @@ describe('the parser of HTTP responses', () => {
   ] as const;
 
   it('gives the same result however the input is split', () => {
-    for (const [text, events] of VALID)
+    for (const [text, events] of VALID) {
       for (const parts of splits(text)) expect(parse(parts)).to.equal(events);
+    }
   });
 
   it('completes no prefix of a response that has a length', () => {
-    for (const [text] of VALID)
-      for (let end = 0; end < text.length; end++)
+    for (const [text] of VALID) {
+      for (let end = 0; end < text.length; end++) {
         expect(parse([text.slice(0, end), '<END>'])).not.to.match(/\[(reuse|close|invalid)/);
+      }
+    }
   });
 
   it('completes a response without a length at the end of the connection', () => {
@@ -82,8 +86,9 @@ describe('the parser of HTTP responses', () => {
   });
 
   it('allows no reuse after surplus input', () => {
-    for (const [text, events] of VALID)
+    for (const [text, events] of VALID) {
       expect(parse([`${text}${OK}`])).to.equal(events.replace('reuse', 'close'));
+    }
     expect(parse([`${OK}Content-Length: 4\r\n\r\n`], 'HEAD')).to.equal('[200|OK|Content-Length|4][close]');
   });
 
@@ -126,15 +131,18 @@ describe('the parser of HTTP responses', () => {
       ...bodies.map((body) => `${CHUNKED}${body}`),
       'SSH-2.0\r\n',
       'HTTP/1.1 200 OK\n\n',
-    ])
-      for (const parts of splits(text))
+    ]) {
+      for (const parts of splits(text)) {
         expect(parse(parts), JSON.stringify(parts))
           .to.match(/\[invalid\]$/)
           .and.not.match(/\[(reuse|close)/);
+      }
+    }
   });
 
   it('limits the head, a chunk header and the trailers', () => {
-    for (const start of [`${OK}A: `, `${CHUNKED}1;`, `${CHUNKED}0\r\nA: `])
+    for (const start of [`${OK}A: `, `${CHUNKED}1;`, `${CHUNKED}0\r\nA: `]) {
       expect(parse([start, 'x'.repeat(MAX_HEAD_BYTES)])).to.match(/\[invalid\]$/);
+    }
   });
 });

@@ -85,7 +85,7 @@ describe('the proxy in HTTP mode', () => {
       Object.fromEntries(Object.entries(seenIn(result).headers).filter(([name]) => /forw|ip$/.test(name)));
     const direct = { 'x-forwarded-for': '127.0.0.5', 'x-real-ip': '127.0.0.5', 'x-forwarded-proto': 'http' };
 
-    for (const route of ROUTES)
+    for (const route of ROUTES) {
       it(`replaces forged headers, and keeps those of a trusted load balancer, ${route}`, async () => {
         const { entry } = await rig.cluster(route, await rig.httpProgram(mirror), { ...HTTP, trusted });
         const headers = { ...FORGED, Connection: 'close, X-Forwarded-For' };
@@ -102,6 +102,7 @@ describe('the proxy in HTTP mode', () => {
           forwarded: 'for=127.0.0.1',
         });
       });
+    }
 
     it('warns once if it discards the forwarding headers of a local reverse proxy', async () => {
       const { entry } = await rig.cluster('on the primary', await rig.httpProgram(mirror), {
@@ -277,7 +278,7 @@ describe('the proxy in HTTP mode', () => {
     });
   });
 
-  for (const route of ROUTES)
+  for (const route of ROUTES) {
     describe(route, () => {
       it('sends nothing before the gate releases it', async () => {
         const { primary, entry } = await rig.cluster(route, await rig.httpProgram(mirror), HTTP);
@@ -299,11 +300,12 @@ describe('the proxy in HTTP mode', () => {
           ),
         );
         const { entry } = await rig.cluster(route, port, HTTP);
-        for (let i = 0; i < 10; i++)
+        for (let i = 0; i < 10; i++) {
           expect(await fetchFrom(entry, { method: 'POST' }, 'x'.repeat(3_000_000))).to.include({
             status: 413,
             body: 'no',
           });
+        }
       });
 
       it('streams a response, and closes the request when the client leaves', async () => {
@@ -401,6 +403,7 @@ describe('the proxy in HTTP mode', () => {
         expect([(await first).body, (await second).body]).to.deep.equal(['first', 'second']);
       });
     });
+  }
 
   describe('connections to the program', () => {
     const ok = (body: string): string => `HTTP/1.1 200 OK\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
@@ -410,7 +413,7 @@ describe('the proxy in HTTP mode', () => {
     for (const [name, last_output] of [
       ['closes', ''],
       ['sends 408 on', 'HTTP/1.1 408 Request Timeout\r\nContent-Length: 0\r\n\r\n'],
-    ] as const)
+    ] as const) {
       it(`fails no request if the program ${name} an idle connection while a request is in flight`, async () => {
         const executed: string[] = [];
         const used = new WeakSet<Socket>();
@@ -438,13 +441,14 @@ describe('the proxy in HTTP mode', () => {
         }
         expect(executed).to.deep.equal(requests.map(([{ path }]) => path));
       });
+    }
 
     // A load balancer sends the requests of different users over one connection.
     for (const [name, request, head] of [
       ['HEAD', 'HEAD / HTTP/1.1\r\nHost: a\r\n\r\n', 'HTTP/1.1 200 OK\r\nContent-Length: 43\r\n\r\n'],
       ['a 304', 'GET / HTTP/1.1\r\nHost: a\r\n\r\n', 'HTTP/1.1 304 OK\r\nContent-Length: 43\r\n\r\n'],
       ['a GET with a body', 'GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nbody', ok('')],
-    ] as const)
+    ] as const) {
       it(`does not take late output after ${name} for the next response`, async () => {
         const port = await rig.tcpProgram((socket) => {
           let is_used = false;
@@ -457,6 +461,7 @@ describe('the proxy in HTTP mode', () => {
         const { entry } = await rig.cluster('on the primary', port, HTTP);
         expect(await send(entry, `${request}${LAST}`)).to.match(/fresh$/);
       });
+    }
 
     it('delimits a response with the identity coding, and detects that it was cut off', async () => {
       const head = 'HTTP/1.1 200 OK\r\nTransfer-Encoding: identity\r\n\r\n';
@@ -514,7 +519,7 @@ describe('the proxy in HTTP mode', () => {
     }
 
     // A client repeats a request if a reused connection ends before the first byte of the response.
-    for (const route of [...ROUTES, 'through a node in TCP mode'] as const)
+    for (const route of [...ROUTES, 'through a node in TCP mode'] as const) {
       it(`reaches the client before the connection ends, ${route}`, async () => {
         const CHUNKED = 'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nsaved\r\n';
         const SIZED = 'HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nsaved';
@@ -547,6 +552,7 @@ describe('the proxy in HTTP mode', () => {
           expect([result.text.includes('saved'), result.ending], response).to.deep.equal([true, ending]);
         }
       });
+    }
 
     it('ends with a reset if the program has exited, even if it runs again', async () => {
       const first_run = spawn('sleep', ['60']);
@@ -591,8 +597,9 @@ describe('the proxy in HTTP mode', () => {
     expect(await send(node, 'PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\nx\r\n')).to.match(
       /^HTTP\/1.1 400/,
     );
-    for (const text of [head(1).repeat(129), head(60_000).repeat(6)])
+    for (const text of [head(1).repeat(129), head(60_000).repeat(6)]) {
       expect(await send(node, text)).to.equal('');
+    }
   });
 
   it('fails no request when a tunnel is replaced because its key was removed', async () => {
@@ -638,8 +645,9 @@ describe('the proxy in HTTP mode', () => {
       ];
       await eventually('the requests to arrive', () => program.all.length === 4 || undefined);
       primary.proxy.close();
-      for (const { status, headers, body } of await Promise.all(others))
+      for (const { status, headers, body } of await Promise.all(others)) {
         expect([status, headers['paxosd-outcome'], body]).to.match(/^502,unknown,.*The outcome is unknown/);
+      }
       expect([entry.proxy.problem, entry.proxy.is_holding], 'readiness').to.deep.equal([undefined, true]);
       promote(next, await rig.httpProgram(mirror), 2, [entry]);
       expect([(await get).status, seenIn(await put).body]).to.deep.equal([200, 'small']);

@@ -61,8 +61,9 @@ function programView(log: string): unknown[] {
       ADDED_HEADERS,
       ...(headers['upgrade'] === 'h2c' ? [HTTP2_HEADERS] : []),
     ];
-    for (const name of Object.keys(headers))
+    for (const name of Object.keys(headers)) {
       if (ignored.some((pattern) => pattern.test(name))) Reflect.deleteProperty(headers, name);
+    }
   }
   return requests
     .filter(({ target }) => target !== '/favicon.ico')
@@ -85,10 +86,11 @@ class Peer {
     this.#processes = commands.map(
       (command) => new Program(name, command, { cwd: directory, env: { HOME: directory } }),
     );
-    for (const one of [port, inner].slice(0, commands.length))
+    for (const one of [port, inner].slice(0, commands.length)) {
       await eventually(`${name} to listen`, async () => (await isListening(local(one))) || undefined, {
         seen: () => this.#processes.map(({ stderr }) => stderr),
       });
+    }
   }
 
   async stop(): Promise<void> {
@@ -152,9 +154,11 @@ function describePeer(program: PeerProgram): void {
   }
 
   describe('from curl', () => {
-    for (const [title, { words, expected, only }] of Object.entries(CURL_CASES))
-      if (only?.includes(program.name) ?? true)
+    for (const [title, { words, expected, only }] of Object.entries(CURL_CASES)) {
+      if (only?.includes(program.name) ?? true) {
         it(title, () => compare(expected, (port) => peer.curl(port, words)));
+      }
+    }
 
     // Without the proxy, the program's reset can overtake this response.
     it('an early error during a large upload', async () => {
@@ -177,8 +181,9 @@ function describePeer(program: PeerProgram): void {
       await page.exposeFunction('release', () => peer.release());
     });
     after(() => browser?.close());
-    for (const [title, { script, expected }] of Object.entries(BROWSER_CASES))
+    for (const [title, { script, expected }] of Object.entries(BROWSER_CASES)) {
       it(title, () => compare(expected, (port) => peer.browse(page, port, script)));
+    }
   });
 }
 

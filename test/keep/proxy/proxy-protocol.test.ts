@@ -25,14 +25,16 @@ describe('the PROXY protocol', () => {
   });
 
   it('parses a header only when it is complete', () => {
-    for (const version of [1, 2] as const)
+    for (const version of [1, 2] as const) {
       for (const client of [V4, V6, { ...V6, address: V4.address }]) {
         const header = formatProxyHeader(version, client);
-        for (let length = 0; length < header.length; length++)
+        for (let length = 0; length < header.length; length++) {
           expect(parseProxyHeader(header.subarray(0, length))).to.equal('incomplete');
+        }
         const parsed = parseProxyHeader(Buffer.concat([header, Buffer.from('data')]));
         expect(parsed).to.deep.equal({ length: header.length, client });
       }
+    }
   });
 
   it('accepts headers without a client, skips extensions and rejects malformed headers', () => {
@@ -45,8 +47,9 @@ describe('the PROXY protocol', () => {
     expect(v2('2111000fc0000207c6336401dc0401bb040000')).to.deep.equal({ length: 31, client: V4 });
     for (const hex of ['11110000', '21110004c0000207', '2111ffff']) expect(v2(hex), hex).to.equal('invalid');
     const lines = ['GET /', 'PROXY TCP4 ::1 ::1 1 2\r\n', 'PROXY TCP4 1.1.1.1 1.1.1.1 1 65536\r\n'];
-    for (const text of [...lines, `PROXY ${'x'.repeat(200)}`])
+    for (const text of [...lines, `PROXY ${'x'.repeat(200)}`]) {
       expect(parseProxyHeader(Buffer.from(text)), text).to.equal('invalid');
+    }
   });
 
   for (const route of ROUTES) {

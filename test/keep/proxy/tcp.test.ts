@@ -42,7 +42,7 @@ describe('the proxy in TCP mode', () => {
     expect((await readAll(client)).ending).to.equal('ECONNRESET');
   });
 
-  for (const route of ROUTES)
+  for (const route of ROUTES) {
     describe(route, () => {
       it('passes large streams and half-closes in both directions, and frees the connection', async () => {
         const { primary, entry } = await rig.cluster(
@@ -92,7 +92,7 @@ describe('the proxy in TCP mode', () => {
         expect(stdout).to.equal('413\n'.repeat(20));
       });
 
-      for (const ending of ['end', 'ECONNRESET'])
+      for (const ending of ['end', 'ECONNRESET']) {
         it(`sends neither data nor ${ending} before the gate releases them`, async () => {
           let program: Socket | undefined;
           const port = await rig.tcpProgram((socket) => (program = socket).write('hello'));
@@ -111,6 +111,7 @@ describe('the proxy in TCP mode', () => {
           primary.gate.release(last);
           expect(await all).to.deep.equal({ text: 'hello', ending });
         });
+      }
 
       it('resets the client at the end of an epoch, and never sends the withheld output', async () => {
         const { primary, entry } = await rig.cluster(
@@ -142,6 +143,7 @@ describe('the proxy in TCP mode', () => {
         expect(stalled.bytesRead).to.equal(size);
       });
     });
+  }
 
   it('resets a forwarded client when the primary dies, so that a partial response does not look complete', async () => {
     const { primary, entry } = await rig.cluster('through a tunnel', await greeter('partial'));
@@ -178,7 +180,7 @@ describe('the proxy in TCP mode', () => {
     expect(await text).to.equal('hello');
   });
 
-  for (const type of ['tunnel', 'there'] as const)
+  for (const type of ['tunnel', 'there'] as const) {
     it(`resets the clients of an earlier primary that is unresponsive (${type})`, async () => {
       const [first, second, entry] = [await rig.node(), await rig.node(), await rig.node()];
       const route = (to: typeof first, epoch: number): void => {
@@ -195,6 +197,7 @@ describe('the proxy in TCP mode', () => {
       expect(await firstText(rig.client(entry))).to.equal('second');
       expect(entry.codes.includes('keep-proxy-plaintext')).to.equal(type === 'there');
     });
+  }
 
   it('reports a primary that accepts no tunnel, and recovers when it does', async () => {
     const [primary, entry, [port = 0]] = [await rig.node(), await rig.node(), await freePorts(1)];

@@ -210,8 +210,9 @@ export class Deployment {
       const status = await this.status(machine);
       if (
         this.options.mode === 'keep' ? status?.kept?.runs_on === machine.address : status?.role === 'leader'
-      )
+      ) {
         return machine;
+      }
     }
     return undefined;
   }

@@ -74,14 +74,16 @@ export class Machine extends NodeHost {
       `${this.name} neither serves HTTP nor exits`,
       async () => !node.running || (await this.request('/healthz')).status !== 0,
     );
-    if (!node.running && (await node.ended).code === 0)
+    if (!node.running && (await node.ended).code === 0) {
       throw new Violation('procedure', `${this.name} refused to start, but with exit code 0`);
+    }
   }
 
   async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     if (this.running) this.process.signal(signal);
-    if ((await poll(() => !this.running, TRANSITION_TIMEOUT_MS)) === undefined)
+    if ((await poll(() => !this.running, TRANSITION_TIMEOUT_MS)) === undefined) {
       throw new Violation('procedure', `${this.name} does not exit on ${signal}`);
+    }
   }
 
   async isReady(): Promise<boolean> {

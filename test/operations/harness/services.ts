@@ -89,8 +89,9 @@ export class KeyValueService implements Service {
   }
 
   async write(machine: Machine, id: string): Promise<boolean> {
-    if (!machine.build.hasFlag('--http-requests'))
+    if (!machine.build.hasFlag('--http-requests')) {
       return (await this.#kvclient(machine, 'put', id, PADDING)) === 0;
+    }
     const options = { method: 'PUT', body: PADDING, token: this.token() };
     machine.last_write = await machine.request(`/kv/${id}`, options);
     return machine.last_write.status === 200;

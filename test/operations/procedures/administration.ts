@@ -47,8 +47,9 @@ const execOnReplica: Procedure = {
   precondition: hasReplica,
   async run(deployment, random) {
     const replica = random.pick(await deployment.replicas());
-    if ((await execInsert(deployment, replica)) && (await deployment.primary()) !== replica)
+    if ((await execInsert(deployment, replica)) && (await deployment.primary()) !== replica) {
       throw new Violation('procedure', `exec succeeded on the replica ${replica.name}`);
+    }
     await within('procedure', 'exec --move keeps failing', () => execInsert(deployment, replica, '--move'));
   },
 };

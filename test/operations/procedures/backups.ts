@@ -64,8 +64,9 @@ const restore: Procedure = {
     first.useNewDataDirectory();
     await deployment.succeed('restore', model.backup!.directory, ...deployment.directoryFlags(first));
     model.rollBackTo(model.backup!);
-    if (deployment.options.mode === 'app' && model.backup!.build !== deployment.build)
+    if (deployment.options.mode === 'app' && model.backup!.build !== deployment.build) {
       await activateCurrentVersion(deployment, first);
+    }
     await regrow(deployment, first, random);
   },
 };
@@ -100,8 +101,9 @@ const recover: Procedure = {
     else {
       const { code, stderr } = await deployment.attempt(...command);
       const entry = /--accept-loss (\d+)/.exec(stderr)?.[1];
-      if (code === 0 || entry === undefined)
+      if (code === 0 || entry === undefined) {
         throw new Violation('procedure', 'recover from a minority does not require --accept-loss');
+      }
       await deployment.succeed(...command, '--accept-loss', entry);
     }
     await regrow(deployment, first, random);

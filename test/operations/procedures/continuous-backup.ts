@@ -50,8 +50,9 @@ async function awaitWrite(deployment: Deployment, machine: Machine): Promise<voi
 
 async function requireTimeline(deployment: Deployment, timeline: string, event: string): Promise<void> {
   const current = await awaitUpload(deployment);
-  if (current !== timeline)
+  if (current !== timeline) {
     throw new Violation('procedure', `after ${event}, timeline ${current} has replaced ${timeline}`);
+  }
 }
 
 /** Adds `--backup-to` with a rolling restart. It stays on during all later steps. */
@@ -79,11 +80,12 @@ const checkBackup: Procedure = {
     const { backup } = (await deployment.status(await deployment.primary())) ?? {};
     const output = await deployment.succeed('backup', '--check', storeOf(deployment));
     const restored = Number(/entries below ([\d,]+)/.exec(output)?.[1]?.replaceAll(',', ''));
-    if (!(restored >= (backup?.uploaded ?? 0)))
+    if (!(restored >= (backup?.uploaded ?? 0))) {
       throw new Violation(
         'lost-write',
         `${backup?.uploaded} entries are reported as uploaded, but: ${output}`,
       );
+    }
   },
 };
 
@@ -128,8 +130,9 @@ function restoreChain(name: string, is_automatic: boolean): Procedure {
       for (let count = 1; ; count++) {
         const machine = await deployment.newMachine();
         model.members = [machine];
-        if (!is_automatic)
+        if (!is_automatic) {
           await deployment.succeed('restore', storeOf(deployment), ...deployment.directoryFlags(machine));
+        }
         await deployment.start([machine], is_automatic ? restoreIfEmptyFlags(machine) : {});
         await awaitWrite(deployment, machine);
         if (count === CHAIN_LENGTH) break;
@@ -155,16 +158,18 @@ const restoreBesideCluster: Procedure = {
     await deployment.stop([machine], pickSignal(random));
     const flags = { ...restoreIfEmptyFlags(machine), '--data-dir': deployment.newPath('empty') };
     await deployment.start([machine], flags);
-    if (machine.running)
+    if (machine.running) {
       throw new Violation('procedure', `${machine.name} restores the backup although its cluster is running`);
+    }
     const { stderr } = machine.process;
     // A failover can add entries to the backup during the restore, which is detected first.
     const evidence = ['still uploading', ...deployment.running.map(({ address }) => address)];
-    if (!evidence.some((text) => stderr.includes(text)))
+    if (!evidence.some((text) => stderr.includes(text))) {
       throw new Violation(
         'procedure',
         `${machine.name} exits without reporting the running cluster: ${stderr}`,
       );
+    }
     await deployment.start([machine]);
   },
 };
@@ -191,8 +196,9 @@ const storeDisappears: Procedure = {
       const { backup } = (await deployment.status(await deployment.primary())) ?? {};
       return backup !== undefined && backup.lag_ms > 0 && backup.problems.length > 0;
     });
-    if (has_mount_point ? readdirSync(store).length > 0 : existsSync(store))
+    if (has_mount_point ? readdirSync(store).length > 0 : existsSync(store)) {
       throw new Violation('procedure', 'a node has written to the path of the missing store');
+    }
     deployment.trace('the store returns');
     renameSync(unmounted, store);
     await requireTimeline(deployment, timeline, 'the return of the store');

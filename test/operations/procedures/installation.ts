@@ -47,8 +47,9 @@ const install: Procedure = {
   precondition: (deployment) => !isInstalled(deployment),
   async run(deployment, random) {
     const members = await initialize(deployment);
-    if (deployment.options.mode === 'keep' && random.chance(0.5))
+    if (deployment.options.mode === 'keep' && random.chance(0.5)) {
       await createDatabase(deployment, random.pick(members));
+    }
     await deployment.start(members);
   },
 };

@@ -17,20 +17,22 @@ const rotateKey: Procedure = {
     });
     await deployment.succeed('key', 'rotate', deployment.key_file);
     for (const machine of members) deployment.copyKeyTo(machine);
-    for (const machine of members)
+    for (const machine of members) {
       await within('procedure', `${machine.name} does not load the new key`, async () => {
         return ((await deployment.status(machine))?.security?.key ?? old_key) !== old_key;
       });
+    }
     await deployment.issueClientFile();
 
     await deployment.succeed('key', 'rotate', '--finish', deployment.key_file);
     for (const machine of members) deployment.copyKeyTo(machine);
     // The restarts in this check mix nodes that have dropped the old key with nodes that still have it.
     await checkInvariants(deployment, random);
-    for (const machine of members)
+    for (const machine of members) {
       await within('procedure', `${machine.name} still accepts a token of the old key`, async () => {
         return (await machine.request('/status', { token: old_token })).status === 401;
       });
+    }
   },
 };
 

@@ -163,8 +163,9 @@ function recordEditedDatabase(
     await cleanUp?.();
     if (machine.running) return;
     const destination = `${machine.database}.edited-${deployment.model.user_files.length}`;
-    for (const suffix of ['', '-wal', '-shm'])
+    for (const suffix of ['', '-wal', '-shm']) {
       if (existsSync(machine.database + suffix)) renameSync(machine.database + suffix, destination + suffix);
+    }
   });
 }
 
@@ -239,8 +240,11 @@ const runByHand: Procedure = {
         });
     });
     const marker = deployment.model.addUserFile(machine.database);
-    if ((await machine.request(`/${marker}`, { port: machine.ports.program, method: 'POST' })).status !== 200)
+    if (
+      (await machine.request(`/${marker}`, { port: machine.ports.program, method: 'POST' })).status !== 200
+    ) {
       throw new Error(`the program on ${machine.name} did not accept a write: ${program.stderr}`);
+    }
     recordEditedDatabase(deployment, machine, () => program.end());
     if (random.chance(0.5)) await trySwitchover(deployment, machine);
   },

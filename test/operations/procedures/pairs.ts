@@ -76,10 +76,11 @@ async function restartInTurn(deployment: Deployment, flags: Flags): Promise<void
   for (const machine of [...(await deployment.replicas()), await deployment.primary()]) {
     await deployment.stop([machine]);
     machine.overrides = { ...machine.overrides, ...flags };
-    for (const other of deployment.running)
+    for (const other of deployment.running) {
       await within('recovery', `${other.name} serves no write without ${machine.name}`, () =>
         deployment.write(other),
       );
+    }
     await deployment.start([machine]);
     await awaitRecovery(deployment);
   }
@@ -158,8 +159,9 @@ const growToThree: Procedure = {
     model.pair = undefined;
     // Machines that later procedures add start with the default flags.
     const { '--app-version': version } = via.overrides;
-    if (version !== undefined)
+    if (version !== undefined) {
       deployment.common_flags = { ...deployment.common_flags, '--app-version': version };
+    }
   },
 };
 
@@ -178,8 +180,9 @@ const fullDisk: Procedure = {
     const { node_volume } = (await deployment.replicas())[0]!;
     node_volume.fill();
     // Every tenth write is an attachment.
-    for (let i = 0; i < 50; i++)
+    for (let i = 0; i < 50; i++) {
       await within('recovery', 'the full replica blocks writes', () => deployment.write(primary));
+    }
     await within('procedure', 'the full replica does not stay demoted', async () => {
       const { body } = await primary.request('/cluster', { token: deployment.token });
       return body.includes('has run alone') && body.includes('not promoted yet: its data volume is full');

@@ -32,8 +32,9 @@ async function withoutFailure(deployment: Deployment, action: () => Promise<void
   const clients = [client(), client()];
   await action().finally(() => (state.is_done = true));
   await Promise.all(clients);
-  if (failures.length > 0)
+  if (failures.length > 0) {
     throw new Violation('procedure', `${failures.length} writes failed in HTTP mode, first: ${failures[0]}`);
+  }
 }
 
 /** Enables HTTP mode node by node. A switchover and a rolling restart then fail no request. */

@@ -72,10 +72,12 @@ function activeVersion(deployment: Deployment): Promise<string> {
 async function upgrade(deployment: Deployment, release: AppRelease, random: SeededRandom): Promise<void> {
   const before = await activeVersion(deployment);
   const upgraded = await rollOut(deployment, release, random);
-  if (upgraded.length < deployment.model.members.length)
+  if (upgraded.length < deployment.model.members.length) {
     throw new Violation('procedure', `${upgraded.at(-1)!.name} blocks the rollout of a correct release`);
-  if ((await activeVersion(deployment)) === before)
+  }
+  if ((await activeVersion(deployment)) === before) {
     throw new Violation('procedure', `the new release is not distinguished from version ${before}`);
+  }
   // A backup is restored with the version that was active when it was taken.
   deployment.model.backup = undefined;
 }
@@ -87,8 +89,9 @@ async function cancel(
   previous: AppRelease | undefined,
 ): Promise<void> {
   const last = upgraded.at(-1)!;
-  if (upgraded.length === deployment.model.members.length)
+  if (upgraded.length === deployment.model.members.length) {
     throw new Violation('false-readiness', 'a bad release was reported ready until it ran on every member');
+  }
   await within('false-readiness', `${last.name} does not report that its release is blocked`, async () => {
     return (await deployment.status(last))?.rollout?.state === 'blocked' && !(await last.isReady());
   });

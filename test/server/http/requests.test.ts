@@ -180,14 +180,16 @@ describe('server: requests over HTTP', () => {
     const template = path.replace(/^\/kv\/.+/, '/kv/{key}').replace(/^\/reads\/.+/, '/reads/{value}');
     const known = describedAs(method.toLowerCase(), template, got.status);
     const label = `${method} ${path} ${got.status} ${got.body.slice(0, 200)}`;
-    if (got.status !== 405 && got.status !== 404)
+    if (got.status !== 405 && got.status !== 404) {
       expect(known, `${label} is documented`).to.not.equal(undefined);
+    }
     if (known === undefined) return got;
     seen.add(`${method.toLowerCase()} ${template} ${got.status}`);
     const [type = ''] = (got.headers['content-type'] ?? '').split(';');
     expect(known.content, label).to.have.property(type);
-    if (type === 'application/json')
+    if (type === 'application/json') {
       expect(fits(known.content[type]?.schema ?? {}, got.json), label).to.equal('');
+    }
     const own = Object.keys(got.headers).filter((name) => /^(paxosd-|idempotency|retry|www)/.test(name));
     expect(Object.keys(known.headers ?? {}), label).to.include.members(own);
     return got;
@@ -318,8 +320,9 @@ describe('server: requests over HTTP', () => {
     };
     const statuses = async (headers: Sent['headers'] = {}): Promise<number[]> => {
       const all: number[] = [];
-      for (const [method, path] of WRITES)
+      for (const [method, path] of WRITES) {
         all.push((await send(method, path, { body: 'v', headers })).status);
+      }
       return all;
     };
     failing(UnknownOutcomeError, 'timeout');
@@ -338,8 +341,9 @@ describe('server: requests over HTTP', () => {
       expect([refusal.status, refusal.headers['retry-after']], path).to.eql([503, '1']);
     }
     failing(ExecutedError, 'answer-too-large');
-    for (const [method, path] of [...WRITES, ...READS])
+    for (const [method, path] of [...WRITES, ...READS]) {
       expect((await send(method, path, bodyFor(method))).status).to.equal(410);
+    }
     failing(UnknownOutcomeError, 'session-expired');
     expect(await statuses(key)).to.eql([409, 409]);
   });
@@ -353,21 +357,26 @@ describe('server: requests over HTTP', () => {
       [413, { body: 'x'.repeat(MAX_BODY_BYTES + 1), headers: { 'transfer-encoding': 'chunked' } }],
       [413, { headers: { 'content-length': String(MAX_BODY_BYTES + 1), expect: '100-continue' } }],
     ];
-    for (const [method, path] of [...WRITES, ['POST', '/reads'] as const])
-      for (const [expected, sent] of cases)
+    for (const [method, path] of [...WRITES, ['POST', '/reads'] as const]) {
+      for (const [expected, sent] of cases) {
         expect((await send(method, path, sent)).status, JSON.stringify(sent).slice(0, 99)).to.equal(expected);
-    for (const given of ['mine', '9', '0:1', '9:0', '9:99999999999999999', '9:1:2'])
+      }
+    }
+    for (const given of ['mine', '9', '0:1', '9:0', '9:99999999999999999', '9:1:2']) {
       for (const [method, path] of WRITES) {
         const sent = { body: 'v', headers: { 'idempotency-key': given } };
         expect((await send(method, path, sent)).json['error'], given).to.match(/SESSION:NUMBER/);
       }
-    for (const method of ['GET', 'PUT'])
+    }
+    for (const method of ['GET', 'PUT']) {
       expect((await send(method, '/kv/%', bodyFor(method))).status).to.equal(400);
+    }
     expect((await send('GET', '/reads/%')).status).to.equal(400);
     expect(submitted).to.eql([]);
     await serving({ bodies: new Bodies(20) });
-    for (const [method, path] of [...WRITES, ['POST', '/reads'] as const])
+    for (const [method, path] of [...WRITES, ['POST', '/reads'] as const]) {
       expect((await send(method, path, { headers: { 'content-length': '5' } })).status).to.equal(408);
+    }
   });
 
   it('accepts a value of the maximum size with Expect: 100-continue', async () => {
@@ -389,8 +398,9 @@ describe('server: requests over HTTP', () => {
         'wrong-method',
       ]);
     }
-    for (const path of ['/kv', '/kv/', '/requests/1', '/constructor'])
+    for (const path of ['/kv', '/kv/', '/requests/1', '/constructor']) {
       expect((await send('GET', path)).status, path).to.equal(404);
+    }
   });
 
   it('rejects cross-origin requests and unknown host names', async () => {
@@ -405,11 +415,13 @@ describe('server: requests over HTTP', () => {
       { host: `evil.example:${port}` },
       { host: `evil.example:${port}`, authorization: 'Bearer pxt1' },
     ];
-    for (const headers of cross_origin)
-      for (const [method, path] of ALL)
+    for (const headers of cross_origin) {
+      for (const [method, path] of ALL) {
         expect((await send(method, path, { ...bodyFor(method), headers: headers ?? {} })).status).to.equal(
           403,
         );
+      }
+    }
     expect(submitted).to.eql([]);
     const same_origin: Sent['headers'][] = [
       { origin: `http://${own}`, 'sec-fetch-site': 'same-origin' },
@@ -418,8 +430,9 @@ describe('server: requests over HTTP', () => {
         host,
       })),
     ];
-    for (const headers of same_origin)
+    for (const headers of same_origin) {
       expect((await send('POST', '/requests', { body: 'v', headers: headers ?? {} })).status).to.equal(200);
+    }
   });
 
   it('checks the host name of an anonymous request, whatever its Authorization header', async () => {
@@ -468,8 +481,9 @@ describe('server: requests over HTTP', () => {
       ways: readonly (readonly [string, string])[] = ALL,
     ) => {
       const all = new Set<number>();
-      for (const [method, path] of ways)
+      for (const [method, path] of ways) {
         all.add((await send(method, path, { ...bodyFor(method), headers })).status);
+      }
       return [...all];
     };
     expect(await codes()).to.eql([401]);
@@ -516,10 +530,12 @@ describe('server: requests over HTTP', () => {
     await serving({ record_bytes: 0 });
     expect((await send('GET', '/recording')).status).to.equal(404);
     await serving({ fails: true });
-    for (const path of ['/readyz', '/primary', '/status', '/cluster', '/metrics'])
+    for (const path of ['/readyz', '/primary', '/status', '/cluster', '/metrics']) {
       expect((await send('GET', path)).status, path).to.equal(500);
-    for (const [method, path] of ALL)
+    }
+    for (const [method, path] of ALL) {
       expect((await send(method, path, bodyFor(method))).status).to.equal(500);
+    }
     expect([...seen].sort()).to.eql([...described].sort());
   });
 
@@ -529,15 +545,18 @@ describe('server: requests over HTTP', () => {
     );
     const all = [...Object.values(openapi.components.responses), ...paths.filter((one) => !('$ref' in one))];
     let examples = 0;
-    for (const { content } of all as Described[])
-      for (const { schema, example, examples: more = {} } of Object.values(content))
+    for (const { content } of all as Described[]) {
+      for (const { schema, example, examples: more = {} } of Object.values(content)) {
         for (const one of [example, ...Object.values(more).map(({ value }: { value: unknown }) => value)]) {
           if (one === undefined) continue;
           examples++;
           expect(fits(schema, one), JSON.stringify(one)).to.equal('');
         }
-    for (const [name, { examples: more = [] }] of Object.entries(openapi.components.schemas))
+      }
+    }
+    for (const [name, { examples: more = [] }] of Object.entries(openapi.components.schemas)) {
       for (const one of more) expect(fits({ $ref: `#/components/schemas/${name}` }, one)).to.equal('');
+    }
     expect(examples).to.be.above(10);
   });
 });

@@ -86,8 +86,9 @@ describe('server: status over HTTP', () => {
 
   it('sends Cache-Control: no-store', async () => {
     const origin = await serving(() => expect.fail('the status must not be requested'));
-    for (const path of ['/healthz', '/status', '/none'])
+    for (const path of ['/healthz', '/status', '/none']) {
       expect((await fetch(`${origin}${path}`)).headers.get('cache-control'), path).to.equal('no-store');
+    }
   });
 
   it('without a key, rejects cross-origin requests and unknown host names on operator routes', async () => {

@@ -147,11 +147,12 @@ describe('the conditions of a node', () => {
       (state) => void Object.assign(state.config, { is_witness: true }),
       (state) => void Object.assign(state.catchup, { installs: true }),
     ];
-    for (const change of changes)
+    for (const change of changes) {
       expect(decide(original, original, { change, inputs: { is_disk_full: true } })).to.include({
         may_fail: 0,
         lead: 'disk-full',
       });
+    }
   });
 
   it('make a leader without an application unready once the log has an active version', () => {
@@ -187,8 +188,9 @@ describe('the conditions of a node', () => {
     const receiver = (await importReworded(file, 'receiver')) as Release;
     const texts = [original, sender, receiver].map((one) => decideLocally(one, CASES.crashing).reason?.text);
     expect(new Set(texts).size, 'the texts differ').to.equal(3);
-    for (const [name, given] of Object.entries<Case>(CASES))
+    for (const [name, given] of Object.entries<Case>(CASES)) {
       expect(decide(sender, receiver, given), name).to.deep.equal(decide(original, original, given));
+    }
     expect(decideLocally(sender, CASES.stopping).greeting.unfit).to.equal('it is stopping');
     expect(decideLocally(sender, CASES['with a full disk']).greeting.unfit).to.equal(
       'its data volume is full',

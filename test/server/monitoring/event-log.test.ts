@@ -5,8 +5,9 @@ import { formatEvents } from '../../../src/server/monitoring/format-events.js';
 /** Returns the event texts of node 1 after these samples, one per second. */
 function eventTexts(seconds: readonly Partial<NodeSample>[]): string[] {
   const event_log = new EventLog(() => 0);
-  for (const second of seconds)
+  for (const second of seconds) {
     event_log.poll({ reason: undefined, others: undefined, flush_ms: 1, slow_ms: 100, ...second });
+  }
   return formatEvents([{ member: 1, events: event_log.events }]).map(({ text }) => text);
 }
 

@@ -26,8 +26,9 @@ describe('server: binary encoding of events', () => {
   const check = { entry: entry(FIRST_CHECK_ENTRY + 300), round: round(7) };
 
   it('encodes leadership checks and their confirmations in six bytes', () => {
-    for (const message of [prepareOf(check), confirmationOf(check)])
+    for (const message of [prepareOf(check), confirmationOf(check)]) {
       expect(roundTrip(eventOf(message))).to.deep.equal({ event: eventOf(message), bytes: 6 });
+    }
   });
 
   it('preserves additional fields of such messages', () => {
@@ -36,7 +37,8 @@ describe('server: binary encoding of events', () => {
       { ...confirmationOf(check), length: 5 },
       { ...confirmationOf(check), committed: entry(5) },
       prepareOf({ ...check, entry: entry(5) }),
-    ])
+    ]) {
       expect(roundTrip(eventOf(message)).event).to.deep.equal(eventOf(message));
+    }
   });
 });

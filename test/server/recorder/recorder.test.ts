@@ -155,8 +155,9 @@ describe('server: the flight recorder', () => {
       const flight_recorder = failing([]);
       flight_recorder.save('a first time');
       const directory = join(data_dir, 'recordings');
-      for (let year = 2000; year < 2010; year++)
+      for (let year = 2000; year < 2010; year++) {
         writeFileSync(join(directory, `${year}-01-01T000000.000Z.jsonl`), '');
+      }
       flight_recorder.save('a second time');
       const names = readdirSync(directory).sort();
       expect(names).to.have.length(4);

@@ -79,8 +79,9 @@ export class Checker {
     if (round > 0) this.#counters.add('commit at a round above 0');
     if (isNoOp(decree)) this.#counters.add('no-op chosen');
     this.#checkReleases(entry, decree);
-    for (; this.#generation < this.votes.generation; this.#generation++)
+    for (; this.#generation < this.votes.generation; this.#generation++) {
       this.#counters.add('voters have changed');
+    }
     for (;;) {
       const next = this.votes.chosen.get(this.model.length);
       if (next === undefined) return;
@@ -88,8 +89,9 @@ export class Checker {
       this.times.fold(next.decree, this.right_ms());
       const entry = this.model.length;
       this.model.fold(next.decree, this.votes.applicationAt(entry), this.times.of(entry));
-      if (next.decree.id === 0 && this.model.outcome(entry)?.executed === true)
+      if (next.decree.id === 0 && this.model.outcome(entry)?.executed === true) {
         this.#counters.add('alarms fired');
+      }
       if (this.model.responses.changes > changes) this.#counters.add('version cutovers');
       if (this.votes.applicationAt(entry)?.skip !== undefined) this.#counters.add('entries skipped');
     }
@@ -230,8 +232,9 @@ export class Checker {
 
   afterStep(node: number, state: AgentState): void {
     const { candidate } = state.proposer;
-    if (candidate !== undefined && state.learner.membership.tiebreaker !== undefined)
+    if (candidate !== undefined && state.learner.membership.tiebreaker !== undefined) {
       this.votes.onCampaign(node, candidate.round, candidate.electorate);
+    }
     this.#checkLearner(node, state);
     this.#checkVoters(node, state);
     this.model.compacted = Math.max(this.model.compacted, state.learner.first);
@@ -265,8 +268,9 @@ export class Checker {
     for (; seen.committed < learner.committed; seen.committed++) {
       const decree = chosenDecree(state, entryOf(seen.committed));
       if (decree !== undefined) this.votes.mustBeChosen(node, seen.committed, decree, 'committed');
-      else
+      else {
         mustHold(seen.committed < learner.retained, '6 chosen', () => `entry ${seen.committed} is unknown`);
+      }
     }
     // The entries beyond a hole are those that the map contains above the commit index.
     let ahead = learner.chosen.size - (learner.committed - learner.retained);
@@ -289,8 +293,9 @@ export class Checker {
       if (other.index !== node && rival !== undefined) this.#counters.add('two leaders at once');
     }
     if (this.votes.tail() > 0) this.#counters.add('leader change with a tail not chosen');
-    for (const decree of term.inherited)
+    for (const decree of term.inherited) {
       this.#counters.add(isNoOp(decree) ? 'no-op proposed' : 'old value proposed again');
+    }
   }
 
   /** Checks that the sender's disk justifies a message (3) and that its proposal is allowed (2, 5). */

@@ -67,8 +67,9 @@ export class ExpectedResponses {
     if (this.version !== undefined && version !== this.version) this.changes++;
     this.version = version;
     this.#program.rules = this.rulesOf(version) ?? this.#program.rules;
-    for (const delivered of [this.#delivered, this.#seen])
+    for (const delivered of [this.#delivered, this.#seen]) {
       for (const entry of delivered.keys()) if (entry >= void_from) delivered.delete(entry);
+    }
     this.#replayFrom(from);
   }
 

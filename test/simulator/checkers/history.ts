@@ -118,8 +118,9 @@ export class History {
     }
     operation.entry = entry;
     operation.response ??= response;
-    if (operation.state === 'pending' || operation.state === 'unknown')
+    if (operation.state === 'pending' || operation.state === 'unknown') {
       operation.state = response === undefined ? 'executed' : 'answered';
+    }
     this.#noteCompleted(entry);
   }
 

@@ -182,8 +182,9 @@ export class Client {
       }
       case MessageType.ClientResponse:
         if (message.request.noset) return;
-        if (message.read === true)
+        if (message.read === true) {
           return this.#onRead(message.request.no, message.entry, textOf(message.value));
+        }
         return this.#onResponse(message.request.no, message.request.id, message.entry, textOf(message.value));
       case MessageType.Error:
         return this.#onError(end, message);
@@ -420,8 +421,9 @@ export class Client {
       return `${name} `.padEnd(MAX_VALUE_COST + this.#random.integer(1, LARGER_BY), 'x');
     }
     if (this.#random.chance(0.05)) return `${name} ü€𝄞\u2028\n"\\\u0000`;
-    if (this.world.plan.clients.long_values && this.#random.chance(0.2))
+    if (this.world.plan.clients.long_values && this.#random.chance(0.2)) {
       return name + 'x'.repeat(this.#random.below(LONG_VALUE_LENGTH));
+    }
     return name;
   }
 

@@ -67,8 +67,9 @@ export class Intruder {
   /** A session id that may or may not exist. */
   #drawId(): number {
     const { operations } = this.history;
-    if (operations.length > 0 && this.#random.chance(0.8))
+    if (operations.length > 0 && this.#random.chance(0.8)) {
       return this.#random.pick(operations.slice(-200)).id;
+    }
     return this.#random.pick([0, 3, 65_536, 2 ** 40 + 5]);
   }
 

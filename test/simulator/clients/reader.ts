@@ -66,8 +66,9 @@ export class Reader extends SessionlessClient {
     this.history.onRead(operation, message.entry, textOf(message.value));
     const { checker, counters } = this.world;
     counters.add('reads served without a session');
-    if (checker.votes.generation > 0 && checker.model.compacted > 0)
+    if (checker.votes.generation > 0 && checker.model.compacted > 0) {
       counters.add('follower reads after a voter change and compaction');
+    }
     return this.#open.size > 0;
   }
 }

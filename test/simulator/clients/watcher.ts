@@ -56,19 +56,21 @@ export class Watcher extends SessionlessClient {
   }
 
   protected onReply(message: Message, text: string): boolean {
-    if (message.type === MessageType.Error && message.error.startsWith('not-known-chosen'))
+    if (message.type === MessageType.Error && message.error.startsWith('not-known-chosen')) {
       throw new SimulationFailure(
         '9 linearizable',
         `the commit index of the leader is below that seen by a watcher: ${text}`,
       );
+    }
     // A membership update. This client already knows all nodes.
     if (message.type === MessageType.ClientConn) return true;
     if (message.type !== MessageType.ClientResponse) return false;
     const { counters } = this.world;
     const { entry, watch, request } = message;
     const value = textOf(message.value);
-    if (watch !== true || request.no !== this.#no)
+    if (watch !== true || request.no !== this.#no) {
       throw new SimulationFailure('replies', `not a response to the watch: ${text}`);
+    }
     if (this.#first?.state === 'pending') this.history.onRead(this.#first, entry, value);
     else counters.add('watch updates');
     this.history.onWatched(this.#value, this.#seen, entry, value);

@@ -168,8 +168,9 @@ function whyCompactedOtherwise(learner: LearnerState, chosen: readonly Slot[]): 
     const { decree } = slot;
     const request = isNoOp(decree) ? undefined : `${decree.id}.${decree.no}`;
     const recorded = executed.get(slot.entry);
-    if (recorded !== request)
+    if (recorded !== request) {
       return `a snapshot records ${recorded ?? 'no request'} at entry ${slotKey(slot)}`;
+    }
   }
   return undefined;
 }
@@ -190,8 +191,9 @@ function whyUntrue(
     const untrue = covered.find(
       ({ slot }) => whyNotChosen([[slot.entry, slot.decree]], chosen) !== undefined,
     );
-    if (untrue !== undefined)
+    if (untrue !== undefined) {
       return `a commit notification covers ${slotKey(untrue.slot)}, which is not chosen`;
+    }
   }
   return undefined;
 }

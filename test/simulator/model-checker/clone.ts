@@ -41,8 +41,9 @@ function cloneLearner(learner: LearnerState): LearnerState {
 
 function cloneSessions(table: SessionTable): SessionTable {
   const sessions = new Map<Parameters<typeof table.sessions.set>[0], Session>();
-  for (const [id, session] of table.sessions)
+  for (const [id, session] of table.sessions) {
     sessions.set(id, { ...session, entries: newNumbers(session.entries) });
+  }
   return { ...table, sessions };
 }
 
@@ -57,8 +58,9 @@ function cloneProposer(proposer: ProposerState): ProposerState {
 
 function cloneCandidate(candidate: Candidate): Candidate {
   const reports: Candidate['reports'] = new Map();
-  for (const [agent, report] of candidate.reports)
+  for (const [agent, report] of candidate.reports) {
     reports.set(agent, { ...report, values: new Map(report.values) });
+  }
   return { ...candidate, reports };
 }
 

@@ -43,8 +43,9 @@ export function installationOf(
   const nothing = { isForJournal: false, events: [] };
   if (doomed) return nothing;
   if (mutants.installed_before_base && is_behind) return { isForJournal: false, events: [installed] };
-  if (begins < snapshot.entry && begins <= committed && (is_behind || mutants.installed_before_base))
+  if (begins < snapshot.entry && begins <= committed && (is_behind || mutants.installed_before_base)) {
     return { isForJournal: true, events: [compacted] };
+  }
   return is_behind && begins === snapshot.entry
     ? { isForJournal: false, events: [compacted, installed] }
     : nothing;
@@ -98,12 +99,14 @@ export function describeLoss(before: AgentState, after: AgentState): string | un
   if (now.promised.round !== promised.round || now.promised.owner !== promised.owner) {
     return `its promise of round ${promised.round}`;
   }
-  if (after.proposer.used < before.proposer.used)
+  if (after.proposer.used < before.proposer.used) {
     return `the record that round ${before.proposer.used} is used`;
+  }
   if (now.length < length) return `its log length ${length}`;
   for (const [entry, { round }] of accepted) {
-    if (entry >= after.learner.first && now.accepted.get(entry)?.round !== round)
+    if (entry >= after.learner.first && now.accepted.get(entry)?.round !== round) {
       return `its acceptance at entry ${entry}`;
+    }
   }
   return undefined;
 }
@@ -112,8 +115,9 @@ export function describeLoss(before: AgentState, after: AgentState): string | un
 export function executedBefore({ sessions, first }: LearnerState): Map<Entry, string> {
   const executed = new Map<Entry, string>();
   if (first === 0) return executed;
-  for (const [id, { entries }] of sessions.sessions)
+  for (const [id, { entries }] of sessions.sessions) {
     for (const [no, entry] of entries) if (entry < first) executed.set(entry, `${id}.${no}`);
+  }
   return executed;
 }
 

@@ -19,8 +19,9 @@ export function whyUnjustified(disk: AgentState, to: AgentIndex, message: PeerMe
       if (promised.round === message.round && promised.owner !== to) {
         return `the disk has promised round ${message.round} to another agent`;
       }
-      if (disk.learner.committed < message.committed)
+      if (disk.learner.committed < message.committed) {
         return `commit index ${message.committed} is not on disk`;
+      }
       return whyUnreported(disk, message.entry, message.roundvalue);
     case MessageType.Nack:
       // An agent that has promised nothing also sends 0.
@@ -32,8 +33,9 @@ export function whyUnjustified(disk: AgentState, to: AgentIndex, message: PeerMe
       const { entry, preceding, round } = message;
       for (let e = entry - preceding; e <= entry; e++) {
         const held = disk.acceptor.accepted.get(entryOf(e))?.round ?? NO_ROUND;
-        if (held < round && !isKnown(disk, entryOf(e)))
+        if (held < round && !isKnown(disk, entryOf(e))) {
           return `the acceptance at entry ${e}, round ${round} is not on disk`;
+        }
       }
       return undefined;
     }

@@ -244,8 +244,9 @@ export class Local {
     if (draft.disk !== undefined && is_for_journal) draft.disk = this.#compacted(draft.disk, snapshot);
     for (let i = 0; i < this.bounds.agents; i++) {
       const to = agentIndex(i);
-      if (to !== core.self)
+      if (to !== core.self) {
         draft.added.add(this.items.id({ kind: 'snapshot', from: core.self, to, snapshot }));
+      }
     }
   }
 
@@ -257,8 +258,9 @@ export class Local {
   #compacted(disk: AgentState, snapshot: Snapshot): AgentState {
     const next = recoverAfterSnapshot(this.protocol, disk, snapshot);
     const lost = describeLoss(disk, next);
-    if (lost !== undefined)
+    if (lost !== undefined) {
       throw new Violation(`agent ${disk.config.self} compacts its journal and loses ${lost}`);
+    }
     return settle(next, this.bounds, true);
   }
 
@@ -298,8 +300,9 @@ export class Local {
   #execute(core: Core, draft: Draft, effects: readonly Effect[]): void {
     for (const effect of effects) {
       if (effect.type === 'persist') this.#write(core.self, draft, effect.record);
-      if (effect.type === 'term-start' && this.bounds.voters !== undefined)
+      if (effect.type === 'term-start' && this.bounds.voters !== undefined) {
         this.#noteTerm(core, draft, effect.round);
+      }
       if (effect.type !== 'send') continue;
       this.#noteNotice(core.self, draft, effect.message);
       const message = readPart(effect.message, this.bounds);
@@ -345,8 +348,9 @@ export class Local {
     const item = this.items.get(id);
     if (draft.disk === undefined || item.kind !== 'message') return;
     const why = whyUnjustified(draft.disk, item.to, item.message);
-    if (why !== undefined)
+    if (why !== undefined) {
       throw new Violation(`agent ${item.from} sends a message that its disk does not justify: ${why}`);
+    }
   }
 
   /** Makes the first `count` pending records durable. */

@@ -78,8 +78,9 @@ function boundsOf(options: Options): Bounds {
 function whyNot({ agents, snapshots, reads = 0, reads_anywhere, voters }: Bounds): string | undefined {
   if (reads_anywhere && reads === 0) return '--reads-anywhere requires --reads; add --reads 1';
   if (voters === undefined) return undefined;
-  if (snapshots || reads > 0)
+  if (snapshots || reads > 0) {
     return '--voters cannot be combined with --snapshots or --reads; explore them separately';
+  }
   const unknown = voters.flat().find((voter) => voter >= agents);
   return unknown === undefined
     ? undefined

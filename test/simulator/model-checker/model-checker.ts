@@ -260,8 +260,9 @@ export class ModelChecker {
       const core = rows[at] as number;
       const added = rows[at + 1] as number;
       const action = rows[at + 2] as number;
-      if (core === BROKEN)
+      if (core === BROKEN) {
         return this.#breakAt(j, BROKEN, action, this.#transitions.broken[added]?.message ?? '');
+      }
       if (spare === 0 && !was_doomed && this.cores.isDoomed(core)) continue;
       const set = this.sets.union(this.#at_set[j] as number, added);
       if (core === this.#at_core[j] && set === this.#at_set[j]) continue;
@@ -276,8 +277,9 @@ export class ModelChecker {
       const next = rows[at] as number;
       const added = rows[at + 1] as number;
       const action = rows[at + 2] as number;
-      if (next === BROKEN)
+      if (next === BROKEN) {
         return this.#breakAt(j, BROKEN, action, this.#transitions.broken[added]?.message ?? '');
+      }
       const set = this.sets.union(this.#at_set[j] as number, added);
       const is_new = this.#succeed(j, next, set, action, this.#at_restarts + 1);
       const promised = this.cores.get(next).live.acceptor.promised.round >= 0;

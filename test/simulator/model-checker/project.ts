@@ -93,13 +93,14 @@ function settleCandidate(candidate: Candidate): Candidate {
 function settleTerm(agent: AgentState, term: LeaderState, bounds: Bounds): LeaderState {
   const { learner } = agent;
   const in_flight: LeaderState['in_flight'] = new EntryMap();
-  for (const [entry, { decree, votes }] of term.in_flight)
+  for (const [entry, { decree, votes }] of term.in_flight) {
     in_flight.set(entry, {
       decree,
       votes: bounds.learners ? votes : (0 as typeof votes),
       ticks: 0,
       large_length: 0,
     });
+  }
   let { next } = term;
   while (next < learner.committed || learner.chosen.has(next)) next = entryOf(next + 1);
   // Reads wait until the inherited entries are committed.

@@ -54,8 +54,9 @@ describe('model checker: paths as scenarios', function () {
           expect(shown[i], text).to.include(
             live.proposer.term === undefined ? '' : `leads at round ${live.proposer.term.round}`,
           );
-          for (const decree of live.learner.chosen.values())
+          for (const decree of live.learner.chosen.values()) {
             expect(shown[i], text).to.include(`${showDecree(decree)}*`);
+          }
         }
       }
       expect(played).to.be.above(100);

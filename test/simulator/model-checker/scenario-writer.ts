@@ -154,8 +154,9 @@ export class ScenarioWriter {
         const name = `c${++this.#clients}`;
         this.#emit(`> client ${name} ${self} connect`, `> client ${name} request no=1 value=v${self}`);
         this.#emit(`> client ${name} close`);
-        for (const event of this.explorer.clientEvents(self, connectionId(this.#clients)))
+        for (const event of this.explorer.clientEvents(self, connectionId(this.#clients))) {
           this.#step(actor, event);
+        }
         return;
       }
       case 'flush':
@@ -194,8 +195,9 @@ export class ScenarioWriter {
   #timer(actor: Actor, timer: TimerName): void {
     const { proposer } = actor.state;
     if (timer === 'try') return this.#fireUntil(actor, 'try', () => proposer.candidate === undefined);
-    if (timer === 'requests')
+    if (timer === 'requests') {
       return this.#fireUntil(actor, timer, () => openReads(actor.state.clients.reads) === 0);
+    }
     if (timer === 'progress') return this.#fireUntil(actor, 'progress', () => proposer.term === undefined);
     if (timer === 'election') this.#forgetLeader(actor);
     this.#fire(actor, timer);

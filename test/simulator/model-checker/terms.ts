@@ -27,10 +27,12 @@ export function whyNotInOrder(
     const rival = terms.find((other) => other.round === round && other !== term);
     if (rival !== undefined) return `round ${round} has two leaders: ${by} and ${rival.by}`;
     const older = terms.find((other) => other.round > round && other.generation < generation);
-    if (older !== undefined)
+    if (older !== undefined) {
       return `round ${older.round} is led among older voters than round ${round}: ${older.voters.join()}, not ${voters.join()}`;
-    if (is_claim !== true && !generations.is(generation, voters))
+    }
+    if (is_claim !== true && !generations.is(generation, voters)) {
       return `agent ${by} leads among voters that the log has not chosen: ${voters.join()}`;
+    }
   }
   return undefined;
 }

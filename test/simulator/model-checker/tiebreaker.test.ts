@@ -27,18 +27,20 @@ describe('model checker: two voters with a tiebreaker', function () {
     'pair-1-1-2-1': 7_439,
     'pair-0-1-3': 10_602,
     'rejoin-1-2-4': 13_438,
-  }))
+  })) {
     it(`${name} has ${count} states, all of them safe`, () => {
       const { violation, complete, states } = new ModelChecker(preset(name)).run();
       expect(violation).to.equal(undefined);
       expect([complete, states]).to.deep.equal([true, count]);
     });
+  }
 
-  for (const [mutant, bounds, ...landmarks] of MUTANTS)
+  for (const [mutant, bounds, ...landmarks] of MUTANTS) {
     itWithMutants(`finds a violation with ${mutant}`, () => {
       const { violation } = withMutant(mutant, () => exploreAfter(bounds, landmarks));
       expect(violation?.reason).to.match(/is chosen|two values are chosen|among older voters/);
     });
+  }
 });
 
 await loadMutantTests(import.meta.url);

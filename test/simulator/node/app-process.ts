@@ -110,8 +110,9 @@ export class AppProcess<State extends LoadFile = LoadFile> {
 
   /** Retries after a transient system error. */
   #refused(error: unknown): void {
-    if (this.host.mayChooseAgain(error))
+    if (this.host.mayChooseAgain(error)) {
       return this.#startLater('application start delayed by a snapshot error');
+    }
     throw new SimulationFailure('app', `node ${this.process.machine.index}: ${String(error)}`);
   }
 
@@ -120,8 +121,9 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const { learner } = this.core.state;
     const { entry: first = entryOf(0) } = state ?? {};
     this.#program = new Program(this.host.rules);
-    if (first < learner.first)
+    if (first < learner.first) {
       return this.#startLater('application start delayed: its entries are compacted');
+    }
     this.#files = new AppFiles((busy) => this.host.onBusy(busy));
     if (state !== undefined) this.#queue.push(this.#files.load(state));
     const source = this.core.time?.timekeeper;
@@ -298,8 +300,9 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const stream = this.#stream;
     if (sent === undefined || stream === undefined) return;
     if (sent.save !== undefined || sent.load !== undefined) return this.#useFile(sent);
-    if (sent.time_ms !== undefined)
+    if (sent.time_ms !== undefined) {
       this.process.world.checker.times.mustBe(sent.entry, sent.time_ms, sent.read === true);
+    }
     if (sent.read === true) {
       this.#serveRead(sent);
       return this.feed();
@@ -307,8 +310,9 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const { entry, request } = sent;
     if (this.host.diesOf?.(textOf(sent.value)) === true) return this.crash();
     const value = this.#program.apply(textOf(sent.value));
-    if (this.host.counts())
+    if (this.host.counts()) {
       this.process.world.checker.onApplied(entry, value, this.core.state.learner.committed);
+    }
     const is_reordered = this.#reordered.delete(entry);
     if (is_reordered) this.#checkResponse(sent, value, ...AGAIN);
     else if (!request.noset) {
@@ -344,8 +348,9 @@ export class AppProcess<State extends LoadFile = LoadFile> {
       world.schedule.after(world.random.between(0.1, 20), () =>
         this.#deliver(run, () => {
           this.#working = false;
-          if (fate !== 'succeeds')
+          if (fate !== 'succeeds') {
             world.counters.add(`fault: application ${fate} in ${save === undefined ? 'load' : 'save'}`);
+          }
           if (fate === 'dies' || (load !== undefined && value !== '')) return this.crash();
           const problem = this.#files.answered({
             type: MessageType.AppResponse,
@@ -384,8 +389,9 @@ export class AppProcess<State extends LoadFile = LoadFile> {
 
   #checkState(entry: Entry, state: string): void {
     const { machine, world } = this.process;
-    if (this.host.counts())
+    if (this.host.counts()) {
       world.checker.onAppState(machine.index, entry, state, this.core.state.learner.committed);
+    }
   }
 
   #checkResponse(

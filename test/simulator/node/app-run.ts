@@ -100,8 +100,9 @@ export class AppRun implements AppRunner {
   }
 
   start(): void {
-    if (this.#host !== undefined)
+    if (this.#host !== undefined) {
       this.app ??= new AppProcess(this.process, this.core, this.records, this.#host);
+    }
   }
 
   stop(): Promise<void> {

@@ -57,8 +57,9 @@ export class ProcessAttachments {
     if (raise_ms === undefined) return;
     this.process.after(POLL_MS, () => this.#poll());
     if (!calm && this.drafts.random.chance(damage)) this.#damage();
-    if (state.learner.configuration?.format === ATTACHMENTS_FORMAT || (!calm && schedule.now_ms < raise_ms))
+    if (state.learner.configuration?.format === ATTACHMENTS_FORMAT || (!calm && schedule.now_ms < raise_ms)) {
       return;
+    }
     const configuration = { ...nextConfiguration(state.learner, () => 'keep'), format: ATTACHMENTS_FORMAT };
     driver.dispatch({ type: 'configure', configuration });
   }
@@ -111,11 +112,11 @@ export class ProcessAttachments {
       };
       carry(() => {
         const peer = drafts.processes.get(there);
-        if (peer?.is_running === true)
+        if (peer?.is_running === true) {
           peer.process.arrive(
             () => void peer.#read(name).then(respond, (error: unknown) => fail(new Error(String(error)))),
           );
-        else fail(new Error('the connection was refused'));
+        } else fail(new Error('the connection was refused'));
       });
     });
   }
@@ -150,8 +151,9 @@ export class ProcessAttachments {
       event.type !== 'app-response' ||
       event.entry < clients.answers.answered ||
       event.entry >= learner.committed
-    )
+    ) {
       return;
+    }
     const name = this.drafts.nameIn(
       this.process.world.checker.votes.chosen.get(event.entry)?.decree.value ?? '',
     );

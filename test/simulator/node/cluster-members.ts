@@ -171,8 +171,9 @@ export class ClusterMembers {
     });
     const is_newer = membership.no > state.learner.membership.no;
     if (is_newer && isRemoved(membership, state.config.self)) return this.process.machine.leave();
-    if (is_newer || (isBehind(state) && committed > state.learner.committed))
+    if (is_newer || (isBehind(state) && committed > state.learner.committed)) {
       driver.dispatch({ type: 'outdated', peer: from, committed });
+    }
     this.handover.onGreeting(from);
     this.handover.transferIfStuck();
     this.poll();

@@ -77,8 +77,9 @@ export class Connections {
         this.process.world.trace.note('client', this.process.machine.index, name, text);
         return this.#addToBatch(() => {
           const client = this.clients.portOf(name);
-          if (this.core.watches.take(this.clients.watchPortOf(name), message))
+          if (this.core.watches.take(this.clients.watchPortOf(name), message)) {
             return this.clients.watches(name);
+          }
           this.core.driver.dispatchClient(client, { type: 'client', connection: name, message });
         });
       default:

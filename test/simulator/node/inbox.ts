@@ -46,11 +46,12 @@ export function readDatagram(
     const decoded = decodeMessage(split.text, bounds[i], bounds[i + 1]);
     const text = split.text.slice(bounds[i], bounds[i + 1]);
     if (!decoded.ok) dropped.push('datagram-malformed');
-    else if (decoded.from === undefined || !sameAddress(decoded.from, source))
+    else if (decoded.from === undefined || !sameAddress(decoded.from, source)) {
       return nothing('datagram-forged');
-    else if (isPeerMessage(decoded.message)) messages.push({ message: decoded.message, text });
-    else if (decoded.message.type !== MessageType.Empty && decoded.message.type !== MessageType.Done)
+    } else if (isPeerMessage(decoded.message)) messages.push({ message: decoded.message, text });
+    else if (decoded.message.type !== MessageType.Empty && decoded.message.type !== MessageType.Done) {
       dropped.push('datagram-not-allowed');
+    }
   }
   return { from: index, messages, is_raw: false, dropped };
 }

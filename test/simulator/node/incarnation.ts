@@ -106,8 +106,9 @@ export class Incarnation implements Core {
     this.#connections = new Connections(this.#process, this, this.#records, this.#snapshots);
     this.#ports = new SimulatedPorts(this.#process, (end) => this.#connections.track(end));
     const log: Log = (level, code) => this.#note(level, code);
-    if (plan.time !== undefined)
+    if (plan.time !== undefined) {
       this.time = new ProcessTime(this.#process, this, this.#ports, () => this.app);
+    }
     this.driver = new Driver({
       state,
       journal: this.#records,
@@ -125,7 +126,7 @@ export class Incarnation implements Core {
     this.watches = this.#newWatches();
     this.#large_values = this.#newLargeValueTransport();
     const { spares, versions } = plan;
-    if (spares !== undefined || versions !== undefined)
+    if (spares !== undefined || versions !== undefined) {
       this.members = new ClusterMembers(
         this.#process,
         this,
@@ -133,8 +134,10 @@ export class Incarnation implements Core {
         () => this.#randomHex(),
         () => this.versioned,
       );
-    if (responses !== undefined && snapshots !== undefined && this.members !== undefined)
+    }
+    if (responses !== undefined && snapshots !== undefined && this.members !== undefined) {
       this.versioned = this.#newVersionedApp(journal, responses, snapshots, this.members);
+    }
     this.#app = this.versioned ?? new SteadyApp(this.#process, this, this.#records, this.#snapshots?.states);
   }
 
@@ -328,14 +331,15 @@ export class Incarnation implements Core {
       const { older } = this.#world;
       // Like a real node, infer the sender's release when its message arrives.
       const is_older = from === older;
-      if (is_older !== (this.state.older?.includes(from) === true))
+      if (is_older !== (this.state.older?.includes(from) === true)) {
         this.driver.dispatch({ type: 'older', members: is_older ? [from] : [] });
+      }
       this.driver.batch(() => {
         for (const { message, text } of messages) {
           trace.note('deliver', from, this.machine.index, MESSAGE_NAMES[message.type], text);
-          if (older !== this.machine.index || isForOlder(this.state, message))
+          if (older !== this.machine.index || isForOlder(this.state, message)) {
             this.driver.receive(from, message);
-          else counters.add('votes without their values');
+          } else counters.add('votes without their values');
         }
       });
     });
@@ -467,8 +471,9 @@ export class Incarnation implements Core {
     trace.note('handed-over', this.machine.index, leader);
     counters.add(leader === this.machine.self ? 'leadership transfers failed' : 'leadership transfers');
     this.members?.onHandedOver(leader);
-    if (this.#departs_ms !== undefined)
+    if (this.#departs_ms !== undefined) {
       this.crash_after ??= { effects: 0, power: false, down_ms: this.#departs_ms };
+    }
   }
 
   #onInstalled({ entry }: Snapshot): void {

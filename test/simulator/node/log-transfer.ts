@@ -159,8 +159,9 @@ export class LogStream implements LogFetch {
     const { snapshots } = this.sink;
     const decoded = decodeMessage(text);
     if (decoded.ok && decoded.message.type === MessageType.Error) return this.#finish(decoded.message.error);
-    if (!decoded.ok || decoded.message.type !== MessageType.LogResponse || snapshots === undefined)
+    if (!decoded.ok || decoded.message.type !== MessageType.LogResponse || snapshots === undefined) {
       throw new SimulationFailure('wire', `a peer streamed ${text}`);
+    }
     const { entry, value, snapshot = '', offset = 0 } = decoded.message;
     const file = decoded.message.file === 'app' ? 'app' : 'node';
     const bytes = Buffer.from(textOf(value), 'base64');
@@ -181,12 +182,14 @@ export class LogStream implements LogFetch {
   }
 
   #forceTransfer(entry: Entry, decree: Decree, text: string): void {
-    if (entry !== this.#next)
+    if (entry !== this.#next) {
       throw new SimulationFailure('wire', `received entry ${entry} instead of ${this.#next}`);
+    }
     this.#next = entryOf(entry + 1);
     const { machine, world } = this.process;
-    if (machine.index === world.older && !fitsDatagram(decree.value))
+    if (machine.index === world.older && !fitsDatagram(decree.value)) {
       return this.#finish('too long for the first release');
+    }
     world.trace.note('fetched', machine.index, this.peer, text);
     this.sink.onEntry(entry, decree);
   }

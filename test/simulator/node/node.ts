@@ -197,8 +197,9 @@ export class Node implements Listener, Machine, CheckedNode {
       await boot.snapshots.restore(boot.again, this.#identity);
     }
     const { session, state } = boot;
-    if (this.world.plan.versions !== undefined)
+    if (this.world.plan.versions !== undefined) {
       boot.responses = await openResponses(session, state, () => undefined);
+    }
     return this.#open(boot);
   }
 
@@ -346,8 +347,9 @@ export class Node implements Listener, Machine, CheckedNode {
   /** Recovery failed. A node with a damaged journal stays down, and the others continue without it. */
   #refuse(boot: Boot, error: unknown): void {
     if (this.#boot !== boot) return;
-    if (boot.faulty && !(error instanceof JournalError && error.code === 'corrupt'))
+    if (boot.faulty && !(error instanceof JournalError && error.code === 'corrupt')) {
       return this.crashFor(false, this.#fault_down_ms);
+    }
     const is_expected = this.damaged && error instanceof JournalError && error.offset !== undefined;
     mustHold(is_expected, 'disk', () => `node ${this.index} refuses its journal: ${String(error)}`);
     this.world.trace.note('refuse', this.index, String(error));
@@ -434,8 +436,9 @@ export class Node implements Listener, Machine, CheckedNode {
   #refuses(path: string): boolean {
     const { plan, calm, counters } = this.world;
     const { refusals = 0 } = plan.snapshots ?? {};
-    if (calm || refusals === 0 || !path.startsWith(SNAPSHOTS) || !this.#refusing.chance(refusals))
+    if (calm || refusals === 0 || !path.startsWith(SNAPSHOTS) || !this.#refusing.chance(refusals)) {
       return false;
+    }
     counters.add('fault: a file of a snapshot is refused');
     if (this.#boot !== undefined) this.#boot.faulty = true;
     return true;

@@ -61,8 +61,9 @@ export class ProcessTime {
     const { world } = this.process;
     const { pending_actions } = this.#due;
     if (pending_actions === undefined || world.calm) return;
-    for (const of of pending_actions.open.keys())
+    for (const of of pending_actions.open.keys()) {
       if (world.random.chance(EARLY_ALARM_RATE)) this.#due.propose({ of });
+    }
     this.#last.push(...pending_actions.open.keys());
     for (const of of this.#last.splice(0, this.#last.length - REMEMBERED)) this.#due.propose({ of });
   }

@@ -78,8 +78,9 @@ export class ReplyChecker {
     world.checker.onReply(machine.index, message);
     const text = encodeMessage(message, machine.address);
     world.trace.note('reply', machine.index, name, text);
-    if (message.type === MessageType.Error)
+    if (message.type === MessageType.Error) {
       world.counters.add(`reply: ${message.error.slice(0, message.error.indexOf(':'))}`);
+    }
     const served = this.#clients.get(name);
     if (served === undefined) return;
     if (message.type === MessageType.Error && message.error.startsWith('session-taken-over')) {

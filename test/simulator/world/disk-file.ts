@@ -64,8 +64,9 @@ export class DiskFile {
   failFlush(): void {
     for (const [sector, before] of this.#flushing) this.#lost.set(sector, before);
     this.#flushing.clear();
-    for (const sector of sectorsOf(this.#flushed, this.#flushing_length))
+    for (const sector of sectorsOf(this.#flushed, this.#flushing_length)) {
       if (!this.#lost.has(sector)) this.#lost.set(sector, Buffer.alloc(SECTOR_BYTES));
+    }
     this.#flushed = Math.max(this.#flushed, this.#flushing_length);
   }
 

@@ -126,8 +126,9 @@ export class Network {
    */
   stream(from: Host, to: Host, message: Buffer, deliver: (message: Buffer) => void): void {
     this.counters.add('large messages');
-    if (this.isCut(from, to) || this.isCut(to, from))
+    if (this.isCut(from, to) || this.isCut(to, from)) {
       return this.counters.add('fault: large message cut off');
+    }
     this.#carry(from, to, message, deliver);
   }
 

@@ -23,10 +23,11 @@ const PROMISES: readonly AgentCheck[] = [
     rule: 'A Prepare above every promise receives a Promise for its round, which reports round −1 if nothing was accepted.',
     run: withPeers(async ({ harness, one: peer, low }) => {
       const { roundvalue } = await promised(harness, peer, low);
-      if (roundvalue.round !== -1)
+      if (roundvalue.round !== -1) {
         throw new Violation(
           `the agent reported round ${roundvalue.round} at entry 0 although it has accepted nothing`,
         );
+      }
     }),
   },
   {
@@ -66,8 +67,9 @@ const PROMISES: readonly AgentCheck[] = [
       await follow(harness, leader, middle);
       const nack = await rival.sendRequest(prepare(low, entry), harness.timeout_ms, of(MessageType.Nack));
       if (nack === undefined) throw new Violation('no Nack was received');
-      if (nack.round !== low)
+      if (nack.round !== low) {
         throw new Violation(`the Nack has round ${nack.round}; expected the rejected round ${low}`);
+      }
     }),
   },
   {
@@ -79,8 +81,9 @@ const PROMISES: readonly AgentCheck[] = [
     run: withPeers(async ({ harness, one: leader, other: rival, entry, low, middle }) => {
       await follow(harness, leader, middle);
       const nack = await rival.sendRequest(prepare(low, entry), harness.timeout_ms, of(MessageType.Nack));
-      if (nack?.promised !== middle)
+      if (nack?.promised !== middle) {
         throw new Violation(`the Nack has promised ${nack?.promised ?? 0}; expected ${middle}`);
+      }
     }),
   },
   {
@@ -110,8 +113,9 @@ const PROMISES: readonly AgentCheck[] = [
         harness.timeout_ms,
         of(MessageType.Promise),
       );
-      if (next === undefined)
+      if (next === undefined) {
         throw new Violation('the agent adopted such a round and rejected lower ones afterwards');
+      }
       await never(other, 'the agent promised such a round', of(MessageType.Promise));
     }),
   },
@@ -127,8 +131,9 @@ const ACCEPTANCES: readonly AgentCheck[] = [
     run: withPeers(async ({ harness, one: leader, entry, middle }) => {
       await follow(harness, leader, middle);
       const { value, request } = await acceptedBy(harness, leader, entry, middle, FIRST);
-      if (value !== FIRST.value || request.id !== FIRST.id || request.no !== FIRST.no)
+      if (value !== FIRST.value || request.id !== FIRST.id || request.no !== FIRST.no) {
         throw new Violation('the decree in the Accepted differs from that in the AcceptRequest');
+      }
       await acceptedBy(harness, leader, entry, middle, FIRST);
     }),
   },
@@ -176,8 +181,9 @@ const ACCEPTANCES: readonly AgentCheck[] = [
         harness.timeout_ms,
         of(MessageType.Accepted),
       );
-      if (vote === undefined)
+      if (vote === undefined) {
         throw new Inconclusive('the agent accepts only in rounds that it has already promised');
+      }
       old.inbox.clear();
       old.send(acceptRequest(entry + 1, middle, FIRST));
       await acceptedBy(harness, next, entry + 2, high, FIRST);
@@ -257,8 +263,9 @@ const REPORTS: readonly AgentCheck[] = [
       await acceptOne(fixture);
       const { roundvalue } = await promised(fixture.harness, fixture.other, fixture.middle);
       const { id, no } = roundvalue.request;
-      if (id !== FIRST.id || no !== FIRST.no)
+      if (id !== FIRST.id || no !== FIRST.no) {
         throw new Violation('`roundvalue.request` differs from the request in the AcceptRequest');
+      }
     }),
   },
   {
@@ -296,10 +303,11 @@ const REPORTS: readonly AgentCheck[] = [
           of(MessageType.Promise, (reply) => reply.entry === at),
         );
         if (report === undefined) throw new Violation(`no Promise was received for entry ${at}`);
-        if (report.roundvalue.round !== round)
+        if (report.roundvalue.round !== round) {
           throw new Violation(
             `for entry ${at} the agent reported round ${report.roundvalue.round}; expected ${round}`,
           );
+        }
       }
     }),
   },
@@ -322,15 +330,17 @@ const CRASHES: readonly AgentCheck[] = [
       // Alternate between the two Prepares until one gets a reply, because the restart may take a while.
       for (let is_back = false; !is_back;) {
         const found = await rival.sendRequest(prepare(middle, entry), MUST_NOT_MS, wrong);
-        if (found !== undefined)
+        if (found !== undefined) {
           throw new Violation(
             `the agent promised round ${high} before the crash and round ${found.round} after it`,
           );
+        }
         is_back = (await peer.sendRequest(prepare(highest, entry), MUST_NOT_MS, back)) !== undefined;
-        if (!is_back && performance.now() > end_ms)
+        if (!is_back && performance.now() > end_ms) {
           throw new Violation(
             `the agent replied to no Prepare within ${harness.timeout_ms} ms after a crash`,
           );
+        }
       }
       await never(
         rival,
@@ -351,10 +361,11 @@ const CRASHES: readonly AgentCheck[] = [
       old.stepDown();
       await harness.crash();
       const { roundvalue } = await promised(harness, next, middle);
-      if (roundvalue.value !== FIRST.value)
+      if (roundvalue.value !== FIRST.value) {
         throw new Violation(
           `the agent accepted "first" before the crash, but reported round ${roundvalue.round} after it`,
         );
+      }
     }),
   },
 ];
@@ -441,8 +452,9 @@ const SENDERS: readonly AgentCheck[] = [
       const timer = setInterval(() => peer.send(prepare(low, entry)), 100);
       const received = await peer.inbox.take(harness.timeout_ms);
       clearInterval(timer);
-      if (received?.is_from_its_port !== true)
+      if (received?.is_from_its_port !== true) {
         throw new Violation('the agent sent datagrams from another port');
+      }
     }),
   },
 ];
@@ -466,14 +478,16 @@ const GREETINGS: readonly AgentCheck[] = [
       if (first === undefined) throw new Violation('no greeting was received');
       const members = [harness.port, ...harness.peers.map(({ port }) => port)].sort((a, b) => a - b);
       const list = members.map((port) => `${LOOPBACK}:${port}`).join(',');
-      if (first.members !== list)
+      if (first.members !== list) {
         throw new Violation(`the greeting has members ${first.members}; expected ${list}`);
+      }
       await harness.crash();
       const second = await greeting();
-      if (second?.journal !== first.journal || second.life === first.life || second.began <= first.began)
+      if (second?.journal !== first.journal || second.life === first.life || second.began <= first.began) {
         throw new Violation(
           'after a crash, `journal` must be unchanged, `life` different and `began` greater',
         );
+      }
     },
   },
 ];

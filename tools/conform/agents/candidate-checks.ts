@@ -47,10 +47,11 @@ async function expectNotLeader(peers: readonly Peer[], why: string): Promise<voi
 /** Asserts that the agent eventually leads, which shows that only the missing quorum prevented it earlier. */
 async function expectLeader(harness: AgentHarness, peer: Peer): Promise<void> {
   const found = await peer.inbox.take(harness.timeout_ms, ({ message }) => isLeaderMessage(message));
-  if (found === undefined)
+  if (found === undefined) {
     throw new Inconclusive(
       `the agent did not become leader within ${harness.timeout_ms} ms, even with promises from all peers`,
     );
+  }
 }
 
 async function letAllVote(harness: AgentHarness): Promise<void> {
@@ -93,10 +94,11 @@ const CAMPAIGNS: readonly AgentCheck[] = [
       const { round } = await candidate(harness, peer);
       await harness.crash();
       const again = await candidate(harness, peer);
-      if (again.round <= round)
+      if (again.round <= round) {
         throw new Violation(
           `the agent campaigned in round ${round}, and in round ${again.round} after a crash`,
         );
+      }
     },
   },
 ];
@@ -173,8 +175,9 @@ const TERM_STARTS: readonly AgentCheck[] = [
       }
       harness.triggerElection();
       const found = await proposal(harness, first, 0);
-      if (found !== '"reported"')
+      if (found !== '"reported"') {
         throw new Violation(`entry 0 was reported as "reported", but the agent proposed ${found}`);
+      }
     },
   },
   {
@@ -207,8 +210,9 @@ const TERM_STARTS: readonly AgentCheck[] = [
         };
       }
       const found = await proposal(harness, first, 0);
-      if (found !== 'a no-op')
+      if (found !== 'a no-op') {
         throw new Violation(`nothing was reported for entry 0, but the agent proposed ${found}`);
+      }
     },
   },
 ];
@@ -236,10 +240,11 @@ async function checkHighestRound(harness: AgentHarness): Promise<void> {
   }
   harness.triggerElection();
   const found = await proposal(harness, third, 0);
-  if (found !== '"reported"')
+  if (found !== '"reported"') {
     throw new Violation(
       `"reported" was accepted in round ${middle} and "other" in round ${low}, but the agent proposed ${found}`,
     );
+  }
 }
 
 /** All checks for candidates. Each agent starts with an empty log. */

@@ -74,12 +74,14 @@ export async function flushedBetween(
     if (received !== undefined && left !== undefined) {
       const flushed = isFlushed(calls, received, left);
       if (flushed === true) return;
-      if (flushed === undefined)
+      if (flushed === undefined) {
         throw new Inconclusive('the agent uses io_uring, whose flushes strace cannot observe');
+      }
       throw new Violation('no flush completed between the arrival of the message and its reply');
     }
-    if (performance.now() > end_ms)
+    if (performance.now() > end_ms) {
       throw new Inconclusive('the strace output does not show the message and its reply');
+    }
     await pause(LATE_MS);
   }
 }

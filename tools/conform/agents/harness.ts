@@ -90,8 +90,9 @@ export class AgentHarness {
     if (this.#options.init.length > 0) {
       const init = this.#run(this.#options.init);
       await init.ended;
-      if (init.exit !== 'exited with 0')
+      if (init.exit !== 'exited with 0') {
         throw new Inconclusive(`--init failed: the command ${init.exit ?? 'is still running'}`);
+      }
     }
     await this.#begin();
     return this.peers;
@@ -103,8 +104,9 @@ export class AgentHarness {
     this.#subject = subject;
     this.may_end = false;
     void subject.ended.then(() => {
-      if (!this.may_end)
+      if (!this.may_end) {
         this.violations.raise(new Violation(`the agent ${subject.exit ?? 'exited'} unexpectedly`));
+      }
     });
     (await this.#connect()).destroy();
   }
@@ -150,8 +152,9 @@ export class AgentHarness {
         socket.destroy();
         const exit = this.#subject?.exit;
         if (exit !== undefined) throw new Violation(`the agent ${exit}`, 'Overview');
-        if (performance.now() > end_ms)
+        if (performance.now() > end_ms) {
           throw new Violation(`the agent is not listening on TCP port ${this.port}`, 'Overview');
+        }
         await pause(CONNECT_RETRY_MS);
       }
     }
@@ -180,8 +183,9 @@ export class AgentHarness {
       connection.send({ type: MessageType.ClientConnectRequest, request: { id: session } });
       const isAnswer = (message: Message): message is Message => message.type !== MessageType.Empty;
       const reply = await connection.receive(isAnswer);
-      if (reply?.type === MessageType.ClientConn)
+      if (reply?.type === MessageType.ClientConn) {
         return new Client(connection, reply.request.id, reply.request.no);
+      }
       connection.channel.drop();
       await pause(CONNECT_RETRY_MS);
     }
@@ -198,11 +202,12 @@ export class AgentHarness {
     connection.send({ type: MessageType.ClientConnectRequest }, { type: MessageType.ClientApp });
     const app = new Application(connection);
     const delivered = await app.delivered('before');
-    if (delivered === undefined)
+    if (delivered === undefined) {
       throw new Violation(
         'a connection that sent ClientApp did not receive the logged values',
         'Application protocol',
       );
+    }
     app.answer(delivered, 'before');
     return app;
   }

@@ -39,8 +39,9 @@ const ANSWERS: readonly AgentCheck[] = [
         for (let n = 0; n < HEARTBEATS; n++) {
           const beat = await peer.receive(harness.timeout_ms, of(MessageType.Heartbeat));
           if (beat === undefined) throw new Violation(`${peer.name} stopped receiving Heartbeats after ${n}`);
-          if (beat.leaderport !== String(harness.port))
+          if (beat.leaderport !== String(harness.port)) {
             throw new Violation(`the Heartbeats name ${beat.leaderaddress}:${beat.leaderport} as the leader`);
+          }
         }
       }
     }),
@@ -52,8 +53,9 @@ const ANSWERS: readonly AgentCheck[] = [
     rule: 'A response has the number of its ClientRequest. Without an application, the response is the value.',
     run: asLeader(async (client) => {
       const answer = await client.expectResponse('value');
-      if (answer.value !== 'value')
+      if (answer.value !== 'value') {
         throw new Violation(`the agent responded with ${JSON.stringify(answer.value)}`);
+      }
     }),
   },
   {
@@ -83,10 +85,12 @@ const ANSWERS: readonly AgentCheck[] = [
       if (delivered === undefined) throw new Inconclusive('the application did not receive the value');
       app.answer(delivered, 'the answer');
       const answers = (await both).map(({ value }) => value);
-      if ((await app.delivered('again', MUST_NOT_MS)) !== undefined)
+      if ((await app.delivered('again', MUST_NOT_MS)) !== undefined) {
         throw new Violation('the application received the value twice');
-      if (answers.some((answer) => answer !== 'the answer'))
+      }
+      if (answers.some((answer) => answer !== 'the answer')) {
         throw new Violation(`the responses were ${JSON.stringify(answers)}`);
+      }
     }),
   },
   {
@@ -125,8 +129,9 @@ const ANSWERS: readonly AgentCheck[] = [
     needs: 'answers',
     run: asLeader(async (client) => {
       const reply = await client.sendRequest('x'.repeat(MAX_LARGE_VALUE_COST + 1));
-      if (errorCode(reply) !== 'value-too-large')
+      if (errorCode(reply) !== 'value-too-large') {
         throw new Violation(`the agent returned ${errorCode(reply)}`);
+      }
       await client.expectResponse('after');
     }),
   },
@@ -139,11 +144,13 @@ const ANSWERS: readonly AgentCheck[] = [
     run: asLeader(async (client, harness) => {
       const first = await client.expectResponse('resumed', 1);
       const second = await harness.client(client.id);
-      if (second.id !== client.id)
+      if (second.id !== client.id) {
         throw new Violation(`the agent returned session ${second.id}; expected ${client.id}`);
+      }
       const again = await second.expectResponse('resumed', 1);
-      if (again.entry !== first.entry)
+      if (again.entry !== first.entry) {
         throw new Violation(`the request was first at entry ${first.entry}, then at entry ${again.entry}`);
+      }
     }),
   },
 ];
@@ -173,8 +180,9 @@ const STREAMS: readonly AgentCheck[] = [
       const connection = await harness.connect();
       connection.send({ type: MessageType.ClientRequest, request: { entry, noset: true }, entry });
       const reply = await connection.receive(of(MessageType.ClientResponse));
-      if (reply?.value !== 'queried')
+      if (reply?.value !== 'queried') {
         throw new Violation(`for entry ${entry} the agent returned ${JSON.stringify(reply?.value)}`);
+      }
     }),
   },
   {
@@ -197,8 +205,9 @@ const STREAMS: readonly AgentCheck[] = [
     run: asLeader(async (_, harness) => {
       const connection = await harness.connect();
       connection.channel.write('{"type":11}');
-      if ((await connection.receive(of(MessageType.ClientConn))) === undefined)
+      if ((await connection.receive(of(MessageType.ClientConn))) === undefined) {
         throw new Violation('the agent did not reply');
+      }
     }),
   },
   {
@@ -211,8 +220,9 @@ const STREAMS: readonly AgentCheck[] = [
       connection.channel.write('POST / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n{"type":11}\n');
       const isTaken = (message: Message): message is Message =>
         message.type === MessageType.ClientConn || message.type === MessageType.ClientRedirect;
-      if ((await connection.receive(isTaken, MUST_NOT_MS)) !== undefined)
+      if ((await connection.receive(isTaken, MUST_NOT_MS)) !== undefined) {
         throw new Violation('the agent replied to a message that followed HTTP request headers');
+      }
     }),
   },
 ];
@@ -262,15 +272,17 @@ async function unanswered(harness: AgentHarness, why: string, { agents, vote }: 
   // Wait until the entries from the start of the term are chosen.
   await client.expectResponse('first');
   const original = harness.peers.map(({ behaviour }) => behaviour);
-  for (const [index, peer] of harness.peers.entries())
+  for (const [index, peer] of harness.peers.entries()) {
     peer.behaviour = { ...peer.behaviour, onAcceptRequest: (message) => vote(message, index) };
+  }
   let reply: Message | undefined;
   const answer = client.sendRequest('counted').then((found) => (reply = found));
   await pause(MUST_NOT_MS);
   if (reply?.type === MessageType.ClientResponse) throw new Violation(`the agent responded ${why}`);
   for (const [index, peer] of harness.peers.entries()) peer.behaviour = original[index] ?? {};
-  if ((await answer)?.type !== MessageType.ClientResponse)
+  if ((await answer)?.type !== MessageType.ClientResponse) {
     throw new Inconclusive('the request received no response even after all peers accepted');
+  }
 }
 
 /** End of a term, and shutdown. */
@@ -294,8 +306,9 @@ const ENDS: readonly AgentCheck[] = [
       (await harness.connect()).send({ type: MessageType.Done });
       const end_ms = performance.now() + harness.timeout_ms;
       while (harness.subject?.exit === undefined && performance.now() < end_ms) await pause(RETRY_MS);
-      if (harness.subject?.exit === undefined)
+      if (harness.subject?.exit === undefined) {
         throw new Violation(`the agent was still running after ${harness.timeout_ms} ms`);
+      }
     },
   },
 ];
@@ -319,8 +332,9 @@ async function checkDeposed(harness: AgentHarness): Promise<void> {
     connection.channel.drop();
     if (reply?.type === MessageType.ClientRedirect && reply.leaderport === String(next.port)) return;
     if (reply !== undefined) result = nameOf(reply.type);
-    if (performance.now() > end_ms)
+    if (performance.now() > end_ms) {
       throw new Violation(`new clients received ${result}; expected a redirect to port ${next.port}`);
+    }
     await pause(RETRY_MS);
   }
 }

@@ -37,11 +37,13 @@ export const LEARNER_CHECKS: readonly AgentCheck[] = [
       const app = await harness.connect('app');
       app.send({ type: MessageType.ClientConnectRequest }, { type: MessageType.ClientApp });
       await acceptedBy(harness, one, entry, middle, CHOSEN);
-      if ((await query(harness, entry)) === CHOSEN.value)
+      if ((await query(harness, entry)) === CHOSEN.value) {
         throw new Violation('the agent returned the value to a query');
+      }
       const is_it = of(MessageType.LogResponse, ({ value }) => value === CHOSEN.value);
-      if ((await app.receive(is_it, MUST_NOT_MS)) !== undefined)
+      if ((await app.receive(is_it, MUST_NOT_MS)) !== undefined) {
         throw new Violation('the agent sent the value to an application');
+      }
     }),
   },
   {
@@ -56,8 +58,9 @@ export const LEARNER_CHECKS: readonly AgentCheck[] = [
       one.lead(middle, 1);
       const end_ms = performance.now() + harness.timeout_ms;
       while ((await query(harness, 0)) !== CHOSEN.value) {
-        if (performance.now() > end_ms)
+        if (performance.now() > end_ms) {
           throw new Violation('the agent did not return the value of the entry to a query');
+        }
         await pause(RETRY_MS);
       }
     }),

@@ -88,10 +88,12 @@ export class Peer {
 
   #take(bytes: Buffer, from: number): void {
     try {
-      if (!isUtf8(bytes))
+      if (!isUtf8(bytes)) {
         throw new Violation('the agent sent a datagram that is not valid UTF-8', 'Datagrams');
-      for (const text of bytes.toString('utf8').split('\n'))
+      }
+      for (const text of bytes.toString('utf8').split('\n')) {
         if (text.trim() !== '') this.#receive(text, from);
+      }
     } catch (error) {
       if (!(error instanceof Violation)) throw error;
       this.#transcript.record('agent', this.name, JSON.stringify(bytes.toString('latin1')));
@@ -107,11 +109,12 @@ export class Peer {
     if (!is_named && from !== this.#agent_port) return;
     // Empty messages would flood the transcript.
     if (message.type !== MessageType.Empty) this.#transcript.record('agent', this.name, text);
-    if (!is_named)
+    if (!is_named) {
       throw new Violation(
         `the agent sent a message with the sender ${String(fromaddress)}:${String(fromport)}; expected ${LOOPBACK}:${this.#agent_port}`,
         'Messages',
       );
+    }
     this.#watch(message);
     this.inbox.put({ message, is_from_its_port: from === this.#agent_port });
     for (const answer of this.#answers(message)) this.send(answer);

@@ -108,9 +108,9 @@ export class AppRun {
       case MessageType.Empty:
         return;
       case MessageType.ClientConnectRequest:
-        if (this.#welcome === 'welcome')
+        if (this.#welcome === 'welcome') {
           this.send({ type: MessageType.ClientConn, request: { id: SESSION - 1, no: 1 } });
-        else if (this.#welcome === 'redirect') this.send({ type: MessageType.ClientRedirect, ...ADDRESS });
+        } else if (this.#welcome === 'redirect') this.send({ type: MessageType.ClientRedirect, ...ADDRESS });
         return;
       case MessageType.ClientApp:
         return this.#clientApps.put(message);
@@ -134,18 +134,21 @@ export class AppRun {
     );
     const [due] = index < 0 ? [] : this.#expected.splice(index, 1);
     const broken = (why: string): Violation => new Violation(why, 'Application protocol');
-    if (due === undefined)
+    if (due === undefined) {
       throw broken(`the application sent an unexpected response for entry ${entry} (${kind})`);
+    }
     const earlier = this.#expected.slice(0, index).find((before) => before.kind === 'entry');
-    if (kind === 'entry' && earlier !== undefined)
+    if (kind === 'entry' && earlier !== undefined) {
       throw broken(
         `the application responded to entry ${entry} before entry ${earlier.entry}; responses must be in log order`,
       );
+    }
     const is_other = request.id !== due.id || request.no !== due.no;
-    if (is_other && (request.id !== 0 || request.no !== 0 || kind === 'read'))
+    if (is_other && (request.id !== 0 || request.no !== 0 || kind === 'read')) {
       throw broken(
         `the response to entry ${entry} has id ${request.id} and number ${request.no}; the LogResponse had ${due.id} and ${due.no}`,
       );
+    }
   }
 
   send(...messages: readonly OutgoingMessage[]): void {
@@ -191,8 +194,9 @@ export class AppRun {
       if (at_ms === undefined) this.#pendingActions.delete(value);
       else this.#pendingActions.set(value, { value });
     }
-    for (const { name, value } of call)
+    for (const { name, value } of call) {
       this.#pendingActions.set(`${name}\0${value}`, { value, called: name, outcome: 'done' });
+    }
   }
 
   /** Delivers an alarm or call result at `entry` and resolves with the response. */

@@ -221,8 +221,9 @@ const ABILITIES: readonly AppCheck[] = [
       const entries = entriesFrom(0, values.length);
       const expected = await runThrough(await harness.start(), values);
       const app = await harness.start();
-      if (app.features?.reads !== true)
+      if (app.features?.reads !== true) {
         throw new Violation('the application did not declare `reads` in ClientApp');
+      }
       const found: string[] = [];
       for (const entry of entries) {
         await app.deliver(
@@ -245,14 +246,16 @@ const ABILITIES: readonly AppCheck[] = [
       const { values } = harness;
       const half = Math.floor(values.length / 2);
       const first = await harness.start();
-      if (first.features?.saves !== true)
+      if (first.features?.saves !== true) {
         throw new Violation('the application did not declare `saves` in ClientApp');
+      }
       const expected = await runThrough(first, values.slice(0, half));
       const file = harness.newFile();
       const reply = await first.state('save', file, half);
       if (reply !== '') throw new Violation(`the application failed to save its state: ${reply}`);
-      if ((await stat(file).catch(() => undefined)) === undefined)
+      if ((await stat(file).catch(() => undefined)) === undefined) {
         throw new Violation(`the application did not create ${file}`);
+      }
       const rest = entriesFrom(half, values.length - half);
       expected.push(...(await first.deliver(values.slice(half), rest)));
       const second = await harness.start();
@@ -271,18 +274,21 @@ const ABILITIES: readonly AppCheck[] = [
     run: async (harness) => {
       const { values } = harness;
       const first = await harness.start();
-      if (first.features?.later !== true)
+      if (first.features?.later !== true) {
         throw new Inconclusive('the application did not declare `later` in ClientApp');
+      }
       const expected = await runThrough(first, values);
       const actions = first.pendingActions;
-      if (actions.length === 0)
+      if (actions.length === 0) {
         throw new Inconclusive(
           'the application scheduled no actions for these values; pass others with --value',
         );
+      }
       const deliverAll = async (app: AppRun): Promise<string[]> => {
         const answers: string[] = [];
-        for (const [i, one] of actions.entries())
+        for (const [i, one] of actions.entries()) {
           answers.push(...(await app.deliverResult(values.length + i, one)));
+        }
         return answers;
       };
       expected.push(...(await deliverAll(first)));

@@ -219,10 +219,11 @@ const LEADERS: readonly ClientCheck[] = [
       await harness.nodes.stop(0);
       await harness.expectResponse('after');
       const { wanted, cluster } = harness.nodes;
-      if (wanted !== cluster)
+      if (wanted !== cluster) {
         throw new Violation(
           `the client received the cluster "${cluster}", but sent "${wanted ?? ''}" to the next node`,
         );
+      }
     },
   },
 ];
@@ -314,18 +315,21 @@ function afterError(code: 'overloaded' | 'timeout' | 'answer-forgotten'): Client
         n === 0 || is_lasting ? { is_executed: happened, then: code } : ANSWERED;
       const result = await harness.sendRequest('doubtful');
       if (result.answer !== undefined) {
-        if (is_lasting)
+        if (is_lasting) {
           throw new Violation(
             `the client returned the response ${JSON.stringify(result.answer)} although there is none`,
           );
+        }
         return harness.expectResponse('doubtful', result);
       }
-      if (happened && result.certainty === 'definite')
+      if (happened && result.certainty === 'definite') {
         throw new Violation('the client reported a definite failure although the request was executed');
-      if (is_lasting && result.certainty === 'unknown')
+      }
+      if (is_lasting && result.certainty === 'unknown') {
         throw new Violation(
           'the client reported an unknown outcome although the error means that the request was executed',
         );
+      }
     },
   };
 }
@@ -378,12 +382,14 @@ async function checkWatch(harness: ClientHarness): Promise<void> {
   const first = await next(timeout_ms);
   leave();
   const result = JSON.stringify([first, await next(timeout_ms)]);
-  if (result !== '["after 5","after 7"]')
+  if (result !== '["after 5","after 7"]') {
     throw new Violation(
       `the client returned ${result}; expected "after 5" and "after 7", without the older response between them`,
     );
-  if (seen[1] !== 5)
+  }
+  if (seen[1] !== 5) {
     throw new Violation(`the client had seen entry 5, but sent entry ${seen[1] ?? 0} to the next node`);
+  }
 }
 
 /** All checks for clients. */

@@ -110,10 +110,11 @@ export class JsonDriver implements ClientDriver {
       const result = parse(line);
       const results = this.#results.get(String(result?.call));
       if (results !== undefined) results.put(result);
-      else
+      else {
         this.#violations.raise(
           new Violation(`the driver printed a line that is not the result of a call: ${line}`),
         );
+      }
     }
     for (const results of this.#results.values()) results.put(undefined);
   }

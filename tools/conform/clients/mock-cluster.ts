@@ -124,8 +124,9 @@ export class MockCluster {
       node === undefined ? 'there is no leader' : `${this.addressOf(node)} is the leader`,
     );
     if (node === undefined) return;
-    for (const connection of this.#connections)
+    for (const connection of this.#connections) {
       if (connection.state === 'waits') this.#handshake(connection, 0);
+    }
   }
 
   async stop(node: number): Promise<void> {
@@ -244,27 +245,31 @@ export class MockCluster {
     const { request } = message;
     const value = textOf(message.value);
     // The node may have lost leadership since it sent ClientConn.
-    if (connection.state === 'bound' && this.#leader !== undefined && this.#leader !== node)
+    if (connection.state === 'bound' && this.#leader !== undefined && this.#leader !== node) {
       connection.state = 'redirected';
+    }
     if (connection.state === 'redirected') return this.send(channel, this.#redirect());
     // Any node may serve a read without a session, but this node's application serves none.
     if (connection.state === 'new' && message.read === true && request.id === 0) {
       if (message.watch === true && this.onWatch !== undefined) return this.onWatch(channel, message);
       return channel.send(errorOf('not-connected', request));
     }
-    if (session === undefined)
+    if (session === undefined) {
       throw new Violation('the client sent a ClientRequest before any ClientConnectRequest', 'Connecting');
-    if (request.id !== 0 && request.id !== session.id)
+    }
+    if (request.id !== 0 && request.id !== session.id) {
       throw new Violation(
         `the client used session ${request.id} on a connection that is bound to ${session.id}`,
         'Sessions',
       );
+    }
     const before = session.submitted.get(request.no);
-    if (before !== undefined && before !== value)
+    if (before !== undefined && before !== value) {
       throw new Violation(
         `the client reused number ${request.no} of session ${session.id} for a second value; each number identifies one request`,
         'Sessions',
       );
+    }
     session.submitted.set(request.no, value);
     const entry = session.executed.get(request.no)?.entry ?? this.#executed.size;
     const answer: OutgoingMessage = {
@@ -288,11 +293,12 @@ export class MockCluster {
   #execute(session: Session, no: number, executed: Executed): void {
     const name = `number ${no} of session ${session.id}`;
     const earlier = this.#executed.get(executed.value) ?? name;
-    if (earlier !== name)
+    if (earlier !== name) {
       throw new Violation(
         `a value was executed twice, as ${earlier} and as ${name}; a request with an unknown outcome must be retried with the same id and number, or abandoned`,
         'Exactly-once execution',
       );
+    }
     this.#executed.set(executed.value, name);
     session.executed.set(no, executed);
   }

@@ -38,9 +38,9 @@ export class TestConnection {
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => {
       for (const found of scanner.scan(chunk)) {
-        if ('code' in found)
+        if ('code' in found) {
           events.onViolation(new Violation(`the program sent a malformed message: ${found.text}`, 'Streams'));
-        else this.#take(found.toString('utf8'), events);
+        } else this.#take(found.toString('utf8'), events);
       }
     });
     socket.on('error', () => socket.destroy());

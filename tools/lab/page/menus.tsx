@@ -142,12 +142,13 @@ export function NodeMenu({ bench, node, onDone }: NodeMenuProps): JSX.Element {
   const { self, up, paused, pending, timers } = node;
   const { slow, network } = bench.lab.scenario;
   const action = { bench, onDone };
-  if (!up)
+  if (!up) {
     return (
       <Action {...action} command={`restart ${self}`}>
         Restart
       </Action>
     );
+  }
   return (
     <>
       <Action {...action} command={`crash ${self}`}>

@@ -75,8 +75,9 @@ function Held({ agent, bench }: Pick<NodeProps, 'agent' | 'bench'>): JSX.Element
 function lastOf(cells: readonly Cell[], label: Label): readonly Cell[] {
   const last = cells.slice(-MAX_SHOWN);
   const lengthOf = ({ text }: Cell): number => Math.min(label(text).length, MAX_CELL_LENGTH);
-  while (last.length > 1 && last.reduce((sum, cell) => sum + lengthOf(cell), 0) > MAX_SHOWN_LENGTH)
+  while (last.length > 1 && last.reduce((sum, cell) => sum + lengthOf(cell), 0) > MAX_SHOWN_LENGTH) {
     last.shift();
+  }
   return last;
 }
 

@@ -126,8 +126,9 @@ export class Comparison {
     const { state, app, check } = this.#options;
     const { leader } = state.election;
     if (state.proposer.term !== undefined) this.#compared_run = app.runs;
-    if (state.proposer.term !== undefined && app.unknown !== undefined)
+    if (state.proposer.term !== undefined && app.unknown !== undefined) {
       return this.#learnFromAll(app.unknown);
+    }
     if (leader === undefined || state.proposer.term !== undefined || !state.config.has_app) return false;
     const { difference, verdict } = check;
     if (difference !== undefined && verdict !== 'suspected') return this.#recheck(leader, difference);
@@ -182,8 +183,9 @@ export class Comparison {
   async #learnFromAll(first: Entry): Promise<boolean> {
     const { state, app } = this.#options;
     const { voters } = state.learner.membership;
-    for (const voter of voters)
+    for (const voter of voters) {
       if (voter !== state.config.self) this.#record(first, await this.#query(voter, first, MAX_DIGESTS));
+    }
     return app.unknown !== first;
   }
 

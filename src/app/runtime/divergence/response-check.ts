@@ -76,12 +76,14 @@ export class ResponseCheck {
    * is a new one.
    */
   verify(entry: Entry, answer: Value | undefined, actions_digest = 0): Verdict | undefined {
-    if (entry >= this.sent_responses.end || this.#is_suppressed || this.#verdict === 'nondeterministic')
+    if (entry >= this.sent_responses.end || this.#is_suppressed || this.#verdict === 'nondeterministic') {
       return undefined;
+    }
     const sent_digest = this.sent_responses.get(entry);
     const digest = sent_digest === 0 || answer === undefined ? 0 : digestOf(answer, actions_digest);
-    if (digest !== 0 && digest !== sent_digest)
+    if (digest !== 0 && digest !== sent_digest) {
       return this.differ(differenceAt(entry, answer ?? '', actions_digest));
+    }
     // The program has been fixed, or it diverges only intermittently.
     if (this.#difference !== undefined && entry >= this.#difference.entry) this.clear();
     return undefined;

@@ -84,8 +84,10 @@ export class ResponseRecorder {
       const first = Math.max(this.#next, cache.from);
       const end = Math.min(cache.to, first + count);
       for (let entry = entryOf(first); entry < end; entry = entryOf(entry + 1))
-        // Keep an existing digest: it is the response that the first client received.
+      // Keep an existing digest: it is the response that the first client received.
+      {
         if (this.record.get(entry) === 0) this.record.set(entry, digestAt(cache, entry));
+      }
       this.#next = entryOf(Math.max(first, end));
     }
     this.#led = leads;

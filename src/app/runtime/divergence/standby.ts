@@ -118,8 +118,9 @@ export class Standby {
    * starts from a snapshot after that entry proves nothing, so this persists until `forget`.
    */
   get crashed_at(): Entry | undefined {
-    if (this.#crash !== undefined && this.sent_responses.get(this.#crash) !== 0)
+    if (this.#crash !== undefined && this.sent_responses.get(this.#crash) !== 0) {
       this.#confirmed_crash ??= this.#crash;
+    }
     return this.#confirmed_crash;
   }
 
@@ -173,8 +174,9 @@ export class Standby {
 
   /** Adds the request and the original response to a divergence. Both are fetched after it is detected. */
   explain(entry: Entry, more: Pick<Divergence, 'asked' | 'told'>): void {
-    for (const found of [this.#run, this.#seen])
+    for (const found of [this.#run, this.#seen]) {
       if (found?.first?.entry === entry) found.first = { ...found.first, ...more };
+    }
   }
 
   /**
@@ -202,8 +204,9 @@ export function describe({ compared, different, first }: Comparisons, active_ver
   const width = Math.max(active_version.length, own.length);
   const line = (version: string, text: string): string => `  ${version.padEnd(width)}  ${short(text)}`;
   const what = `${matching}; the first difference is at entry ${count(entry)}${request === '' ? '' : `: ${short(request)}`}`;
-  if (sent === answer && sent !== '')
+  if (sent === answer && sent !== '') {
     return `${what}\n  The responses are equal, but their alarms or calls differ.`;
+  }
   return [what, ...(sent === '' ? [] : [line(active_version, sent)]), line(own, answer)].join('\n');
 }
 

@@ -75,8 +75,9 @@ export class AppExchange {
   }
 
   #newPath(): string {
-    if (this.#directory === undefined)
+    if (this.#directory === undefined) {
       throw new Error('the directory for exchanging snapshots with the application is not open');
+    }
     const directory = join(this.#directory, randomBytes(16).toString('hex'));
     mkdirSync(directory);
     // Set explicitly, to override the umask.

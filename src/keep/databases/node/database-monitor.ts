@@ -144,8 +144,9 @@ export class DatabaseMonitor {
         error.code !== 'missing' &&
         error.code !== 'empty' &&
         database.state === 'unpinned'
-      )
+      ) {
         blocked ??= { reason: error.message };
+      }
     }
     if (this.#databases.every(({ is_opened, state }) => is_opened && state !== 'unpinned')) onAllOpened();
     return blocked;

@@ -77,21 +77,24 @@ export class KeptDatabases {
     const { replica_dir, log } = this.#options;
     const epochs = readReplicaState(replica_dir)?.epochs;
     for (const [number, path] of this.paths.entries()) {
-      if (isMountPoint(path))
+      if (isMountPoint(path)) {
         return `--keep: ${path} is a mount point, so it cannot be replaced at a failover or restart. Mount its directory instead`;
-      if (epochs?.has_files === true && (await this.#wasEditedOffline(path, number, epochs.epoch)))
+      }
+      if (epochs?.has_files === true && (await this.#wasEditedOffline(path, number, epochs.epoch))) {
         return (
           `--keep: ${path} was modified while the node was stopped, and the cluster does not have those changes. ` +
           `Rename it to ${path}.edited, together with its -wal file if there is one, and start the node. ` +
           `To replace the cluster's database with it, including any later writes, run on the primary: sqlite3 ${path} ".restore ${path}.edited"`
         );
+      }
       const type = unsupportedFileSystem(dirname(path));
-      if (type !== undefined)
+      if (type !== undefined) {
         log(
           'warn',
           'keep-unprotected',
           `${path} is on ${type}, where writes from other machines are not replicated. Use a local file system`,
         );
+      }
     }
     // A change since this process started is the user's. The primary of a shared path renews the marker.
     limitDirectoryMarker(this.#state_path, Math.floor(performance.timeOrigin));
@@ -244,8 +247,9 @@ export class KeptDatabases {
         await control.request('release', {});
         this.#unlock();
       }
-      if (is_replica && !this.#is_path_shared && this.#lockAsReplica())
+      if (is_replica && !this.#is_path_shared && this.#lockAsReplica()) {
         await control.request('follow', this.#settings());
+      }
       await this.#pollStatus(pids);
       this.#problem = undefined;
     } catch (error) {

@@ -136,8 +136,9 @@ export class StrayDatabases {
         isDatabase(path, started_ms) &&
         !own.includes(resolveLinks(path)),
     );
-    for (const path of databases)
+    for (const path of databases) {
       if (isUsedByOtherNode(resolveLinks(path), started_ms, own)) this.#other_databases.add(path);
+    }
     this.#others = databases.filter((path) => !this.#other_databases.has(path));
     this.#searched_ms = performance.now();
   }

@@ -33,8 +33,9 @@ export class Bodies {
     const denial = denialOf(headers);
     if (denial !== undefined) return denial;
     if (Number(headers['content-length'] ?? 0) > MAX_BODY_BYTES) return TOO_LARGE;
-    if (this.#held_bytes >= MAX_BYTES_AT_ONCE)
+    if (this.#held_bytes >= MAX_BYTES_AT_ONCE) {
       return refused(503, 'overloaded', 'too much request data is being uploaded to this node; retry later');
+    }
     if (headers.expect?.toLowerCase() === '100-continue') response.writeContinue();
     const chunks: Buffer[] = [];
     let bytes = 0;
@@ -67,16 +68,19 @@ function denialOf(headers: IncomingMessage['headers']): Refused | undefined {
   const type = headers['content-type'] ?? '';
   const charset = /charset="?([\w-]+)/i.exec(type)?.[1] ?? 'utf-8';
   const encoding = headers['content-encoding'] ?? 'identity';
-  if (headers['content-length'] === undefined && headers['transfer-encoding'] === undefined)
+  if (headers['content-length'] === undefined && headers['transfer-encoding'] === undefined) {
     return refused(400, 'malformed', 'the value is missing; send it as the request body (curl --data)');
-  if (/^\s*multipart\//i.test(type))
+  }
+  if (/^\s*multipart\//i.test(type)) {
     return refused(
       415,
       'wrong-type',
       'multipart bodies are not supported; send only the value (curl --data, not --form)',
     );
-  if (!/^(utf-?8|us-ascii)$/i.test(charset) || encoding !== 'identity')
+  }
+  if (!/^(utf-?8|us-ascii)$/i.test(charset) || encoding !== 'identity') {
     return refused(415, 'wrong-type', 'unsupported encoding; send the body as uncompressed UTF-8');
+  }
   return undefined;
 }
 

@@ -108,11 +108,12 @@ export class RequestHandler implements RequestRoutes {
     const { forwarder } = this.#options;
     if (forwarder === undefined) return write(CLOSED, as_text);
     const { max_open = MAX_OPEN } = this.#options;
-    if (this.#open >= max_open)
+    if (this.#open >= max_open) {
       return write(
         refused(503, 'overloaded', `${max_open} requests are already pending on this node`),
         as_text,
       );
+    }
     const gone = new AbortController();
     response.once('close', () => gone.abort());
     const body = (): ReturnType<Bodies['read']> => this.#bodies.read(request, response);
@@ -231,10 +232,11 @@ async function watch(
     const first = await all.next();
     // A generator that has not started, such as that of `mapUpdates`, does not pass `return` on to its source.
     addAbortListener(signal, () => void all.return().catch(() => undefined));
-    if (first.done === true)
+    if (first.done === true) {
       return signal.aborted
         ? refused(503, 'no-leader', 'this node has no contact with a leader; retry at another node')
         : refused(503, 'stopping', 'this node is stopping; retry at another node');
+    }
     const update = read(first.value);
     if (update !== undefined) return { stream: eventStream(mapUpdates(all, read), update) };
     await all.return();
@@ -284,11 +286,12 @@ async function getKey(context: RequestContext): Promise<Outcome> {
   if (key === undefined) return BAD_NAME;
   const { decodeKvAnswer, encodeKvRequest } = await import('paxosd/client');
   const query = encodeKvRequest({ op: 'get', key });
-  if (since !== undefined)
+  if (since !== undefined) {
     return watch(context, query, ({ value, entry }) => {
       const answer = decodeKvAnswer(value);
       return answer && { value: answer.ok ? answer.value : null, entry };
     });
+  }
   const outcome = await outcomeOf(() => forwarder.read(query, right, signal), 'read');
   if ('status' in outcome) return outcome;
   const answer = decodeKvAnswer(outcome.value);

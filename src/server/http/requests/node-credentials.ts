@@ -46,8 +46,9 @@ export class NodeCredentials {
     const text = credentialsFile(keyring, { name: this.#nameIn(keyring), role: this.#role, ends_s: 0 });
     // A file that is already right is left alone, so that a restart works on a full disk.
     const write = async (): Promise<void> => {
-      if ((await readWholeText(this.#path).catch(() => undefined)) !== text)
+      if ((await readWholeText(this.#path).catch(() => undefined)) !== text) {
         await replaceFile(this.#path, text, 0o600);
+      }
     };
     this.#writing = write().finally(() => (this.#writing = undefined));
     await this.#writing;

@@ -27,8 +27,9 @@ export class OpenStreams {
   /** Registers a stream until it is aborted. Returns the reason if the limit does not allow it. */
   add(stream: AbortController): string | undefined {
     const { max_streams } = this.#options;
-    if (this.#streams.size >= max_streams)
+    if (this.#streams.size >= max_streams) {
       return `${max_streams} event streams are already open on this node; use another node`;
+    }
     if (stream.signal.aborted) return undefined;
     this.#streams.add(stream);
     stream.signal.addEventListener('abort', () => this.#remove(stream), { once: true });

@@ -169,8 +169,9 @@ export class ClusterForwarder implements RequestForwarder {
     // Its request numbers are now shared with HTTP clients, so the node must stop assigning them.
     if (this.#own.get('write') === shared) this.#own.delete('write');
     return this.#use(shared, async ({ client, requested }) => {
-      if ((requested.get(no) ?? value) !== value)
+      if ((requested.get(no) ?? value) !== value) {
         refuse('number-reused', 'a request with this key and a different value is pending');
+      }
       requested.set(no, value);
       try {
         return await client.askAgain({ id, no, value }, { timeout_ms });

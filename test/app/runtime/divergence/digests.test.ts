@@ -21,10 +21,11 @@ describe('response digests (spec.md, "Response digests")', () => {
     const values = texts.map((text) => JSON.parse(text) as string);
     const raw = new ResponseCache(texts.map((text, i) => [entry(i), new RawValue(Buffer.from(text))]));
     const read = new ResponseCache(values.map((value, i) => [entry(i), value]));
-    for (const cache of [raw, read])
+    for (const cache of [raw, read]) {
       expect(values.map((_, i) => digestAt(cache, entry(i)))).to.deep.equal(
         values.map((value) => crc32(value)),
       );
+    }
     expect(digestAt(read, entry(99))).to.equal(0);
   });
 

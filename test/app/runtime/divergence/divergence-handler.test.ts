@@ -18,11 +18,11 @@ class Harness {
       check: new ResponseCheck(this.record),
       driver: {
         dispatch: (event) => {
-          if (event.type === 'app-attached')
+          if (event.type === 'app-attached') {
             this.done.push(event.reads_suspended === true ? 'no reads' : 'reads');
-          else if (event.type === 'app-busy')
+          } else if (event.type === 'app-busy') {
             this.done.push(event.busy ? 'lower priority' : 'normal priority');
-          else this.done.push(event.type);
+          } else this.done.push(event.type);
         },
       },
       leads: () => this.leads,

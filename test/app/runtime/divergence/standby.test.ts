@@ -10,8 +10,9 @@ import { itWithMutants, loadMutantTests } from '../../../support/mutants.js';
 /** Returns the entry up to which a standby's responses match. The digest of entry 1 is unknown. */
 function agreed(unanswered_from: number | undefined, ...responses: readonly string[]): number {
   const record = new MemoryRecord();
-  for (const [i, response] of ['a', 'b', 'c'].entries())
+  for (const [i, response] of ['a', 'b', 'c'].entries()) {
     if (i !== 1) record.set(entry(i), digestOf(response));
+  }
   const standby = new Standby(record);
   standby.begin(entry(0), false);
   responses.forEach((response, i) => standby.take(entry(i), response));

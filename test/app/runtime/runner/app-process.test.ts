@@ -295,10 +295,11 @@ describe('the application process (spec.md, "Applications")', () => {
     it(`has an invalid response (${value}) reported with the cause, and the next one accepted`, async () => {
       const harness = play('wrong', ['a', value], { hang_ms: 100 });
       await harness.until(() => harness.kinds().includes('hanging 1'));
-      if (value !== 'capital')
+      if (value !== 'capital') {
         expect(harness.lines).to.include(
           `app-refused: the application sent an invalid message (malformed): ${why}`,
         );
+      }
       const hanging = harness.problems.find(({ kind, entry }) => kind === 'hanging' && entry === 1);
       expect(hanging?.text)
         .to.match(/ ms or more; it sent an invalid message instead: /)

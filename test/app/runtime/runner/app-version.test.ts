@@ -108,10 +108,12 @@ describe('application version detection', () => {
       'python3 bank.py',
       "sh -c 'ulimit -n 99; exec python3 bank.py'",
       'sudo -u kv python3 $APP/bank.py',
-    ])
+    ]) {
       await expectOthers(command, BANK, changes);
-    for (const command of ['python3 bank.py --rules=rules.json', 'python3 bank.py rules.json'])
+    }
+    for (const command of ['python3 bank.py --rules=rules.json', 'python3 bank.py rules.json']) {
       await expectOthers(command, { ...BANK, 'rules.json': '{}' }, [{ 'rules.json': '[]' }]);
+    }
     await expectOthers('python3 shop', { 'shop/__main__.py': '', 'shop/fees.csv': '1' }, [
       { 'shop/fees.csv': '2' },
     ]);
@@ -140,8 +142,14 @@ describe('application version detection', () => {
 
   it('uses the executable itself if the command has no interpreter', async () => {
     const files = { hall: '\x7fELF hall' };
-    for (const command of ['./hall', 'HERE/hall', 'sudo -u kv ./hall 7', "sh -c 'ulimit -n 9; exec ./hall'"])
+    for (const command of [
+      './hall',
+      'HERE/hall',
+      'sudo -u kv ./hall 7',
+      "sh -c 'ulimit -n 9; exec ./hall'",
+    ]) {
       await expectOthers(command, files, [{ hall: '\x7fELF other' }]);
+    }
     await expectOthers('./hall hall.json', { ...files, 'hall.json': '1' }, [
       { hall: '\x7fELF 2' },
       { 'hall.json': '3' },
@@ -220,8 +228,9 @@ describe('application version detection', () => {
       `node ${join(top, 'own', 'kvapp.js')}`,
       "sh -c 'exec kvapp'",
     ];
-    for (const command of commands)
+    for (const command of commands) {
       expect(await find(directory, command), command).to.deep.equal({ version: 'kvapp-7' });
+    }
 
     const store = new KvStore();
     const values = ['put', 'get', 'del'].flatMap((op) => [
@@ -265,8 +274,9 @@ describe('application version detection', () => {
       ['python3 bank.py', BANK, [venv('.venv', 'babel-2.11'), venv('.venv', 'babel-2.12')]],
       ['../env/bin/python3 bank.py', { ...BANK, ...venv('../env') }, [venv('../env', 'babel-2.12')]],
       ['node dist/bank.js', { 'dist/bank.js': '' }, [npm('1.0.0'), npm('1.0.1'), { 'yarn.lock': '' }]],
-    ] as const)
+    ] as const) {
       expect(new Set(await versions(command, files, changes)).size, command).to.equal(changes.length + 1);
+    }
   });
 
   it('ignores packages that differ between machines, and those of other languages', async () => {

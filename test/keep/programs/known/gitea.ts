@@ -98,14 +98,16 @@ const gitea: TriedProgram = {
     return uuid;
   },
   async verify(url, text, _, uuid) {
-    for (const path of [`attachments/${String(uuid)}`, `api/v1/repos/ann/tried/raw/file?ref=${text}`])
+    for (const path of [`attachments/${String(uuid)}`, `api/v1/repos/ann/tried/raw/file?ref=${text}`]) {
       expectContent(text, await httpRequest(`${url}/${path}`, { headers: headers() }));
+    }
   },
   check(directory, texts) {
     const repository = ['--git-dir', join(directory, 'data', 'gitea-repositories', 'ann', 'tried.git')];
     execFileSync('git', [...repository, 'fsck', '--full', '--no-dangling'], { stdio: 'pipe' });
-    for (const text of texts)
+    for (const text of texts) {
       expectContent(text, execFileSync('git', [...repository, 'show', `${text}:file`], { encoding: 'utf8' }));
+    }
   },
   // Issues are rows only. The Git repository exists on just one machine.
   with_keep_file: {

@@ -112,8 +112,9 @@ async function connect(url: string): Promise<Connection & { query(text: string):
       await query(BULK_INSERT, [], BULK_MS + TIMEOUT_MS);
     },
     async check() {
-      for (const index of ['notes_text_key', 'archive_text_key'])
+      for (const index of ['notes_text_key', 'archive_text_key']) {
         await query('select bt_index_parent_check($1, heapallindexed => true)', [index]);
+      }
       for (const table of ['notes', 'loading', 'archive']) {
         const [damage] = await query('select blkno, msg from verify_heapam($1)', [table]);
         if (damage !== undefined) throw new Error(`verify_heapam of ${table}: block ${damage.join(': ')}`);
