@@ -96,7 +96,7 @@ const MAY_IMPORT_TYPES: Readonly<Record<string, readonly string[]>> = {
   net: ['driver'],
 };
 
-/** Imports from a later subdirectory of the same module. */
+/** Imports from a later subdirectory of the same module. Every layer may have a special case in `legacy`. */
 function innerViolations(file: string, imports: readonly Import[]): string[] {
   return Object.entries(SUBDIRECTORIES).flatMap(([module, inner]) => {
     const positionOf = (path: string): number => {
@@ -107,6 +107,7 @@ function innerViolations(file: string, imports: readonly Import[]): string[] {
     if (positionOf(file) < 0) return [`${file} is in no known module`];
     return imports
       .filter(({ target }) => target.startsWith(`${module}/`) && positionOf(target) > positionOf(file))
+      .filter(({ target }) => !target.startsWith(`${module}/legacy/`))
       .map(({ target }) => `${file} imports ${target}`);
   });
 }

@@ -36,6 +36,14 @@ export function hasDirectory({ has_tree, databases }: Epochs): boolean {
   return has_tree === true && databases === undefined;
 }
 
+/**
+ * The encoding of the chunks of one epoch, which its promotion fixes.
+ *
+ * - `tree`: changes to files and their names (`store/records.ts`). Both `--keep DIR` and `--keep FILE` write these.
+ * - `changesets`: SQLite pages. They are still applied, but no longer written (`legacy/changeset.ts`).
+ */
+export type EntryFormat = 'tree' | 'changesets';
+
 export const NO_EPOCH: Epochs = {
   epoch: 0,
   node: 0,
@@ -56,8 +64,8 @@ export interface Promotion {
   readonly session: number;
   /** The number of databases (default: 1). */
   readonly files?: number;
-  /** Whether the epoch replicates a directory. Such an entry has `"format":2` instead of `files`. */
-  readonly is_directory?: true;
+  /** The default is `changesets`. For `tree`, the entry has `"format":2` instead of `files`. */
+  readonly entry_format?: EntryFormat;
 }
 
 /** A piece of a changeset. Most changesets have only one. */
@@ -124,9 +132,9 @@ const FOREIGN = JSON.stringify({
   error: 'this log belongs to a program that is kept: use another cluster for other values',
 });
 
-export function formatPromotion({ epoch, node, session, files = 1, is_directory }: Promotion): string {
+export function formatPromotion({ epoch, node, session, files = 1, entry_format }: Promotion): string {
   const databases = files === 1 ? '' : `,"files":${files}`;
-  const more = is_directory ? ',"format":2' : databases;
+  const more = entry_format === 'tree' ? ',"format":2' : databases;
   return `{"hold":${epoch},"node":${node},"session":${session}${more}}`;
 }
 
@@ -149,7 +157,7 @@ export function parsePromotion(text: string): Promotion | undefined {
     node,
     session,
     ...(files !== undefined && { files }),
-    ...(directory && { is_directory: true }),
+    ...(directory && { entry_format: 'tree' }),
   };
 }
 
@@ -199,7 +207,8 @@ export function respondToEpochCheck(epochs: Epochs, value: string): string {
  * effect. A node with a different number of databases than the log cannot be promoted.
  */
 function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
-  const { epoch, node, session, is_directory } = promotion;
+  const { epoch, node, session } = promotion;
+  const is_directory = promotion.entry_format === 'tree';
   const files = is_directory ? epochs.files : (promotion.files ?? 1);
   const is_mine = epoch === epochs.epoch && node === epochs.node && session === epochs.session;
   if (is_mine) return unchanged(epochs, counts(epochs));

@@ -408,7 +408,7 @@ function call(state: ProgramState, out: ProgramEffect[], member: Member): void {
   // Until the log has a directory, a member of an earlier release can continue with changesets.
   const format =
     (member.is_directory ?? has_tree ?? (!has_files && is_directory)) === true &&
-    ({ is_directory: true } as const);
+    ({ entry_format: 'tree' } as const);
   const epoch = state.epochs.epoch + 1;
   const files = epoch === 1 ? state.files : state.epochs.files;
   const request_id = ++state.last_request_id;

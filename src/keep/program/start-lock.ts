@@ -2,7 +2,6 @@ import { closeSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isListening } from '../proxy/dial.js';
 import { listenerOn } from './health.js';
-import type { KeptDatabases } from '../databases/node/kept-databases.js';
 import type { Program } from './supervisor.js';
 
 /** The interval between checks of the program's files and ports. */
@@ -11,9 +10,16 @@ const FREE_MS = 10;
 /** If they stay in use for longer, another node must run the program. */
 const MAX_FREE_MS = 3_000;
 
+/** The owner of a start lock: a file lock that the program's processes inherit, and hold until the last exits. */
+export interface Lockable {
+  readonly lock_path: string;
+  /** Returns a descriptor with the lock, or undefined while another process holds it. */
+  lock(): number | undefined;
+}
+
 export interface StartLockOptions {
   /** Returns the files of the current epoch: the databases or the directory. */
-  readonly files: () => Pick<KeptDatabases, 'lock' | 'lock_path'>;
+  readonly files: () => Lockable;
   readonly program: Pick<Program, 'clear'>;
   readonly run: string;
   /** The program's local ports. */

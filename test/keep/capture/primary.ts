@@ -196,7 +196,7 @@ export class Primary {
   async #promote(): Promise<void> {
     const epoch = ++this.#epoch;
     this.#chunks = 0;
-    this.#append(formatPromotion({ epoch, node: 1, session: 1, is_directory: true }));
+    this.#append(formatPromotion({ epoch, node: 1, session: 1, entry_format: 'tree' }));
     const path = join(this.#top, REPLICATED);
     const paths = { path, configured_path: path, state_path: join(this.#top, STATE), private_paths: [] };
     const settings = {

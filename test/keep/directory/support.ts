@@ -146,7 +146,7 @@ export class Pair {
   hold(): number {
     this.#no = 0;
     this.append(
-      formatPromotion({ epoch: ++this.epoch, node: this.primary.number, session: 1, is_directory: true }),
+      formatPromotion({ epoch: ++this.epoch, node: this.primary.number, session: 1, entry_format: 'tree' }),
     );
     return this.epoch;
   }
