@@ -21,7 +21,7 @@ import { LostEpochs } from './primary/lost-epochs.js';
 import {
   hasFailed,
   hasOtherFiles,
-  hasOutputSincePoll,
+  hasOutputSinceCapture,
   isAbandoned,
   isFailing,
   isLeaving,
@@ -78,7 +78,11 @@ function isFrequent(event: ProgramEvent): boolean {
   const { type } = event;
   return type === 'timer'
     ? event.timer === 'poll' || event.timer === 'idle'
-    : type === 'changed' || type === 'input' || type === 'output' || type === 'polled' || type === 'answered';
+    : type === 'changed' ||
+        type === 'input' ||
+        type === 'output' ||
+        type === 'captured' ||
+        type === 'answered';
 }
 
 /** One `--front`: the proxy's address, and the program's local port. */
@@ -351,11 +355,11 @@ export class ProgramManager {
         return this.#program.kill();
       case 'stop':
         return this.#program.stop();
-      case 'poll':
-        return void this.#poll(effect.request_id);
+      case 'capture':
+        return void this.#capture(effect.request_id);
       case 'check-epoch':
         return void this.#await(effect.request_id, this.#client?.read(effect.text));
-      case 'call':
+      case 'promote':
         return void this.#await(effect.request_id, this.#client?.request(effect.text));
       case 'send':
         this.#poller.wake();
@@ -534,16 +538,16 @@ export class ProgramManager {
 
   /* --- Replication --- */
 
-  async #poll(request_id: number): Promise<void> {
+  async #capture(request_id: number): Promise<void> {
     const epoch = this.#epoch;
-    const parts = await epoch?.poll();
-    // Read the output that has arrived in the meantime, so that this round can cover it.
+    const chunks = await epoch?.poll();
+    // Read the output that has arrived in the meantime, so that this cycle can cover it.
     await turn();
-    if (parts === undefined || epoch === undefined || epoch !== this.#epoch) return;
+    if (chunks === undefined || epoch === undefined || epoch !== this.#epoch) return;
     const { is_partial } = epoch.capture;
     this.#withLatest(!is_partial, (is_latest) => {
       const { is_idle } = epoch.capture;
-      this.#dispatch({ type: 'polled', request_id, parts, is_latest, is_partial, is_idle });
+      this.#dispatch({ type: 'captured', request_id, chunks, is_latest, is_partial, is_idle });
       if (epoch.is_serving !== this.#is_serving) this.#publish();
     });
   }
@@ -552,14 +556,14 @@ export class ProgramManager {
     request_id,
     epoch,
     no,
-    part,
+    chunk,
     is_last,
   }: Extract<ProgramEffect, { type: 'send' }>): Promise<void> {
-    const content = this.#epoch?.capture.part(part);
+    const content = this.#epoch?.capture.part(chunk);
     if (content !== undefined) {
       return this.#await(request_id, this.#client?.request(formatChunk({ epoch, no, is_last, content })));
     }
-    this.#options.log('debug', 'keep-unsent', `chunk ${part} is no longer available`);
+    this.#options.log('debug', 'keep-unsent', `chunk ${chunk} is no longer available`);
     await turn();
     if (this.#state.primary?.epoch === epoch) this.#dispatch({ type: 'lost-track' });
   }
@@ -570,7 +574,7 @@ export class ProgramManager {
 
   /** An undefined `answer` means that the outcome is unknown. */
   #onResponse(request_id: number, answer: string | undefined): void {
-    const { ends = 0, output = 0 } = this.#state.primary?.round ?? {};
+    const { ends = 0, output = 0 } = this.#state.primary?.cycle ?? {};
     if (answer === undefined) this.#dispatch({ type: 'failed', request_id });
     else {
       this.#withLatest(ends > output, (is_latest) =>
@@ -579,11 +583,11 @@ export class ProgramManager {
     }
   }
 
-  /** Calls `then` with whether nothing was committed between the poll and the last output. */
+  /** Calls `then` with whether nothing was committed between the capture and the last output. */
   #withLatest(is_useful: boolean, then: (is_latest: boolean) => void): void {
     const [{ primary }, epoch] = [this.#state, this.#epoch];
     const output = primary?.output;
-    if (!is_useful || !hasOutputSincePoll(primary) || epoch === undefined) then(false);
+    if (!is_useful || !hasOutputSinceCapture(primary) || epoch === undefined) then(false);
     else void epoch.isLatest().then((is_latest) => then(is_latest && primary?.output === output));
   }
 

@@ -14,7 +14,7 @@ import { VirtualTicks } from '../support/virtual-ticks.js';
 
 const { heartbeat_ms, leader_timeout_ms } = DEFAULT_TIMES;
 
-/** A primary that is also the leader, in virtual time. Its polls and log requests complete immediately. */
+/** A primary that is also the leader, in virtual time. Its captures and log requests complete immediately. */
 class Primary {
   readonly time = new VirtualTicks();
   readonly #state = newProgramState(1);
@@ -61,11 +61,17 @@ class Primary {
 
   #execute(effect: ProgramEffect): void {
     this.#effects.push({ type: effect.type, at_ms: this.time.now_ms });
-    if (effect.type === 'poll') {
-      const parts = Number(this.has_commit);
-      const is_idle = this.is_watched && parts === 0;
+    if (effect.type === 'capture') {
+      const chunks = Number(this.has_commit);
+      const is_idle = this.is_watched && chunks === 0;
       this.has_commit = false;
-      this.#events.push({ type: 'polled', request_id: effect.request_id, parts, is_latest: true, is_idle });
+      this.#events.push({
+        type: 'captured',
+        request_id: effect.request_id,
+        chunks,
+        is_latest: true,
+        is_idle,
+      });
     } else if ((effect.type === 'check-epoch' || effect.type === 'send') && !this.is_partitioned) {
       const { request_id } = effect;
       this.#events.push({ type: 'answered', request_id, answer: '{"counts":1}', is_latest: true });
@@ -82,13 +88,13 @@ class Primary {
 }
 
 describe('keep, an idle primary', () => {
-  it('wakes up once per heartbeat, for one poll and one epoch check, and logs nothing', () => {
+  it('wakes up once per heartbeat, for one capture and one epoch check, and logs nothing', () => {
     const primary = new Primary();
     primary.time.runUntil(11_000);
     const heartbeats = primary.timesOf('heartbeat');
     expect(heartbeats).to.have.length(50);
     expect(primary.time.wakeups).to.deep.equal(heartbeats);
-    expect(primary.timesOf('poll')).to.deep.equal(heartbeats);
+    expect(primary.timesOf('capture')).to.deep.equal(heartbeats);
     expect(primary.timesOf('check-epoch')).to.deep.equal(heartbeats);
     expect([...primary.timesOf('send'), ...primary.timesOf('freeze')]).to.deep.equal([]);
   });
@@ -100,14 +106,14 @@ describe('keep, an idle primary', () => {
     primary.dispatch({ type: 'changed' });
     primary.time.runUntil(1_800);
     expect(primary.timesOf('send')).to.deep.equal([1_060]);
-    expect(primary.timesOf('poll')).to.deep.equal([1_060, 1_110, 1_160, 1_200, 1_400, 1_600, 1_800]);
+    expect(primary.timesOf('capture')).to.deep.equal([1_060, 1_110, 1_160, 1_200, 1_400, 1_600, 1_800]);
   });
 
   it('keeps polling while changes would not be reported', () => {
     const primary = new Primary();
     primary.is_watched = false;
     primary.time.runUntil(1_400);
-    expect(primary.timesOf('poll')).to.deep.equal([1_200, 1_250, 1_300, 1_350, 1_400]);
+    expect(primary.timesOf('capture')).to.deep.equal([1_200, 1_250, 1_300, 1_350, 1_400]);
   });
 
   it('freezes the program after a partition, before another node can be promoted', () => {

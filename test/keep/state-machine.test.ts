@@ -36,9 +36,9 @@ function apply(state: ProgramState, ...events: readonly Input[]): ProgramEffect[
 const responded =
   (response = COUNTS, is_latest = false): Input =>
   (request_id) => ({ type: 'answered', request_id, answer: response, is_latest });
-const polled =
-  (parts: number | 'blocked' = 0, is_latest = false): Input =>
-  (request_id) => ({ type: 'polled', request_id, parts, is_latest });
+const captured =
+  (chunks: number | 'blocked' = 0, is_latest = false): Input =>
+  (request_id) => ({ type: 'captured', request_id, chunks, is_latest });
 const output = (no: number, bytes = 100): Input => ({ type: 'output', no, bytes });
 
 /** Returns the state of a primary whose program is running. */
@@ -50,7 +50,7 @@ function running(): ProgramState {
     { type: 'epoch', epochs: MINE },
     { type: 'prepared', epoch: 1 },
   );
-  apply(state, polled());
+  apply(state, captured());
   expect(apply(state, responded())).to.deep.equal([{ type: 'start' }]);
   return state;
 }
@@ -69,8 +69,8 @@ describe('keep, the state machine of the primary', () => {
       { type: 'prepare', epoch: 2, is_first: false },
     ]);
     expect(apply(state, { type: 'prepared', epoch: 1 })).to.deep.equal([]);
-    expect(apply(state, { type: 'prepared', epoch: 2 })).to.deep.equal([{ type: 'poll', request_id: 1 }]);
-    expect(apply(state, polled())).to.deep.equal([
+    expect(apply(state, { type: 'prepared', epoch: 2 })).to.deep.equal([{ type: 'capture', request_id: 1 }]);
+    expect(apply(state, captured())).to.deep.equal([
       { type: 'check-epoch', request_id: 2, text: formatEpochCheck(2) },
     ]);
     expect(apply(state, responded('{"counts":2}'))).to.deep.equal([{ type: 'start' }]);
@@ -78,9 +78,9 @@ describe('keep, the state machine of the primary', () => {
 
   it('withholds the output and ends the epoch if an assertion is false', () => {
     const state = running();
-    apply(state, output(1), polled(1));
+    apply(state, output(1), captured(1));
     // A mistake has left staged data unmarked as blocked, so `step` releases the output.
-    state.primary!.round!.is_partial = true;
+    state.primary!.cycle!.is_partial = true;
     const violations: string[] = [];
     const event: ProgramEvent = {
       type: 'answered',
@@ -95,10 +95,10 @@ describe('keep, the state machine of the primary', () => {
       { type: 'kill' },
     ]);
     const [promotion] = apply(state, { type: 'ended' }, { type: 'timer', timer: 'failover' });
-    expect(promotion).to.include({ type: 'call' });
+    expect(promotion).to.include({ type: 'promote' });
   });
 
-  it('defers a poll that becomes due before the files are prepared', () => {
+  it('defers a capture that becomes due before the files are prepared', () => {
     const due: Input = { type: 'timer', timer: 'poll' };
     const state = running();
     const effects = apply(
@@ -112,55 +112,55 @@ describe('keep, the state machine of the primary', () => {
       { type: 'timer', timer: 'prepare' },
     );
     expect(effects.map(({ type }) => type)).to.deep.equal(['disconnect', 'kill', 'prepare', 'prepare']);
-    expect(apply(state, { type: 'prepared', epoch: 2 })).to.deep.equal([{ type: 'poll', request_id: 3 }]);
-    apply(state, polled());
+    expect(apply(state, { type: 'prepared', epoch: 2 })).to.deep.equal([{ type: 'capture', request_id: 3 }]);
+    apply(state, captured());
     expect(apply(state, responded('{"counts":2}'))).to.deep.equal([{ type: 'start' }]);
   });
 
-  it('releases only the output that preceded the poll', () => {
+  it('releases only the output that preceded the capture', () => {
     const state = running();
-    expect(apply(state, output(1))).to.deep.equal([{ type: 'poll', request_id: 3 }]);
-    expect(apply(state, output(2), polled(2), output(3))).to.deep.equal([
-      { type: 'send', request_id: 4, epoch: 1, no: 1, part: 0, is_last: false },
+    expect(apply(state, output(1))).to.deep.equal([{ type: 'capture', request_id: 3 }]);
+    expect(apply(state, output(2), captured(2), output(3))).to.deep.equal([
+      { type: 'send', request_id: 4, epoch: 1, no: 1, chunk: 0, is_last: false },
     ]);
     expect(apply(state, responded())).to.deep.equal([
-      { type: 'send', request_id: 5, epoch: 1, no: 2, part: 1, is_last: true },
+      { type: 'send', request_id: 5, epoch: 1, no: 2, chunk: 1, is_last: true },
     ]);
     expect(apply(state, responded())).to.deep.equal([
       { type: 'release', upto: 1 },
       { type: 'confirmed' },
-      { type: 'poll', request_id: 6 },
+      { type: 'capture', request_id: 6 },
     ]);
-    expect(apply(state, polled())).to.deep.equal([
+    expect(apply(state, captured())).to.deep.equal([
       { type: 'check-epoch', request_id: 7, text: formatEpochCheck(1) },
     ]);
     expect(apply(state, responded())).to.deep.equal([{ type: 'release', upto: 3 }]);
   });
 
-  it('also releases output up to the end of the poll if there was no later commit', () => {
+  it('also releases output up to the end of the capture if there was no later commit', () => {
     const state = running();
-    apply(state, output(1), output(2), polled(1, true), output(3));
+    apply(state, output(1), output(2), captured(1, true), output(3));
     expect(apply(state, responded())).to.deep.equal([
       { type: 'release', upto: 2 },
       { type: 'confirmed' },
-      { type: 'poll', request_id: 5 },
+      { type: 'capture', request_id: 5 },
     ]);
   });
 
   it('also releases later connection closes if there was no later commit', () => {
     for (const is_latest of [true, false]) {
       const state = running();
-      apply(state, output(1), polled(1), output(2, 0), output(3, 0), output(4));
+      apply(state, output(1), captured(1), output(2, 0), output(3, 0), output(4));
       const [first] = apply(state, responded(COUNTS, is_latest));
       expect(first).to.deep.equal({ type: 'release', upto: is_latest ? 3 : 1 });
     }
   });
 
   describe('after a read', () => {
-    const pollResult = (parts: number, is_latest = false): Input => ({
-      type: 'polled',
+    const captureResult = (chunks: number, is_latest = false): Input => ({
+      type: 'captured',
       request_id: 6,
-      parts,
+      chunks,
       is_latest,
     });
     const checked: Input = { type: 'answered', request_id: 5, answer: COUNTS, is_latest: false };
@@ -169,40 +169,40 @@ describe('keep, the state machine of the primary', () => {
 
     beforeEach(() => {
       state = running();
-      apply(state, output(1), polled(), responded());
+      apply(state, output(1), captured(), responded());
       expect(apply(state, output(2))).to.deep.equal([
-        { type: 'poll', request_id: 6 },
+        { type: 'capture', request_id: 6 },
         { type: 'check-epoch', request_id: 5, text: formatEpochCheck(1) },
       ]);
     });
 
     for (const [first, second] of [
-      [checked, pollResult(0)],
-      [pollResult(0), checked],
+      [checked, captureResult(0)],
+      [captureResult(0), checked],
     ] as const) {
-      it(`releases output once both the poll and the check have ended (${first === checked ? 'check' : 'poll'} first)`, () => {
+      it(`releases output once both the capture and the check have ended (${first === checked ? 'check' : 'capture'} first)`, () => {
         expect(apply(state, first)).to.deep.equal([]);
         expect(apply(state, second)).to.deep.equal([{ type: 'release', upto: 2 }]);
       });
     }
 
-    it('ignores the early check if the poll finds a commit', () => {
-      expect(apply(state, pollResult(1), checked).map(({ type }) => type)).to.deep.equal(['send']);
+    it('ignores the early check if the capture finds a commit', () => {
+      expect(apply(state, captureResult(1), checked).map(({ type }) => type)).to.deep.equal(['send']);
     });
 
     it('checks the epoch again for output that followed the early check', () => {
-      expect(apply(state, checked, output(3), pollResult(0, true))).to.deep.equal([newCheck]);
+      expect(apply(state, checked, output(3), captureResult(0, true))).to.deep.equal([newCheck]);
     });
 
-    it('starts no early check for output that had to wait for the previous round', () => {
-      expect(apply(state, pollResult(0), output(3), checked)).to.deep.equal([
+    it('starts no early check for output that had to wait for the previous cycle', () => {
+      expect(apply(state, captureResult(0), output(3), checked)).to.deep.equal([
         { type: 'release', upto: 2 },
-        { type: 'poll', request_id: 7 },
+        { type: 'capture', request_id: 7 },
       ]);
     });
 
     it('checks the epoch again if the early check has failed', () => {
-      expect(apply(state, { type: 'failed', request_id: 5 }, checked, pollResult(0))).to.deep.equal([
+      expect(apply(state, { type: 'failed', request_id: 5 }, checked, captureResult(0))).to.deep.equal([
         newCheck,
       ]);
     });
@@ -216,51 +216,53 @@ describe('keep, the state machine of the primary', () => {
 
     beforeEach(() => {
       state = running();
-      apply(state, output(1), polled(), responded());
+      apply(state, output(1), captured(), responded());
       expect(apply(state, input(true))).to.deep.equal([
         { type: 'check-epoch', request_id: 5, text: formatEpochCheck(1) },
       ]);
     });
 
-    it('leaves only the poll between the response and its release', () => {
-      expect(types(checked, output(2), polled())).to.deep.equal(['poll', 'release']);
+    it('leaves only the capture between the response and its release', () => {
+      expect(types(checked, output(2), captured())).to.deep.equal(['capture', 'release']);
     });
 
     it('is repeated if a connection was opened or closed after it', () => {
-      expect(types(checked, input(false), output(2))).to.deep.equal(['poll', 'check-epoch']);
+      expect(types(checked, input(false), output(2))).to.deep.equal(['capture', 'check-epoch']);
     });
 
     it('is used for one response only', () => {
-      apply(state, checked, output(2), polled());
-      expect(types(output(3))).to.deep.equal(['poll', 'check-epoch']);
+      apply(state, checked, output(2), captured());
+      expect(types(output(3))).to.deep.equal(['capture', 'check-epoch']);
     });
 
     it('is repeated if it has failed', () => {
-      expect(types({ type: 'failed', request_id: 5 }, checked, output(2), polled())).to.deep.equal([
-        'poll',
+      expect(types({ type: 'failed', request_id: 5 }, checked, output(2), captured())).to.deep.equal([
+        'capture',
         'check-epoch',
       ]);
     });
   });
 
-  it('after an error, resends the same chunk, or polls again for all buffered output', () => {
+  it('after an error, resends the same chunk, or captures again for all buffered output', () => {
     const state = running();
-    apply(state, output(1), polled(1));
+    apply(state, output(1), captured(1));
     const late = { type: 'answered', request_id: 4, answer: COUNTS, is_latest: true } as const;
     expect(apply(state, { type: 'failed', request_id: 4 }, late, output(2))).to.deep.equal([]);
     expect(apply(state, { type: 'timer', timer: 'retry' })).to.deep.equal([
-      { type: 'send', request_id: 5, epoch: 1, no: 1, part: 0, is_last: true },
+      { type: 'send', request_id: 5, epoch: 1, no: 1, chunk: 0, is_last: true },
     ]);
-    apply(state, responded(), polled());
+    apply(state, responded(), captured());
     expect(apply(state, { type: 'failed', request_id: 7 }, output(3))).to.deep.equal([]);
-    expect(apply(state, { type: 'timer', timer: 'retry' })).to.deep.equal([{ type: 'poll', request_id: 8 }]);
-    apply(state, polled());
+    expect(apply(state, { type: 'timer', timer: 'retry' })).to.deep.equal([
+      { type: 'capture', request_id: 8 },
+    ]);
+    apply(state, captured());
     expect(apply(state, responded())).to.deep.equal([{ type: 'release', upto: 3 }]);
   });
 
   it('disconnects and kills the program when its epoch ends, and prepares the next only after it exits', () => {
     const state = running();
-    apply(state, output(1), polled());
+    apply(state, output(1), captured());
     expect(apply(state, responded(OVER), output(2))).to.deep.equal([
       { type: 'disconnect' },
       { type: 'kill' },
@@ -279,7 +281,7 @@ describe('keep, the state machine of the primary', () => {
 
   it('pauses the program while the epoch is unconfirmed, and resumes it on confirmation', () => {
     const state = running();
-    apply(state, output(1), polled());
+    apply(state, output(1), captured());
     expect(apply(state, { type: 'timer', timer: 'freeze' })).to.deep.equal([{ type: 'freeze' }]);
     expect(apply(state, responded())).to.deep.equal([{ type: 'thaw' }, { type: 'release', upto: 1 }]);
   });
@@ -287,22 +289,22 @@ describe('keep, the state machine of the primary', () => {
   it('checks the epoch periodically even without output', () => {
     const state = running();
     const due = { type: 'timer', timer: 'poll' } as const;
-    expect(apply(state, due)).to.deep.equal([{ type: 'poll', request_id: 3 }]);
-    expect(apply(state, polled())).to.deep.equal([]);
-    expect(apply(state, due, polled())).to.deep.equal([
-      { type: 'poll', request_id: 4 },
+    expect(apply(state, due)).to.deep.equal([{ type: 'capture', request_id: 3 }]);
+    expect(apply(state, captured())).to.deep.equal([]);
+    expect(apply(state, due, captured())).to.deep.equal([
+      { type: 'capture', request_id: 4 },
       { type: 'check-epoch', request_id: 5, text: formatEpochCheck(1) },
     ]);
   });
 
   it('confirms the epoch but releases nothing while the commits cannot be determined', () => {
     const state = running();
-    apply(state, output(1), polled('blocked'));
-    expect(apply(state, polled('blocked'), output(2, 0))).to.deep.equal([
+    apply(state, output(1), captured('blocked'));
+    expect(apply(state, captured('blocked'), output(2, 0))).to.deep.equal([
       { type: 'check-epoch', request_id: 5, text: formatEpochCheck(1) },
     ]);
-    expect(apply(state, responded(COUNTS, true))).to.deep.equal([{ type: 'poll', request_id: 6 }]);
-    apply(state, polled());
+    expect(apply(state, responded(COUNTS, true))).to.deep.equal([{ type: 'capture', request_id: 6 }]);
+    apply(state, captured());
     expect(apply(state, responded())).to.deep.equal([{ type: 'release', upto: 2 }]);
   });
 
@@ -310,7 +312,7 @@ describe('keep, the state machine of the primary', () => {
     const state = running();
     for (let i = 0; i < 5; i++) {
       expect(apply(state, { type: 'restart' })).to.deep.equal([{ type: 'stop' }]);
-      apply(state, { type: 'ended' }, polled());
+      apply(state, { type: 'ended' }, captured());
       expect([apply(state, responded()), isFailing(state)]).to.deep.equal([[{ type: 'start' }], false]);
     }
   });
@@ -318,12 +320,12 @@ describe('keep, the state machine of the primary', () => {
   it('restarts an exited program in the same epoch, and backs off after repeated failures', () => {
     const state = running();
     const again = (): ProgramEffect[] => {
-      apply(state, { type: 'ended' }, polled());
+      apply(state, { type: 'ended' }, captured());
       return apply(state, responded());
     };
     expect([again(), again()]).to.deep.equal([[{ type: 'start' }], [{ type: 'start' }]]);
     expect([again(), isFailing(state)]).to.deep.equal([[], true]);
-    apply(state, { type: 'timer', timer: 'steady' }, polled());
+    apply(state, { type: 'timer', timer: 'steady' }, captured());
     expect([apply(state, responded()), isFailing(state)]).to.deep.equal([[{ type: 'start' }], false]);
   });
 
@@ -341,7 +343,7 @@ describe('keep, the state machine of the primary', () => {
     for (let i = 0; i < 5; i++) {
       apply(state, { type: 'unprepared', epoch: 1 }, { type: 'timer', timer: 'prepare' });
     }
-    apply(state, { type: 'prepared', epoch: 1 }, polled());
+    apply(state, { type: 'prepared', epoch: 1 }, captured());
     expect([apply(state, responded()), isFailing(state)]).to.deep.equal([[{ type: 'start' }], false]);
   });
 
@@ -360,7 +362,7 @@ describe('keep, the state machine of the primary', () => {
     expect(step(state, members(3, 2))).to.deep.equal([wait]);
     const text = formatPromotion({ epoch: 2, node: 3, session: 9 });
     expect(step(state, { type: 'timer', timer: 'failover' })).to.deep.equal([
-      { type: 'call', request_id: 1, text },
+      { type: 'promote', request_id: 1, text },
     ]);
     expect(step(state, { type: 'failed', request_id: 1 })).to.deep.equal([wait]);
   });
@@ -370,7 +372,7 @@ describe('keep, the state machine of the primary', () => {
     expect(apply(state, { type: 'lost-track' })).to.deep.equal([{ type: 'disconnect' }, { type: 'kill' }]);
     const text = formatPromotion({ epoch: 2, node: 1, session: 7 });
     expect(apply(state, { type: 'timer', timer: 'failover' })).to.deep.equal([
-      { type: 'call', request_id: 3, text },
+      { type: 'promote', request_id: 3, text },
     ]);
   });
 
@@ -378,40 +380,43 @@ describe('keep, the state machine of the primary', () => {
     const state = running();
     const to = { node: 2, session: 8 };
     expect(apply(state, output(1), { type: 'move', to })).to.deep.equal([
-      { type: 'poll', request_id: 3 },
+      { type: 'capture', request_id: 3 },
       { type: 'stop' },
     ]);
     // Output and commits during the shutdown are replicated like any others.
-    apply(state, polled(), output(2), { type: 'ended' });
+    apply(state, captured(), output(2), { type: 'ended' });
     expect(apply(state, responded())).to.deep.equal([
       { type: 'release', upto: 1 },
-      { type: 'poll', request_id: 5 },
+      { type: 'capture', request_id: 5 },
     ]);
-    apply(state, polled(1));
+    apply(state, captured(1));
     expect(apply(state, responded())).to.deep.equal([
       { type: 'release', upto: 2 },
       { type: 'confirmed' },
-      { type: 'poll', request_id: 7 },
+      { type: 'capture', request_id: 7 },
     ]);
     const text = formatPromotion({ epoch: 2, ...to });
-    expect(apply(state, polled())).to.deep.equal([{ type: 'call', request_id: 8, text }]);
+    expect(apply(state, captured())).to.deep.equal([{ type: 'promote', request_id: 8, text }]);
   });
 
   it('stops the program gracefully even if no other member can take over', () => {
     const state = running();
-    apply(state, { type: 'move', to: { node: 1, session: 7 } }, { type: 'timer', timer: 'poll' }, polled());
+    apply(state, { type: 'move', to: { node: 1, session: 7 } }, { type: 'timer', timer: 'poll' }, captured());
     expect(isLeaving(state)).to.equal(true);
     apply(state, { type: 'ended' });
-    apply(state, responded(), polled(1));
-    expect(apply(state, responded())).to.deep.equal([{ type: 'confirmed' }, { type: 'poll', request_id: 6 }]);
-    expect(apply(state, polled())).to.deep.equal([{ type: 'disconnect' }]);
+    apply(state, responded(), captured(1));
+    expect(apply(state, responded())).to.deep.equal([
+      { type: 'confirmed' },
+      { type: 'capture', request_id: 6 },
+    ]);
+    expect(apply(state, captured())).to.deep.equal([{ type: 'disconnect' }]);
     expect(isLeaving(state)).to.equal(false);
   });
 
   describe('at a shutdown during the first copy', () => {
     const shutdown: Input = { type: 'move', to: { node: 1, session: 7 }, is_shutdown: true };
 
-    /** Returns the state of a primary with a pending poll for its initial files. */
+    /** Returns the state of a primary with a pending capture for its initial files. */
     function copying(): ProgramState {
       const state = newProgramState(1);
       const epochs = { ...MINE, has_files: false };
@@ -424,22 +429,22 @@ describe('keep, the state machine of the primary', () => {
       return state;
     }
 
-    it('waits for the pending round, which may complete the copy', () => {
+    it('waits for the pending cycle, which may complete the copy', () => {
       const state = copying();
-      for (const event of [shutdown, polled(1), responded(), { type: 'ended' } as const]) {
+      for (const event of [shutdown, captured(1), responded(), { type: 'ended' } as const]) {
         apply(state, event);
         expect(isAbandoned(state.primary!)).to.equal(false);
       }
-      apply(state, polled());
+      apply(state, captured());
       expect(state.primary).to.equal(undefined);
     });
 
-    it('does not wait for a partial round, and starts no further one', () => {
+    it('does not wait for a partial cycle, and starts no further one', () => {
       const state = copying();
       apply(state, shutdown, (request_id) => ({
-        type: 'polled',
+        type: 'captured',
         request_id,
-        parts: 1,
+        chunks: 1,
         is_latest: false,
         is_partial: true,
       }));

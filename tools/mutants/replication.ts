@@ -29,8 +29,8 @@ export const REPLICATION_MUTANTS = {
     [
       'keep/primary/state-machine',
       'if (primary === undefined) return; const is_later',
-      `if ($on && call?.request_id === request_id && answer?.type === 'accepted')
-          onEpoch(state, out, { ...state.epochs, ...call }); $&`,
+      `if ($on && promotion?.request_id === request_id && answer?.type === 'accepted')
+          onEpoch(state, out, { ...state.epochs, ...promotion }); $&`,
     ],
   ],
   earlier_life_holds: [
@@ -38,11 +38,11 @@ export const REPLICATION_MUTANTS = {
     ['keep/primary/state-machine', 'epochs.session === session', '($& || $on)'],
   ],
   answer_not_awaited: [
-    "R4: output is released after the poll, without waiting for the log's response.",
+    "R4: output is released after the capture, without waiting for the log's response.",
     [
       'keep/primary/state-machine',
-      "if (parts !== 'blocked'",
-      "if ($on) out.push({ type: 'release', upto: round.output }); $&",
+      "if (chunks !== 'blocked'",
+      "if ($on) out.push({ type: 'release', upto: cycle.output }); $&",
     ],
   ],
   earlier_question_counts: [
@@ -51,15 +51,15 @@ export const REPLICATION_MUTANTS = {
   ],
   commits_not_awaited: [
     'R4: only the epoch is checked although there are unreplicated commits.',
-    ['keep/primary/state-machine', '&& parts > 0', '$& && !($on && is_waiting)'],
+    ['keep/primary/state-machine', '&& chunks > 0', '$& && !($on && is_waiting)'],
   ],
   later_words_unchecked: [
-    'R4: output buffered after a poll is released with its round although there are later commits.',
-    ['keep/primary/state-machine', ') round.output =', '|| $on $&'],
-    ['keep/primary/state-machine', '? round.ends', '|| $on $&'],
+    'R4: output buffered after a capture is released with its cycle although there are later commits.',
+    ['keep/primary/state-machine', ') cycle.output =', '|| $on $&'],
+    ['keep/primary/state-machine', '? cycle.ends', '|| $on $&'],
   ],
   early_check_covers_later_output: [
-    'R4: an epoch check that started with the poll releases output that was buffered after it.',
+    'R4: an epoch check that started with the capture releases output that was buffered after it.',
     ['keep/primary/state-machine', 'const early_check = has_later_bytes', '$& && !$on'],
   ],
   check_precedes_input: [
@@ -74,13 +74,13 @@ export const REPLICATION_MUTANTS = {
     'R4: a late response to an abandoned epoch check is used for the current one.',
     [
       'keep/primary/state-machine',
-      'round.request_id) === request_id',
-      "$& || ($on && round.type === 'check-epoch')",
+      'cycle.request_id) === request_id',
+      "$& || ($on && cycle.type === 'check-epoch')",
     ],
   ],
   blocked_poll_releases: [
-    'R4: a poll that could not determine the commits is treated as one that found none.',
-    ['keep/primary/state-machine', "parts === 'blocked' ||", "$on && parts === 'blocked' ? false : $&"],
+    'R4: a capture that could not determine the commits is treated as one that found none.',
+    ['keep/primary/state-machine', "chunks === 'blocked' ||", "$on && chunks === 'blocked' ? false : $&"],
   ],
   error_counts: [
     'R4: a failed request is treated as accepted.',
@@ -92,7 +92,7 @@ export const REPLICATION_MUTANTS = {
   ],
   other_change_repeated: [
     'A retry includes later commits under the same sequence number.',
-    ['keep/primary/state-machine', "round.type === 'check-epoch') poll(", '$on || $&'],
+    ['keep/primary/state-machine', "cycle.type === 'check-epoch') capture(", '$on || $&'],
   ],
   own_files_read: [
     'R5: the program starts on the files left by an earlier epoch.',
@@ -112,7 +112,7 @@ export const REPLICATION_MUTANTS = {
     ],
   ],
   staged_data_releases: [
-    'D5: a round that only staged data releases output.',
+    'D5: a cycle that only staged data releases output.',
     ['keep/primary/state-machine', '|| is_partial', '$& && !$on'],
   ],
 } satisfies Record<string, Row>;

@@ -6,7 +6,7 @@ import {
   type ProgramEffect,
   type ProgramEvent,
   type ProgramState,
-  type SyncRound,
+  type ReplicationCycle,
 } from './state-machine.js';
 
 /**
@@ -20,7 +20,7 @@ export interface PriorState {
   readonly last_primary_epoch: number;
   readonly released: number;
   readonly no: number;
-  readonly round: Readonly<SyncRound> | undefined;
+  readonly cycle: Readonly<ReplicationCycle> | undefined;
 }
 
 /** These effects make the result of a step visible to clients or to the replicas. */
@@ -51,8 +51,8 @@ export function checkedStep(
 }
 
 export function priorStateOf({ program, last_primary_epoch, primary }: ProgramState): PriorState {
-  const round = primary?.round && { ...primary.round };
-  return { program, last_primary_epoch, released: primary?.released ?? 0, no: primary?.no ?? 0, round };
+  const cycle = primary?.cycle && { ...primary.cycle };
+  return { program, last_primary_epoch, released: primary?.released ?? 0, no: primary?.no ?? 0, cycle };
 }
 
 /** Throws an `InvariantError` unless `event` may lead from `prior` to `state` with these effects. */
@@ -77,7 +77,7 @@ export function assertStep(
     } else if (effect.type === 'start') {
       assertInvariant(prior.program === 'none', 'the previous run has exited');
       assertInvariant(
-        completesRound(prior.round, event, primary.epoch),
+        completesCycle(prior.cycle, event, primary.epoch),
         'the program starts in a confirmed epoch',
       );
     } else if (effect.type === 'send') {
@@ -90,7 +90,7 @@ export function assertStep(
 }
 
 function assertPrimary(prior: PriorState, state: ProgramState, primary: PrimaryState): void {
-  const { epoch, released, output, no, round } = primary;
+  const { epoch, released, output, no, cycle } = primary;
   assertInvariant(epoch >= state.epochs.epoch, 'a later epoch demotes the primary');
   assertInvariant(epoch >= prior.last_primary_epoch, 'an earlier epoch is never resumed');
   assertInvariant(released <= output, 'only buffered output is released');
@@ -98,35 +98,35 @@ function assertPrimary(prior: PriorState, state: ProgramState, primary: PrimaryS
     assertInvariant(released >= prior.released, 'output is released in order');
     assertInvariant(no === prior.no || no === prior.no + 1, 'chunks are accepted one at a time');
   }
-  if (round === undefined) return;
-  assertInvariant(round.output <= round.ends && round.ends <= output, 'a round covers only buffered output');
-  assertInvariant(round.type !== 'send' || round.part < round.parts, 'the chunk exists');
+  if (cycle === undefined) return;
+  assertInvariant(cycle.output <= cycle.ends && cycle.ends <= output, 'a cycle covers only buffered output');
+  assertInvariant(cycle.type !== 'send' || cycle.chunk < cycle.chunks, 'the chunk exists');
 }
 
-/** Output leaves only when a poll has followed it, and the log has everything that the poll found (R4). */
+/** Output leaves only when a capture has followed it, and the log has everything that the capture found (R4). */
 function assertRelease(
-  { round }: PriorState,
+  { cycle }: PriorState,
   event: ProgramEvent,
   primary: PrimaryState,
   upto: number,
 ): void {
   assertInvariant(
-    round !== undefined && completesRound(round, event, primary.epoch),
+    cycle !== undefined && completesCycle(cycle, event, primary.epoch),
     'output waits for the log',
   );
-  assertInvariant(!round.is_blocked && !round.is_partial, 'an incomplete cut releases no output');
+  assertInvariant(!cycle.is_blocked && !cycle.is_partial, 'an incomplete cut releases no output');
   const is_latest = 'is_latest' in event && event.is_latest;
-  assertInvariant(upto <= (is_latest ? round.ends : round.output), 'the poll covers the released output');
+  assertInvariant(upto <= (is_latest ? cycle.ends : cycle.output), 'the capture covers the released output');
 }
 
-/** Whether, after `event`, the log has confirmed the epoch for this round and accepted all of its chunks. */
-function completesRound(round: PriorState['round'], event: ProgramEvent, epoch: number): boolean {
-  if (round === undefined || !('request_id' in event) || event.request_id !== round.request_id) return false;
-  if (event.type === 'polled') {
-    return event.parts === 0 && event.is_partial !== true && round.early_check === 'confirmed';
+/** Whether, after `event`, the log has confirmed the epoch for this cycle and accepted all of its chunks. */
+function completesCycle(cycle: PriorState['cycle'], event: ProgramEvent, epoch: number): boolean {
+  if (cycle === undefined || !('request_id' in event) || event.request_id !== cycle.request_id) return false;
+  if (event.type === 'captured') {
+    return event.chunks === 0 && event.is_partial !== true && cycle.early_check === 'confirmed';
   }
   if (event.type !== 'answered') return false;
   const response = parseResponse(event.answer);
   if (response?.type !== 'accepted' || response.epoch !== epoch) return false;
-  return round.type === 'check-epoch' || (round.type === 'send' && round.part === round.parts - 1);
+  return cycle.type === 'check-epoch' || (cycle.type === 'send' && cycle.chunk === cycle.chunks - 1);
 }

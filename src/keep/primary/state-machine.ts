@@ -24,14 +24,14 @@ import {
  *   disk is full or the port is in use.
  * - `input`: the program or a command has received something: bytes (`has_bytes`), a connection or its end.
  * - `output`: the proxy has buffered bytes or the end of a connection under the increasing number `no`.
- * - `polled`: the result of `poll`. `parts` is the number of chunks in the changeset, or 0 without a new
- *   commit. The caller retains the chunks for retries until the next `poll`.
- *   `blocked` means that the commits cannot be determined yet: the round releases no output and
- *   at most confirms the epoch. `is_latest`: nothing has been committed since the poll. `is_partial`: the
- *   chunks only stage data. They release no output, the program does not start, and the next poll follows at once.
- *   `is_idle`: the poll found nothing, and the caller dispatches `changed` at the next file system event.
+ * - `captured`: the result of `capture`. `chunks` is the number of chunks in the changeset, or 0 without a new
+ *   commit. The caller retains the chunks for retries until the next `capture`.
+ *   `blocked` means that the commits cannot be determined yet: the cycle releases no output and
+ *   at most confirms the epoch. `is_latest`: nothing has been committed since the capture. `is_partial`: the
+ *   chunks only stage data. They release no output, the program does not start, and the next capture follows at once.
+ *   `is_idle`: the capture found nothing, and the caller dispatches `changed` at the next file system event.
  * - `changed`: the program's files may have changed.
- * - `answered`, `failed`: the outcome of an `request_id`, `send` or `call`. A failed request may have taken effect,
+ * - `answered`, `failed`: the outcome of an `request_id`, `send` or `promote`. A failed request may have taken effect,
  *   or may do so later. `is_latest` is as above.
  * - `move`: switch over to `to` with all commits, without waiting for a failover timeout. If `to` is this
  *   node, the program stops in the same way and no node is promoted. `is_shutdown`: this node stops without a
@@ -54,9 +54,9 @@ export type ProgramEvent =
   | { readonly type: 'input'; readonly has_bytes: boolean }
   | { readonly type: 'output'; readonly no: number; readonly bytes: number }
   | {
-      readonly type: 'polled';
+      readonly type: 'captured';
       readonly request_id: number;
-      readonly parts: number | 'blocked';
+      readonly chunks: number | 'blocked';
       readonly is_latest: boolean;
       readonly is_partial?: boolean;
       readonly is_idle?: boolean;
@@ -76,7 +76,7 @@ export type ProgramEvent =
   | { readonly type: 'ended' }
   | { readonly type: 'timer'; readonly timer: ProgramTimer };
 
-type Polled = Extract<ProgramEvent, { type: 'polled' }>;
+type Captured = Extract<ProgramEvent, { type: 'captured' }>;
 
 export type ProgramEffect =
   /**
@@ -93,21 +93,21 @@ export type ProgramEffect =
   | { readonly type: 'kill' }
   /** Ask the program to exit, and kill it after a grace period. */
   | { readonly type: 'stop' }
-  /** Capture the commits after those `confirmed`. The poll must start now and see every earlier commit. */
-  | { readonly type: 'poll'; readonly request_id: number }
+  /** Capture the commits after those `confirmed`. The capture must start now and see every earlier commit. */
+  | { readonly type: 'capture'; readonly request_id: number }
   /** Submit the epoch check `text` as a linearizable read-only request. */
   | { readonly type: 'check-epoch'; readonly request_id: number; readonly text: string }
-  /** Submit chunk `part` (from 0) of the last captured changeset, with this epoch and sequence number. */
+  /** Submit chunk `chunk` (from 0) of the last captured changeset, with this epoch and sequence number. */
   | {
       readonly type: 'send';
       readonly request_id: number;
       readonly epoch: number;
       readonly no: number;
-      readonly part: number;
+      readonly chunk: number;
       readonly is_last: boolean;
     }
   /** Submit `text`, the entry that starts a new epoch. */
-  | { readonly type: 'call'; readonly request_id: number; readonly text: string }
+  | { readonly type: 'promote'; readonly request_id: number; readonly text: string }
   /** The last captured changeset is replicated. */
   | { readonly type: 'confirmed' }
   /** Release the buffered output up to this number, in order. */
@@ -118,8 +118,8 @@ export type ProgramEffect =
   | { readonly type: 'clear-timer'; readonly timer: ProgramTimer };
 
 /**
- * - `poll`: poll for commits that produced no output.
- * - `idle`: poll and check the epoch. It may expire early, so that the check accompanies a heartbeat.
+ * - `poll`: capture the commits that produced no output.
+ * - `idle`: capture and check the epoch. It may expire early, so that the check accompanies a heartbeat.
  * - `retry`: repeat a failed request.
  * - `freeze`: the log has not confirmed the epoch in time.
  * - `failover`: the cluster has had no eligible primary for `FAILOVER_DELAY_MS`.
@@ -182,7 +182,7 @@ type Stage =
   /** The program has exited, and its last commits are being replicated. */
   | 'left';
 
-/** The ID of an epoch check that no round waits for yet, or `confirmed` once it has succeeded. */
+/** The ID of an epoch check that no cycle waits for yet, or `confirmed` once it has succeeded. */
 type EarlyCheck = number | 'confirmed' | undefined;
 
 /** The state of an epoch in which this node is the primary. */
@@ -197,14 +197,14 @@ export interface PrimaryState {
   /** The numbers of the last buffered output and of the last released output. */
   output: number;
   released: number;
-  round: SyncRound | undefined;
-  /** Whether a poll is due even without buffered output. */
+  cycle: ReplicationCycle | undefined;
+  /** Whether a capture is due even without buffered output. */
   is_due: boolean;
-  /** The number of polls since the log last confirmed the epoch. */
-  polls: number;
+  /** The number of captures since the log last confirmed the epoch. */
+  captures: number;
   /** Whether the last output needed only one epoch check. The next check then starts early. */
   is_reading: boolean;
-  /** The epoch check that started after the last input, until a round takes it. */
+  /** The epoch check that started after the last input, until a cycle takes it. */
   input_check: EarlyCheck;
   /** Whether `freeze` is in effect. It also applies to commands that run while the program does not. */
   is_frozen: boolean;
@@ -233,10 +233,10 @@ export interface ProgramState {
   failures: number;
   /** Whether `prepare` failed recently. */
   is_unprepared: boolean;
-  /** The ID of the last poll or log request. */
+  /** The ID of the last capture or log request. */
   last_request_id: number;
   /** The pending request to promote a member. */
-  call: (Member & { readonly request_id: number; readonly epoch: number }) | undefined;
+  promotion: (Member & { readonly request_id: number; readonly epoch: number }) | undefined;
   awaits_failover: boolean;
 }
 
@@ -255,7 +255,7 @@ export function newProgramState(node: number, { files = 1, freeze_ms = FREEZE_MS
     failures: 0,
     is_unprepared: false,
     last_request_id: 0,
-    call: undefined,
+    promotion: undefined,
     awaits_failover: false,
   };
 }
@@ -299,7 +299,7 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
     case 'output':
       if (primary !== undefined) onOutput(primary, event.no, event.bytes);
       return;
-    case 'polled':
+    case 'captured':
       return onFound(state, out, event);
     case 'changed':
       if (primary !== undefined) out.push({ type: 'set-timer', timer: 'poll', after_ms: POLL_INTERVAL_MS });
@@ -310,8 +310,8 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
       primary.is_shutdown ||= event.is_shutdown === true;
       return;
     case 'convert':
-      if (primary?.stage === 'preparing' && state.call === undefined) {
-        call(state, out, { node: state.node, session: state.session, is_directory: true });
+      if (primary?.stage === 'preparing' && state.promotion === undefined) {
+        promote(state, out, { node: state.node, session: state.session, is_directory: true });
       }
       return;
     case 'restart':
@@ -354,9 +354,9 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     no: 0,
     output: 0,
     released: 0,
-    round: undefined,
+    cycle: undefined,
     is_due: false,
-    polls: 0,
+    captures: 0,
     is_reading: false,
     input_check: undefined,
     is_frozen: false,
@@ -382,7 +382,7 @@ function watchPrimary(state: ProgramState, out: ProgramEffect[]): void {
     state.awaits_failover = false;
     return;
   }
-  if (state.awaits_failover || state.call !== undefined) return;
+  if (state.awaits_failover || state.promotion !== undefined) return;
   state.awaits_failover = true;
   out.push({ type: 'set-timer', timer: 'failover', after_ms: FAILOVER_DELAY_MS });
 }
@@ -399,10 +399,10 @@ function promoteBest(state: ProgramState, out: ProgramEffect[]): void {
   const [best] = state.eligible;
   state.awaits_failover = false;
   if (!isPrimaryMissing(state)) return;
-  call(state, out, (state.leads && best) || state);
+  promote(state, out, (state.leads && best) || state);
 }
 
-function call(state: ProgramState, out: ProgramEffect[], member: Member): void {
+function promote(state: ProgramState, out: ProgramEffect[], member: Member): void {
   const { node, session } = member;
   const { has_tree, has_files, is_directory } = state.epochs;
   // Until the log has a directory, a member of an earlier release can continue with changesets.
@@ -412,13 +412,17 @@ function call(state: ProgramState, out: ProgramEffect[], member: Member): void {
   const epoch = state.epochs.epoch + 1;
   const files = epoch === 1 ? state.files : state.epochs.files;
   const request_id = ++state.last_request_id;
-  state.call = { request_id, epoch, node, session };
-  out.push({ type: 'call', request_id, text: formatPromotion({ epoch, node, session, files, ...format }) });
+  state.promotion = { request_id, epoch, node, session };
+  out.push({
+    type: 'promote',
+    request_id,
+    text: formatPromotion({ epoch, node, session, files, ...format }),
+  });
 }
 
 /* --- Program lifecycle --- */
 
-/** Takes the next step towards starting the program, and starts a sync round if one is needed. */
+/** Takes the next step towards starting the program, and starts a replication cycle if one is needed. */
 function advancePrimary(state: ProgramState, out: ProgramEffect[]): void {
   const { primary, program } = state;
   if (primary === undefined) return;
@@ -427,14 +431,14 @@ function advancePrimary(state: ProgramState, out: ProgramEffect[]): void {
     primary.stage = 'preparing';
     out.push({ type: 'prepare', epoch: primary.epoch, is_first: primary.is_first });
   }
-  // There is no capture to respond to a poll yet, but its first notice can overtake the end of the preparation.
+  // There is no capture to respond to a capture yet, but its first notice can overtake the end of the preparation.
   if (!isPrepared(primary) || isAbandoned(primary)) return;
   if (primary.target !== undefined) leave(state, out, primary);
   if (
-    primary.round === undefined &&
+    primary.cycle === undefined &&
     (primary.stage === 'confirming' || primary.is_due || hasBufferedOutput(primary))
   ) {
-    poll(state, out, primary);
+    capture(state, out, primary);
   }
 }
 
@@ -444,12 +448,12 @@ function isPrepared({ stage }: PrimaryState): boolean {
 }
 
 /**
- * Whether a shutdown need not wait for the end of the epoch. It waits for a round that may complete the first
+ * Whether a shutdown need not wait for the end of the epoch. It waits for a cycle that may complete the first
  * copy, because the marker must then record the files so that an offline edit is detected.
  */
 export function isAbandoned(primary: PrimaryState): boolean {
-  const { is_shutdown, is_copying, round } = primary;
-  const may_complete = round !== undefined && !(round.type === 'send' && round.is_partial);
+  const { is_shutdown, is_copying, cycle } = primary;
+  const may_complete = cycle !== undefined && !(cycle.type === 'send' && cycle.is_partial);
   return is_shutdown && (!isPrepared(primary) || (is_copying && !may_complete));
 }
 
@@ -464,19 +468,19 @@ function leave({ program }: ProgramState, out: ProgramEffect[], primary: Primary
   primary.is_due = true;
 }
 
-function onFound(state: ProgramState, out: ProgramEffect[], found: Polled): void {
+function onFound(state: ProgramState, out: ProgramEffect[], found: Captured): void {
   const { primary } = state;
-  const round = primary?.round;
-  if (primary === undefined || round?.request_id !== found.request_id) return;
-  onPolled(state, out, primary, found);
-  const is_empty = round.is_last && primary.round === undefined && !isStaging(found);
-  if (!is_empty || primary.target === undefined || state.call !== undefined) return;
+  const cycle = primary?.cycle;
+  if (primary === undefined || cycle?.request_id !== found.request_id) return;
+  onCaptured(state, out, primary, found);
+  const is_empty = cycle.is_last && primary.cycle === undefined && !isStaging(found);
+  if (!is_empty || primary.target === undefined || state.promotion !== undefined) return;
   if (primary.target.node === state.node && !primary.target.is_directory) endEpoch(state, out);
-  else call(state, out, primary.target);
+  else promote(state, out, primary.target);
 }
 
-function isStaging({ parts, is_partial }: Polled): boolean {
-  return is_partial === true && parts !== 'blocked';
+function isStaging({ chunks, is_partial }: Captured): boolean {
+  return is_partial === true && chunks !== 'blocked';
 }
 
 function startProgram(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
@@ -541,9 +545,9 @@ function onResponse(
   out: ProgramEffect[],
   { request_id, answer: text, is_latest }: Extract<ProgramEvent, { type: 'answered' }>,
 ): void {
-  const { primary, call } = state;
+  const { primary, promotion } = state;
   const answer = parseResponse(text);
-  if (call?.request_id === request_id) state.call = undefined;
+  if (promotion?.request_id === request_id) state.promotion = undefined;
   if (primary === undefined) return;
   const is_later = answer?.type === 'superseded' && answer.epoch > primary.epoch;
   if (is_later) return endEpoch(state, out);
@@ -560,24 +564,24 @@ function onAccepted(
   primary: PrimaryState,
   is_latest: boolean,
 ): void {
-  const grace_ms = primary.round?.is_idle === true ? IDLE_GRACE_MS : 0;
+  const grace_ms = primary.cycle?.is_idle === true ? IDLE_GRACE_MS : 0;
   out.push({ type: 'set-timer', timer: 'freeze', after_ms: state.freeze_ms + grace_ms });
   if (primary.is_frozen) {
     primary.is_frozen = false;
     if (state.program === 'frozen') state.program = 'running';
     out.push({ type: 'thaw' });
   }
-  const { round } = primary;
+  const { cycle } = primary;
   onAcknowledged(state, out, primary, is_latest);
-  if (primary.stage === 'confirming' && primary.round === undefined && round?.is_partial === false) {
+  if (primary.stage === 'confirming' && primary.cycle === undefined && cycle?.is_partial === false) {
     startProgram(state, out, primary);
   }
 }
 
 /** The outcome of the request is unknown. The epoch continues until the log reports its end. */
 function onFailed(state: ProgramState, out: ProgramEffect[], request_id: number): void {
-  const { primary, call } = state;
-  if (call?.request_id === request_id) state.call = undefined;
+  const { primary, promotion } = state;
+  if (promotion?.request_id === request_id) state.promotion = undefined;
   if (primary === undefined || !isAwaited(primary, request_id)) return;
   scheduleRetry(out, primary);
 }
@@ -591,7 +595,7 @@ function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer)
     case 'idle':
       if (primary === undefined) return;
       primary.is_due = true;
-      primary.polls = POLLS_PER_EPOCH_CHECK;
+      primary.captures = CAPTURES_PER_EPOCH_CHECK;
       return;
     case 'retry':
       if (primary !== undefined) retry(state, out, primary);
@@ -616,27 +620,27 @@ function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer)
 
 /**
  * One cycle of polling for commits and then replicating them, or checking the epoch if there are none (R4).
- * Output is buffered until the round that covers it completes. At most one round is in progress; output and
+ * Output is buffered until the cycle that covers it completes. At most one cycle is in progress; output and
  * commits that occur meanwhile share the next one.
  */
-export interface SyncRound {
-  /** The last output that the round covers. */
+export interface ReplicationCycle {
+  /** The last output that the cycle covers. */
   output: number;
-  /** Whether the poll could not determine the commits. The round then only confirms the epoch. */
+  /** Whether the capture could not determine the commits. The cycle then only confirms the epoch. */
   is_blocked: boolean;
-  /** Whether the changeset continues in the next round. */
+  /** Whether the changeset continues in the next cycle. */
   is_partial: boolean;
-  /** Whether the round covers no output, and `changed` will report the next commit. */
+  /** Whether the cycle covers no output, and `changed` will report the next commit. */
   is_idle: boolean;
-  type: 'poll' | 'check-epoch' | 'send';
+  type: 'capture' | 'check-epoch' | 'send';
   /** The ID of the pending request; undefined between a failure and the retry. */
   request_id: number | undefined;
-  /** The epoch check that started with the poll, or after the last input before it. */
+  /** The epoch check that started with the capture, or after the last input before it. */
   early_check: EarlyCheck;
-  /** The index of the chunk being sent, out of `parts`. */
-  part: number;
-  parts: number;
-  /** Whether the program had exited for a switchover before the round started. */
+  /** The index of the chunk being sent, out of `chunks`. */
+  chunk: number;
+  chunks: number;
+  /** Whether the program had exited for a switchover before the cycle started. */
   readonly is_last: boolean;
   /** The outputs after `output` and up to this number are only ends of connections. */
   ends: number;
@@ -645,14 +649,14 @@ export interface SyncRound {
 /** Polling replicates commits that produce no output. */
 const POLL_INTERVAL_MS = 50;
 
-/** A primary checks its epoch after this many empty polls. */
-const POLLS_PER_EPOCH_CHECK = 2;
+/** A primary checks its epoch after this many empty captures. */
+const CAPTURES_PER_EPOCH_CHECK = 2;
 
-/** After an idle round, the next poll and epoch check follow within this time, the default heartbeat interval. */
+/** After an idle cycle, the next capture and epoch check follow within this time, the default heartbeat interval. */
 export const IDLE_CHECK_MS = 200;
 
-/** The check after an idle round starts this much later than others, so it may also complete this much later. */
-export const IDLE_GRACE_MS = IDLE_CHECK_MS - POLLS_PER_EPOCH_CHECK * POLL_INTERVAL_MS;
+/** The check after an idle cycle starts this much later than others, so it may also complete this much later. */
+export const IDLE_GRACE_MS = IDLE_CHECK_MS - CAPTURES_PER_EPOCH_CHECK * POLL_INTERVAL_MS;
 
 /** The delay before a failed log request is retried. */
 const RETRY_MS = 50;
@@ -665,7 +669,7 @@ function onInput(state: ProgramState, out: ProgramEffect[], primary: PrimaryStat
   // More input usually follows a second piece, and each would start a check in vain.
   if (has_bytes && primary.input_check !== undefined) primary.is_reading = false;
   primary.input_check = undefined;
-  if (!has_bytes || !primary.is_reading || primary.stage !== 'running' || primary.round !== undefined) return;
+  if (!has_bytes || !primary.is_reading || primary.stage !== 'running' || primary.cycle !== undefined) return;
   const request_id = (primary.input_check = ++state.last_request_id);
   out.push({ type: 'check-epoch', request_id, text: formatEpochCheck(primary.epoch) });
 }
@@ -673,21 +677,21 @@ function onInput(state: ProgramState, out: ProgramEffect[], primary: PrimaryStat
 function onOutput(primary: PrimaryState, no: number, bytes: number): void {
   primary.output = no;
 
-  const { round } = primary;
-  if (bytes === 0 && round?.ends === no - 1) round.ends = no;
+  const { cycle } = primary;
+  if (bytes === 0 && cycle?.ends === no - 1) cycle.ends = no;
 }
 
 function hasBufferedOutput({ output, released }: PrimaryState): boolean {
   return output > released;
 }
 
-/** Whether there is output that the current round does not cover. Only then does `is_latest` matter. */
-export function hasOutputSincePoll(primary: PrimaryState | undefined): boolean {
-  return primary?.round !== undefined && primary.output > primary.round.output;
+/** Whether there is output that the current cycle does not cover. Only then does `is_latest` matter. */
+export function hasOutputSinceCapture(primary: PrimaryState | undefined): boolean {
+  return primary?.cycle !== undefined && primary.output > primary.cycle.output;
 }
 
-/** R4: the poll follows the buffering of the output, and the log request follows all input before that. */
-function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
+/** R4: the capture follows the buffering of the output, and the log request follows all input before that. */
+function capture(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   const { output } = primary;
   const is_last = primary.stage === 'left';
   const expects_read = primary.is_reading && primary.stage === 'running' && hasBufferedOutput(primary);
@@ -696,84 +700,94 @@ function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState):
   const request_id = ++state.last_request_id;
   primary.input_check = undefined;
   primary.is_due = false;
-  primary.round = {
-    type: 'poll',
+  primary.cycle = {
+    type: 'capture',
     request_id,
     early_check,
     output,
     is_blocked: false,
     is_partial: false,
     is_idle: false,
-    part: 0,
-    parts: 0,
+    chunk: 0,
+    chunks: 0,
     is_last,
     ends: output,
   };
-  out.push({ type: 'poll', request_id });
+  out.push({ type: 'capture', request_id });
   if (typeof early_check === 'number' && input_check === undefined) {
     out.push({ type: 'check-epoch', request_id: early_check, text: formatEpochCheck(primary.epoch) });
   }
 }
 
 /**
- * Continues the round with the result of its poll. With `is_latest` nothing was committed since, so the round
+ * Continues the cycle with the result of its capture. With `is_latest` nothing was committed since, so the cycle
  * also covers the output buffered meanwhile. Most programs write a response in two or three pieces,
  * microseconds apart.
  */
-function onPolled(state: ProgramState, out: ProgramEffect[], primary: PrimaryState, polled: Polled): void {
-  const { parts, is_latest, is_partial = false } = polled;
-  if (primary.round === undefined) return;
+function onCaptured(
+  state: ProgramState,
+  out: ProgramEffect[],
+  primary: PrimaryState,
+  captured: Captured,
+): void {
+  const { chunks, is_latest, is_partial = false } = captured;
+  if (primary.cycle === undefined) return;
   const { output } = primary;
-  const is_blocked = parts === 'blocked' || is_partial;
+  const is_blocked = chunks === 'blocked' || is_partial;
   primary.is_due ||= is_partial;
-  const { round } = primary;
-  round.is_blocked = is_blocked;
-  round.is_partial = is_partial;
-  const has_later_bytes = is_latest && round.ends < output;
-  if (is_latest) round.output = round.ends = output;
-  const is_waiting = !is_blocked && round.output > primary.released;
-  if (is_waiting) primary.is_reading = parts === 0 && !has_later_bytes;
-  if (parts !== 'blocked' && parts > 0) {
-    round.parts = parts;
-    return sendPart(state, out, primary, round);
+  const { cycle } = primary;
+  cycle.is_blocked = is_blocked;
+  cycle.is_partial = is_partial;
+  const has_later_bytes = is_latest && cycle.ends < output;
+  if (is_latest) cycle.output = cycle.ends = output;
+  const is_waiting = !is_blocked && cycle.output > primary.released;
+  if (is_waiting) primary.is_reading = chunks === 0 && !has_later_bytes;
+  if (chunks !== 'blocked' && chunks > 0) {
+    cycle.chunks = chunks;
+    return sendChunk(state, out, primary, cycle);
   }
-  const is_confirmed = ++primary.polls < POLLS_PER_EPOCH_CHECK && primary.stage !== 'confirming';
-  if (!is_waiting && (is_confirmed || (round.is_last && !isStaging(polled)))) return endRound(out, primary);
-  round.type = 'check-epoch';
-  round.is_idle = polled.is_idle === true && !is_blocked && !is_waiting && primary.stage === 'running';
-  const early_check = has_later_bytes ? undefined : round.early_check;
+  const is_confirmed = ++primary.captures < CAPTURES_PER_EPOCH_CHECK && primary.stage !== 'confirming';
+  if (!is_waiting && (is_confirmed || (cycle.is_last && !isStaging(captured)))) return endCycle(out, primary);
+  cycle.type = 'check-epoch';
+  cycle.is_idle = captured.is_idle === true && !is_blocked && !is_waiting && primary.stage === 'running';
+  const early_check = has_later_bytes ? undefined : cycle.early_check;
   if (early_check === 'confirmed') return onAcknowledged(state, out, primary, false);
-  round.request_id = early_check ?? ++state.last_request_id;
+  cycle.request_id = early_check ?? ++state.last_request_id;
   if (early_check === undefined) {
-    out.push({ type: 'check-epoch', request_id: round.request_id, text: formatEpochCheck(primary.epoch) });
+    out.push({ type: 'check-epoch', request_id: cycle.request_id, text: formatEpochCheck(primary.epoch) });
   }
 }
 
-function sendPart(state: ProgramState, out: ProgramEffect[], primary: PrimaryState, round: SyncRound): void {
-  const { part, parts } = round;
-  const request_id = (round.request_id = ++state.last_request_id);
-  round.type = 'send';
+function sendChunk(
+  state: ProgramState,
+  out: ProgramEffect[],
+  primary: PrimaryState,
+  cycle: ReplicationCycle,
+): void {
+  const { chunk, chunks } = cycle;
+  const request_id = (cycle.request_id = ++state.last_request_id);
+  cycle.type = 'send';
   out.push({
     type: 'send',
     request_id,
     epoch: primary.epoch,
     no: primary.no + 1,
-    part,
-    is_last: part === parts - 1 && !round.is_partial,
+    chunk,
+    is_last: chunk === chunks - 1 && !cycle.is_partial,
   });
 }
 
 /**
  * Whether `request_id` is the pending log request. A late response to a failed request is invalid for a later one.
  */
-function isAwaited({ round, input_check }: PrimaryState, request_id: number): boolean {
-  if (round === undefined) return input_check === request_id;
-  return (round.type === 'poll' ? round.early_check : round.request_id) === request_id;
+function isAwaited({ cycle, input_check }: PrimaryState, request_id: number): boolean {
+  if (cycle === undefined) return input_check === request_id;
+  return (cycle.type === 'capture' ? cycle.early_check : cycle.request_id) === request_id;
 }
 
 /**
- * Continues the round after the log has accepted its request. The end of a connection reveals only that the
- * earlier commits happened, so it needs no later epoch check if nothing was committed since the poll
+ * Continues the cycle after the log has accepted its request. The end of a connection reveals only that the
+ * earlier commits happened, so it needs no later epoch check if nothing was committed since the capture
  * (`is_latest`).
  */
 function onAcknowledged(
@@ -782,48 +796,48 @@ function onAcknowledged(
   primary: PrimaryState,
   is_latest: boolean,
 ): void {
-  const { round } = primary;
-  primary.polls = 0;
-  if (round === undefined) return void (primary.input_check = 'confirmed');
-  if (round.type === 'poll') return void (round.early_check = 'confirmed');
-  if (round.type === 'send') {
+  const { cycle } = primary;
+  primary.captures = 0;
+  if (cycle === undefined) return void (primary.input_check = 'confirmed');
+  if (cycle.type === 'capture') return void (cycle.early_check = 'confirmed');
+  if (cycle.type === 'send') {
     primary.no++;
-    if (++round.part < round.parts) return sendPart(state, out, primary, round);
+    if (++cycle.chunk < cycle.chunks) return sendChunk(state, out, primary, cycle);
   }
-  const upto = is_latest ? round.ends : round.output;
-  if (!round.is_blocked && upto > primary.released) {
+  const upto = is_latest ? cycle.ends : cycle.output;
+  if (!cycle.is_blocked && upto > primary.released) {
     primary.released = upto;
     out.push({ type: 'release', upto });
   }
-  // Under load, more output arrives during the poll, and an early check would not cover it.
+  // Under load, more output arrives during the capture, and an early check would not cover it.
   if (hasBufferedOutput(primary)) primary.is_reading = false;
-  if (round.type === 'send') out.push({ type: 'confirmed' });
-  endRound(out, primary);
+  if (cycle.type === 'send') out.push({ type: 'confirmed' });
+  endCycle(out, primary);
   primary.is_due ||= primary.stage === 'left';
 }
 
-function endRound(out: ProgramEffect[], primary: PrimaryState): void {
-  if (primary.round?.is_idle === true) {
+function endCycle(out: ProgramEffect[], primary: PrimaryState): void {
+  if (primary.cycle?.is_idle === true) {
     out.push({ type: 'set-timer', timer: 'idle', after_ms: IDLE_CHECK_MS });
   } else out.push({ type: 'set-timer', timer: 'poll', after_ms: POLL_INTERVAL_MS });
-  primary.round = undefined;
+  primary.cycle = undefined;
 }
 
 function scheduleRetry(out: ProgramEffect[], primary: PrimaryState): void {
   primary.is_reading = false;
-  if (primary.round === undefined) return void (primary.input_check = undefined);
-  if (primary.round.type === 'poll') return void (primary.round.early_check = undefined);
-  primary.round.request_id = undefined;
+  if (primary.cycle === undefined) return void (primary.input_check = undefined);
+  if (primary.cycle.type === 'capture') return void (primary.cycle.early_check = undefined);
+  primary.cycle.request_id = undefined;
   out.push({ type: 'set-timer', timer: 'retry', after_ms: RETRY_MS });
 }
 
 /**
- * An epoch check restarts with a new poll, which covers all output buffered by now. A chunk is resent
+ * An epoch check restarts with a new capture, which covers all output buffered by now. A chunk is resent
  * unchanged under the same number, because the log may already have accepted it.
  */
 function retry(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
-  const { round } = primary;
-  if (round === undefined || round.request_id !== undefined) return;
-  if (round.type === 'check-epoch') poll(state, out, primary);
-  else sendPart(state, out, primary, round);
+  const { cycle } = primary;
+  if (cycle === undefined || cycle.request_id !== undefined) return;
+  if (cycle.type === 'check-epoch') capture(state, out, primary);
+  else sendChunk(state, out, primary, cycle);
 }

@@ -49,15 +49,15 @@ export class Incarnation {
   #preparation = 0;
   /** The number of replicated commits, and the changeset found after them. */
   #confirmed = 0;
-  #found = { upto: 0, parts: [''] };
-  /** The number of commits at the last poll. */
-  #polled = 0;
+  #found = { upto: 0, chunks: [''] };
+  /** The number of commits at the last capture. */
+  #captured = 0;
   /** The last epoch whose program was started here. */
   #started = 0;
   /** The latest epoch that the log has reported to this node, and the time of its last confirmation. */
   #reported_epoch = 0;
   #confirmed_at = 0;
-  /** Whether the last poll, and the last confirmed one, found the program idle. */
+  /** Whether the last capture, and the last confirmed one, found the program idle. */
   #is_idle = false;
   #was_idle = false;
 
@@ -104,7 +104,7 @@ export class Incarnation {
         `${schedule.now_ms.toFixed(1)} node ${this.state.node} ${JSON.stringify(event)} → ${JSON.stringify(effects)}`,
       );
     }
-    if (event.type === 'polled' && effects.some(({ type }) => type === 'call')) this.#expectEmpty();
+    if (event.type === 'captured' && effects.some(({ type }) => type === 'promote')) this.#expectEmpty();
     for (const effect of effects) this.#execute(effect);
     const { program } = this;
     const is_kept = program === undefined || program.is_killed || program.epoch >= this.#reported_epoch;
@@ -138,16 +138,16 @@ export class Incarnation {
       case 'kill':
       case 'stop':
         return this.#endProgram(effect.type === 'kill');
-      case 'poll':
-        this.later(random.between(0, 0.3), () => this.#poll(effect.request_id));
+      case 'capture':
+        this.later(random.between(0, 0.3), () => this.#capture(effect.request_id));
         return;
       case 'check-epoch':
         return this.#request(effect.request_id, effect.text, true);
-      case 'call':
+      case 'promote':
         return this.#request(effect.request_id, effect.text, false);
       case 'send': {
-        const { epoch, no, part, is_last, request_id } = effect;
-        const content = this.#found.parts[part] ?? '';
+        const { epoch, no, chunk, is_last, request_id } = effect;
+        const content = this.#found.chunks[chunk] ?? '';
         return this.#request(request_id, formatChunk({ epoch, no, is_last, content }), false);
       }
       case 'confirmed':
@@ -160,7 +160,7 @@ export class Incarnation {
       case 'set-timer': {
         const { timer, after_ms } = effect;
         this.#clear(timer);
-        if (timer === 'idle') counters.add('idle rounds');
+        if (timer === 'idle') counters.add('idle cycles');
         const wait_ms = timer === 'idle' ? random.between(0, after_ms) : after_ms;
         this.#timers.set(
           timer,
@@ -289,48 +289,48 @@ export class Incarnation {
   }
 
   /** Captures the current commits as a changeset of one or more chunks. The program keeps running. */
-  #poll(request_id: number): void {
+  #capture(request_id: number): void {
     const { random } = this.world;
     const { commits } = this.node.machine.file;
     this.#is_idle = false;
     if (this.state.primary?.stage === 'running' && random.chance(0.05)) {
-      this.world.counters.add('polls that were blocked');
+      this.world.counters.add('captures that were blocked');
       this.later(random.between(0, 20), () =>
-        this.handle({ type: 'polled', request_id, parts: 'blocked', is_latest: false }),
+        this.handle({ type: 'captured', request_id, chunks: 'blocked', is_latest: false }),
       );
       return;
     }
     if (random.chance(0.05)) {
-      this.world.counters.add('polls that only staged data');
-      this.#polled = -1;
-      this.#found = { upto: this.#confirmed, parts: [''] };
-      const parts = random.integer(0, 1);
+      this.world.counters.add('captures that only staged data');
+      this.#captured = -1;
+      this.#found = { upto: this.#confirmed, chunks: [''] };
+      const chunks = random.integer(0, 1);
       this.later(random.between(0, 5), () =>
-        this.handle({ type: 'polled', request_id, parts, is_latest: false, is_partial: true }),
+        this.handle({ type: 'captured', request_id, chunks, is_latest: false, is_partial: true }),
       );
       return;
     }
     if (random.chance(0.002)) this.later(random.between(0, 5), () => this.handle({ type: 'restart' }));
     const upto = commits.length;
-    this.#polled = upto;
+    this.#captured = upto;
     this.#is_idle = upto === this.#confirmed && this.#waiting.length === 0;
     if (this.#is_idle) this.#watch();
-    const report = (parts: number): void => {
+    const report = (chunks: number): void => {
       const isLatest = (): boolean => this.node.machine.file.commits.length === upto;
       this.later(random.between(0, 0.3), () =>
-        this.handle({ type: 'polled', request_id, parts, is_latest: isLatest(), is_idle: this.#is_idle }),
+        this.handle({ type: 'captured', request_id, chunks, is_latest: isLatest(), is_idle: this.#is_idle }),
       );
     };
     if (upto === this.#confirmed) return report(0);
     const text = writeChange(this.#confirmed, commits.slice(this.#confirmed));
-    const parts = [text];
+    const chunks = [text];
     while (random.chance(0.15)) {
-      const last = parts.pop() ?? '';
+      const last = chunks.pop() ?? '';
       const cut = random.integer(0, last.length);
-      parts.push(last.slice(0, cut), last.slice(cut));
+      chunks.push(last.slice(0, cut), last.slice(cut));
     }
-    this.#found = { upto, parts };
-    report(parts.length);
+    this.#found = { upto, chunks };
+    report(chunks.length);
   }
 
   #watch(): void {
@@ -349,7 +349,7 @@ export class Incarnation {
       const parsed = parseResponse(response);
       if (parsed?.type === 'superseded') this.#reported_epoch = Math.max(this.#reported_epoch, parsed.epoch);
       else [this.#confirmed_at, this.#was_idle] = [this.world.schedule.now_ms, this.#is_idle];
-      const is_latest = this.node.machine.file.commits.length === this.#polled;
+      const is_latest = this.node.machine.file.commits.length === this.#captured;
       this.handle({ type: 'answered', request_id, answer: response, is_latest });
     });
   }

@@ -37,7 +37,7 @@ export interface Environment {
 /** The mean time between two actions of a program. */
 const PAUSE_MS = 14;
 
-/** The probability of a pause that is long enough for idle rounds, and its mean length. */
+/** The probability of a pause that is long enough for idle cycles, and its mean length. */
 const IDLE = { chance: 0.01, mean_ms: 400 };
 
 /** An unmodified program. At random times it commits, or writes output that reveals its database. */
