@@ -4,10 +4,9 @@ import type { Log } from '../common/logging.js';
 import { ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
 import type { ProgramReport, ReplicationReport } from '../cluster/members/program-status.js';
 import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
-import { hasDirectory, type Epochs } from './common/log-entries.js';
+import { databasesIn, contentsOf, type Epochs } from './common/log-entries.js';
 import { Eligibility } from './eligibility.js';
 import type { Candidates } from './primary/candidates.js';
-import { databasesIn, hasOtherFiles, type ProgramState } from './primary/state-machine.js';
 import { DatabaseNames } from './databases/node/database-names.js';
 import { InitialDatabases } from './databases/node/initial-database.js';
 import { KeptDatabases, type KeptDatabasesOptions } from './databases/node/kept-databases.js';
@@ -17,6 +16,8 @@ import type { Program } from './program/supervisor.js';
 import { VolumeMonitor, type Volume } from './program/volume-monitor.js';
 import { ControlClient } from './replica/control.js';
 import { tryResolveLinks } from './sqlite/paths.js';
+import { hasOtherFiles } from './primary/state-machine.js';
+import type { ProgramState } from './primary/state.js';
 
 /** The flags that name the program's data. */
 export interface DataSettings {
@@ -140,7 +141,7 @@ export class ProgramData {
 
   /** Whether the current epoch adds the directory to databases that the log has. */
   get #is_migration(): boolean {
-    return this.#is_directory && this.#epochs.has_files && !hasDirectory(this.#epochs);
+    return this.#is_directory && this.#epochs.has_files && contentsOf(this.#epochs) !== 'directory';
   }
 
   /** Gives the program's files the replica's state. Returns false if the replica is not in the epoch now. */
@@ -151,7 +152,7 @@ export class ProgramData {
     if (fault !== undefined) throw new Error(fault);
     const needs_fence = (this.#options.peers()?.format ?? 0) < ATTACHMENTS_FORMAT;
     const filter = { needs_fence, modes: candidates.modes };
-    if (!has_files || hasDirectory(this.#epochs)) this.#databases.removePlaceholders();
+    if (!has_files || contentsOf(this.#epochs) === 'directory') this.#databases.removePlaceholders();
     if (this.#is_migration && !(await this.#databases.checkOut('restore', epoch, filter))) return false;
     const promotion = this.#is_directory
       ? this.#directory?.promote(epoch)
@@ -248,7 +249,7 @@ export class ProgramData {
       this.#is_replica && this.#is_idle && !isStopping() && peers()?.replica_problem === undefined;
     const poll = async (): Promise<void> => {
       const pids = (): number[] => (state().primary === undefined ? [] : program.pids());
-      if (hasDirectory(this.#epochs) && this.#directory !== undefined && !this.#is_cleared) {
+      if (contentsOf(this.#epochs) === 'directory' && this.#directory !== undefined && !this.#is_cleared) {
         this.#databases.removePlaceholders();
         this.#databases.removeMarkers();
         this.#is_cleared = true;
@@ -268,7 +269,7 @@ export class ProgramData {
   get settings_fault(): string | undefined {
     const state = this.#options.state();
     const { files, epochs } = state;
-    if (hasDirectory(epochs)) {
+    if (contentsOf(epochs) === 'directory') {
       return this.#directory === undefined
         ? 'the cluster replicates a directory, but --keep names only files. Add --keep DIR'
         : undefined;
@@ -302,7 +303,7 @@ export class ProgramData {
     const { primary, epochs } = this.#options.state();
     if (primary !== undefined || this.#options.peers()?.primary === undefined) return undefined;
     if (epochs.has_tree) {
-      return (hasDirectory(epochs) ? this.#directory : this.#active_databases)?.checkout_wait;
+      return (contentsOf(epochs) === 'directory' ? this.#directory : this.#active_databases)?.checkout_wait;
     }
     // The primary serves, so the log has data that this replica has not applied yet.
     const is_behind = epochs.is_directory === true || (this.#directory !== undefined && !epochs.has_files);

@@ -9,7 +9,7 @@ import { afterTimeout } from '../cluster/common/platform.js';
 import type { ProgramCondition, ProgramReport } from '../cluster/members/program-status.js';
 import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
 import { KeepError } from './common/errors.js';
-import { formatChunk, hasDirectory } from './common/log-entries.js';
+import { contentsOf, entryFormatOf, formatChunk } from './common/log-entries.js';
 import { Poller } from './common/poller.js';
 import { admission } from './exec/admission.js';
 import { ExecServer } from './exec/server.js';
@@ -18,21 +18,6 @@ import { PrimaryEpoch, WAL_ADVICE } from './primary/epoch.js';
 import { checkedStep } from './primary/invariants.js';
 import { LogClient } from './primary/log-client.js';
 import { LostEpochs } from './primary/lost-epochs.js';
-import {
-  hasFailed,
-  hasOtherFiles,
-  hasOutputSinceCapture,
-  isAbandoned,
-  isFailing,
-  isLeaving,
-  newProgramState,
-  timeoutsFor,
-  type Member,
-  type ProgramEffect,
-  type ProgramEvent,
-  type ProgramState,
-  type ProgramTimer,
-} from './primary/state-machine.js';
 import { forStatus } from './program/for-status.js';
 import { StartLock } from './program/start-lock.js';
 import { programUrl, type Supervision } from './program/supervision.js';
@@ -47,6 +32,11 @@ import { Stats } from './stats.js';
 import { StrayDatabases } from './databases/node/stray-database.js';
 import { ProgramData, type DataSettings } from './program-data.js';
 import { atEveryTick, atNextTick } from '../common/ticks.js';
+import { hasFailed, hasOtherFiles, isAbandoned, isFailing, isLeaving } from './primary/state-machine.js';
+import { hasOutputSinceCapture } from './primary/cycle.js';
+import { newProgramState, timeoutsFor, type ProgramState } from './primary/state.js';
+import type { Member, ProgramEffect, ProgramEvent, ProgramTimer } from './primary/events.js';
+import { convertEpoch } from './legacy/entry-format.js';
 
 /**
  * Polling intervals: the other members, during changes and otherwise; this machine's eligibility.
@@ -63,9 +53,6 @@ const WAIT_MS = 10;
 
 /** The time that a switchover may take, beyond the stop timeout, to replicate the last commits. */
 const LEAVE_MS = 6_000;
-
-/** The time that the leader may take to raise the format of the log. A leader of 0.4.0 must first be replaced. */
-const CONVERT_MS = 10_000;
 
 /** A program that exits this soon after its start may be unable to open a database in WAL mode. */
 const EARLY_EXIT_MS = 30_000;
@@ -402,7 +389,9 @@ export class ProgramManager {
     if (peers === undefined || candidates === undefined || !isWanted()) return;
     this.#closeEpoch();
     try {
-      if (!this.#state.epochs.is_directory) await this.#convert(peers, isWanted);
+      if (entryFormatOf(this.#state.epochs) === 'changesets') {
+        await convertEpoch(peers, isWanted, () => this.#dispatch({ type: 'convert' }));
+      }
       if (!isWanted()) return;
       const is_directory = this.#data.beginEpoch(candidates);
       // The first copy of a directory is made while the user's own process may still be serving from it.
@@ -416,17 +405,6 @@ export class ProgramManager {
       this.#options.log('error', 'keep-failed', describeError(error));
       this.#data.abandonMigration();
       if (isWanted()) this.#dispatch({ type: 'unprepared', epoch: number });
-    }
-  }
-
-  /** Replaces an epoch for changesets, once the log excludes releases without directories. Resolves when it has ended. */
-  async #convert(peers: ReplicationPeers, isWanted: () => boolean): Promise<void> {
-    const end_ms = performance.now() + CONVERT_MS;
-    while (isWanted()) {
-      const unsupported = peers.raiseFormat();
-      if (unsupported === undefined) this.#dispatch({ type: 'convert' });
-      else if (performance.now() > end_ms) throw new Error(`cannot start the program: ${unsupported}`);
-      await pause(WAIT_MS);
     }
   }
 
@@ -460,7 +438,7 @@ export class ProgramManager {
       hasLeft,
       whyHeld,
       isReplicated: () =>
-        is_directory ? hasDirectory(this.#state.epochs) : this.#state.epochs.has_tree === true,
+        is_directory ? contentsOf(this.#state.epochs) === 'directory' : this.#state.epochs.has_tree === true,
       format: () => peers.format,
       attachments: peers.attachments,
       data_dir: dirname(replica_dir),

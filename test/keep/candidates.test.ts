@@ -199,8 +199,8 @@ describe('keep, candidates for primary', () => {
     const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
     const epochs = { ...NO_EPOCH, node: 2, has_files: true };
     expect(candidates.upgradeWait(epochs)).to.include('member 3');
-    expect(candidates.eligible(epochs).map(({ is_directory }) => is_directory)).to.deep.equal([
-      true,
+    expect(candidates.eligible(epochs).map(({ entry_format }) => entry_format)).to.deep.equal([
+      'tree',
       undefined,
       undefined,
     ]);

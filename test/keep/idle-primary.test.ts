@@ -2,15 +2,10 @@ import { expect } from 'chai';
 import { DEFAULT_TIMES } from '../../src/core/state/state.js';
 import { Timers } from '../../src/driver/timers.js';
 import { NO_EPOCH } from '../../src/keep/common/log-entries.js';
-import {
-  FAILOVER_DELAY_MS,
-  newProgramState,
-  step,
-  type ProgramEffect,
-  type ProgramEvent,
-  type ProgramTimer,
-} from '../../src/keep/primary/state-machine.js';
 import { VirtualTicks } from '../support/virtual-ticks.js';
+import { FAILOVER_DELAY_MS, step } from '../../src/keep/primary/state-machine.js';
+import { newProgramState } from '../../src/keep/primary/state.js';
+import type { ProgramEffect, ProgramEvent, ProgramTimer } from '../../src/keep/primary/events.js';
 
 const { heartbeat_ms, leader_timeout_ms } = DEFAULT_TIMES;
 

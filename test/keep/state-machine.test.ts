@@ -2,16 +2,14 @@ import { expect } from 'chai';
 import { checkedStep } from '../../src/keep/primary/invariants.js';
 import { NO_EPOCH, formatPromotion, formatEpochCheck } from '../../src/keep/common/log-entries.js';
 import {
+  FAILOVER_DELAY_MS,
   isAbandoned,
   isFailing,
   isLeaving,
-  newProgramState,
   step,
-  FAILOVER_DELAY_MS,
-  type ProgramEffect,
-  type ProgramEvent,
-  type ProgramState,
 } from '../../src/keep/primary/state-machine.js';
+import { newProgramState, type ProgramState } from '../../src/keep/primary/state.js';
+import type { ProgramEffect, ProgramEvent } from '../../src/keep/primary/events.js';
 
 const COUNTS = '{"counts":1}';
 const OVER = '{"over":2,"node":2}';

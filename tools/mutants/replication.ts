@@ -40,47 +40,43 @@ export const REPLICATION_MUTANTS = {
   answer_not_awaited: [
     "R4: output is released after the capture, without waiting for the log's response.",
     [
-      'keep/primary/state-machine',
+      'keep/primary/cycle',
       "if (chunks !== 'blocked'",
       "if ($on) out.push({ type: 'release', upto: cycle.output }); $&",
     ],
   ],
   earlier_question_counts: [
     'R4: output buffered after an epoch check is released by the response to that check.',
-    ['keep/primary/state-machine', 'const upto =', '$& $on ? primary.output :'],
+    ['keep/primary/cycle', 'const upto =', '$& $on ? primary.output :'],
   ],
   commits_not_awaited: [
     'R4: only the epoch is checked although there are unreplicated commits.',
-    ['keep/primary/state-machine', '&& chunks > 0', '$& && !($on && is_waiting)'],
+    ['keep/primary/cycle', '&& chunks > 0', '$& && !($on && is_waiting)'],
   ],
   later_words_unchecked: [
     'R4: output buffered after a capture is released with its cycle although there are later commits.',
-    ['keep/primary/state-machine', ') cycle.output =', '|| $on $&'],
-    ['keep/primary/state-machine', '? cycle.ends', '|| $on $&'],
+    ['keep/primary/cycle', ') { cycle.output =', '|| $on $&'],
+    ['keep/primary/cycle', '? cycle.ends', '|| $on $&'],
   ],
   early_check_covers_later_output: [
     'R4: an epoch check that started with the capture releases output that was buffered after it.',
-    ['keep/primary/state-machine', 'const early_check = has_later_bytes', '$& && !$on'],
+    ['keep/primary/cycle', 'const early_check = has_later_bytes', '$& && !$on'],
   ],
   check_precedes_input: [
     'R4: an epoch check releases the response to input that arrived after it.',
     [
-      'keep/primary/state-machine',
+      'keep/primary/cycle',
       '// More input usually follows',
       'if ($on && primary.input_check !== undefined) return;\n$&',
     ],
   ],
   late_answer_counts: [
     'R4: a late response to an abandoned epoch check is used for the current one.',
-    [
-      'keep/primary/state-machine',
-      'cycle.request_id) === request_id',
-      "$& || ($on && cycle.type === 'check-epoch')",
-    ],
+    ['keep/primary/cycle', 'cycle.request_id) === request_id', "$& || ($on && cycle.type === 'check-epoch')"],
   ],
   blocked_poll_releases: [
     'R4: a capture that could not determine the commits is treated as one that found none.',
-    ['keep/primary/state-machine', "chunks === 'blocked' ||", "$on && chunks === 'blocked' ? false : $&"],
+    ['keep/primary/cycle', "chunks === 'blocked' ||", "$on && chunks === 'blocked' ? false : $&"],
   ],
   error_counts: [
     'R4: a failed request is treated as accepted.',
@@ -92,11 +88,11 @@ export const REPLICATION_MUTANTS = {
   ],
   other_change_repeated: [
     'A retry includes later commits under the same sequence number.',
-    ['keep/primary/state-machine', "cycle.type === 'check-epoch') capture(", '$on || $&'],
+    ['keep/primary/cycle', "cycle.type === 'check-epoch') startCycle(", '$on || $&'],
   ],
   own_files_read: [
     'R5: the program starts on the files left by an earlier epoch.',
-    ['keep/primary/state-machine', 'is_first: !epochs.has_files', '$& || $on'],
+    ['keep/primary/state-machine', 'is_first, is_copying', 'is_first: $on || $&'],
   ],
   end_ignored: [
     'R6: output is still released after the log has reported the end of the epoch.',
@@ -113,6 +109,6 @@ export const REPLICATION_MUTANTS = {
   ],
   staged_data_releases: [
     'D5: a cycle that only staged data releases output.',
-    ['keep/primary/state-machine', '|| is_partial', '$& && !$on'],
+    ['keep/primary/cycle', '|| is_partial', '$& && !$on'],
   ],
 } satisfies Record<string, Row>;

@@ -5,7 +5,7 @@ import { integrityCheck, isSqliteFile } from '../../backup/integrity-check.js';
 import { replayReplica } from '../../backup/replay-replica.js';
 import { pathExists } from '../../common/file-io.js';
 import { removePartialOutput } from '../../common/partial-output.js';
-import { hasDirectory } from '../../keep/common/log-entries.js';
+import { contentsOf } from '../../keep/common/log-entries.js';
 import { runSliced } from '../../keep/common/work.js';
 import { extractDatabase } from '../../keep/databases/extract-database.js';
 import { writeFlat, type ExtractOptions } from '../../keep/checkout/extract.js';
@@ -59,7 +59,7 @@ export async function extractDatabases(
 ): Promise<string[]> {
   const { has_files, databases, files: count } = replica.state;
   const files = databases ?? count;
-  if (hasDirectory(replica.state)) {
+  if (contentsOf(replica.state) === 'directory') {
     throw new CommandFailure('cannot restore a single database: the backup has a directory. Use --directory');
   }
   if (!has_files) {
@@ -86,7 +86,7 @@ export async function extractDirectory(
   { replica, scratch, options }: Replayed,
   target: string,
 ): Promise<void> {
-  if (!hasDirectory(replica.state)) {
+  if (contentsOf(replica.state) !== 'directory') {
     throw new CommandFailure(
       'cannot restore: the cluster replicated no directory at that time. Use --database, or a later time',
     );
@@ -98,7 +98,7 @@ export async function extractDirectory(
 async function extractAll(replayed: Replayed): Promise<Map<string, string>> {
   const { has_files, files, databases = files } = replayed.replica.state;
   const target = join(replayed.scratch, 'check');
-  if (!hasDirectory(replayed.replica.state)) {
+  if (contentsOf(replayed.replica.state) !== 'directory') {
     const paths = Array.from({ length: has_files ? databases : 0 }, (_, number) => `${target}-${number}.db`);
     if (paths.length > 0) await extractDatabases(replayed, paths);
     return new Map(paths.map((path, number) => [path, `number ${number + 1}`]));
@@ -110,7 +110,7 @@ async function extractAll(replayed: Replayed): Promise<Map<string, string>> {
 /** Runs SQLite's `integrity_check` on the program's databases, and returns a summary. Rejects if it fails. */
 export async function checkDatabases(replayed: Replayed): Promise<string> {
   const files = await extractAll(replayed);
-  const has_tree = hasDirectory(replayed.replica.state);
+  const has_tree = contentsOf(replayed.replica.state) === 'directory';
   const paths: string[] = [];
   for (const path of files.keys()) if (!has_tree || (await isSqliteFile(path))) paths.push(path);
   let checked = 0;

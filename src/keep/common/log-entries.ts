@@ -1,13 +1,30 @@
+/**
+ * The entries of the replication log, and the rules by which every replica accepts or rejects them.
+ *
+ * Paxos orders the entries but does not interpret them. This file ensures that only one node at a time can change the
+ * replicated files. That node is the primary, and its period is an epoch:
+ *
+ *     entry                                          response
+ *     {"hold":2,"node":3,"session":7,"format":2}     {"counts":2}          a promotion begins epoch 2 on node 3
+ *     {"hold":2,"no":1,"part":"…"}                   {"counts":2}          a chunk is staged
+ *     {"hold":2,"no":2,"pages":"…"}                  {"counts":2}          the last chunk commits both
+ *     {"hold":1,"no":9,"pages":"…"}                  {"over":2,"node":3}   a former primary is rejected
+ *
+ * The replica calls `applyEntry` for each entry, executes the `action` and returns the `answer`. A primary without
+ * changes sends the read-only request `{"holds":2}` instead, to check that its epoch is still the current one.
+ *
+ * Invariants:
+ *
+ * - Epochs are numbered without gaps, and each has one primary (R1).
+ * - A chunk is accepted only in its own epoch, from the primary's session, in sequence, and once (R2).
+ * - The functions are pure, and every text has a response. All nodes and all releases must respond identically, so
+ *   the responses are part of the stored format.
+ */
 import { isAttachmentName } from '../../snapshots/attachments.js';
 
 /**
- * The state that results from applying the replication log (docs/design/replication.md). An epoch
- * is the period in which one node is the primary. It starts with a `promotion` entry, and only that node's
- * changesets are accepted in it. All nodes must apply the log identically, so the responses are part of the
- * format.
- *
- * The replica calls `applyEntry` for each entry with the submitting session, executes the `action` and
- * returns the `answer`. It serves read-only requests with `respondToEpochCheck`.
+ * The state that results from applying the log. The names of its fields are stored in snapshots. Other files do not
+ * read its three flags, but use `contentsOf` and `entryFormatOf`.
  */
 export interface Epochs {
   /** 0 before the first promotion. */
@@ -23,17 +40,48 @@ export interface Epochs {
   readonly has_files: boolean;
   /** The number of databases, fixed by the first epoch. */
   readonly files: number;
-  /** Whether the chunks of this epoch describe a directory (docs/design/replication.md). */
+  /** Whether the entry format of this epoch is `tree`. Despite the name, this includes `--keep FILE`. */
   readonly is_directory?: true;
-  /** Whether a directory has been committed. From then on, only epochs for a directory start. */
+  /** Whether a changeset in that format has completed. From then on, every epoch must have it. */
   readonly has_tree?: true;
-  /** The number of databases, if that directory has the layout of `--keep FILE`. Derived from the store, and not saved. */
+  /** The number of databases, if the tree has the layout of `--keep FILE`. `Replica.state` adds it from the store. */
   readonly databases?: number | undefined;
 }
 
-/** Whether the log has the directory of `--keep DIR`. */
-export function hasDirectory({ has_tree, databases }: Epochs): boolean {
-  return has_tree === true && databases === undefined;
+/**
+ * The kind of data that the log has committed. It changes only in this order, and may skip steps.
+ *
+ * - `empty`: nothing. The first primary's local files will become the cluster's.
+ * - `changesets`: the databases of `--keep FILE` in the legacy format, which the next promotion converts.
+ * - `databases`: the databases of `--keep FILE`.
+ * - `directory`: the directory of `--keep DIR`.
+ */
+export type LogContents = 'empty' | 'changesets' | 'databases' | 'directory';
+
+/** `epochs` must come from `Replica.state` or `readReplicaState`, because the result depends on `databases`. */
+export function contentsOf({ has_files, has_tree, databases }: Epochs): LogContents {
+  if (has_tree) return databases === undefined ? 'directory' : 'databases';
+  return has_files ? 'changesets' : 'empty';
+}
+
+/** Whether the store has these contents as a tree of named files, which a checkout can follow. */
+export function isTree(contents: LogContents): boolean {
+  return contents === 'databases' || contents === 'directory';
+}
+
+/** The number of databases that every member must name with `--keep`; undefined if the log has not fixed it. */
+export function databasesIn(epochs: Epochs): number | undefined {
+  switch (contentsOf(epochs)) {
+    case 'empty':
+      // Only a promotion for changesets contains the number.
+      return epochs.epoch > 0 && entryFormatOf(epochs) === 'changesets' ? epochs.files : undefined;
+    case 'changesets':
+      return epochs.files;
+    case 'databases':
+      return epochs.databases;
+    case 'directory':
+      return undefined;
+  }
 }
 
 /**
@@ -43,6 +91,10 @@ export function hasDirectory({ has_tree, databases }: Epochs): boolean {
  * - `changesets`: SQLite pages. They are still applied, but no longer written (`legacy/changeset.ts`).
  */
 export type EntryFormat = 'tree' | 'changesets';
+
+export function entryFormatOf({ is_directory }: Epochs): EntryFormat {
+  return is_directory ? 'tree' : 'changesets';
+}
 
 export const NO_EPOCH: Epochs = {
   epoch: 0,
@@ -104,7 +156,7 @@ export interface Applied {
   readonly action: Action | undefined;
 }
 
-/** A parsed response. `counts`: accepted. `over`: rejected, with the current epoch and its primary. */
+/** A parsed response. A rejection (`superseded`) names the current epoch and its primary. */
 export type LogResponse =
   | { readonly type: 'accepted'; readonly epoch: number }
   | { readonly type: 'superseded'; readonly epoch: number; readonly node: number };
@@ -203,19 +255,20 @@ export function respondToEpochCheck(epochs: Epochs, value: string): string {
 }
 
 /**
- * R1: epoch e + 1 starts only while the epoch is e. Repeating the entry of the current epoch succeeds without
- * effect. A node with a different number of databases than the log cannot be promoted.
+ * Epoch e + 1 starts only while the epoch is e, so of two competing promotions only the first succeeds (R1).
+ * Repeating the entry of the current epoch succeeds without effect.
+ * A node with a different number of databases than the log cannot be promoted.
  */
 function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
   const { epoch, node, session } = promotion;
   const is_directory = promotion.entry_format === 'tree';
   const files = is_directory ? epochs.files : (promotion.files ?? 1);
-  const is_mine = epoch === epochs.epoch && node === epochs.node && session === epochs.session;
-  if (is_mine) return unchanged(epochs, counts(epochs));
+  const is_retry = epoch === epochs.epoch && node === epochs.node && session === epochs.session;
+  if (is_retry) return unchanged(epochs, counts(epochs));
   const is_next = epoch === epochs.epoch + 1;
-  const has_all = epochs.epoch === 0 || files === epochs.files;
+  const has_same_databases = epochs.epoch === 0 || files === epochs.files;
   const { has_files, has_tree } = epochs;
-  if (!is_next || !has_all || (has_tree && !is_directory)) return unchanged(epochs, over(epochs));
+  if (!is_next || !has_same_databases || (has_tree && !is_directory)) return unchanged(epochs, over(epochs));
   const started = {
     epoch,
     node,
@@ -229,7 +282,7 @@ function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
   return { epochs: started, answer: counts(started), action: { type: 'begin' } };
 }
 
-/** R2: a chunk is accepted only in its epoch, from the primary's session, and in sequence. */
+/** A former primary may not know of its successor, and a retry may arrive late. Neither may change the files (R2). */
 function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
   const { epoch, no, is_last, content, file = 0 } = part;
   if (file >= (epochs.is_directory ? 1 : epochs.files)) return unchanged(epochs, over(epochs));
@@ -248,7 +301,7 @@ function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
   return { epochs: next, answer: counts(next), action: { type: is_last ? 'apply' : 'keep', content, file } };
 }
 
-/** The flags are absent unless true, so that the state of `--keep FILE` is saved as in 0.3.0. */
+/** The flags are absent unless true, because a snapshot of changesets has no such fields. */
 function flagsOf({
   is_directory,
   has_tree,
@@ -278,7 +331,7 @@ export function saveEpochs(epochs: Epochs): string {
   return JSON.stringify({ epoch, node, session, no, unfinished, has_files, ...more, ...flagsOf(epochs) });
 }
 
-/** Parses the output of `saveEpochs` of this or an earlier release. Throws a RangeError on other input. */
+/** Parses the output of `saveEpochs` with defaults for absent fields. Throws a RangeError on other input. */
 export function loadEpochs(text: string): Epochs {
   const saved = { ...NO_EPOCH, ...parseObject(text) };
   const { epoch, node, session, no, unfinished, has_files, files } = saved;

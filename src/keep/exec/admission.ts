@@ -1,7 +1,7 @@
 import { formatAddress } from '../../core/types/address.js';
 import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
-import type { ProgramState } from '../primary/state-machine.js';
 import type { Admission } from './session.js';
+import type { ProgramState } from '../primary/state.js';
 
 /**
  * Decides whether a command may use the working files now. The program itself need not work, because the

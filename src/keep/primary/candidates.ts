@@ -3,11 +3,12 @@ import { formatAddress } from '../../core/types/address.js';
 import { ATTACHMENTS_FORMAT, DIRECTORY_FORMAT } from '../../core/types/configuration.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
-import { hasDirectory, type Epochs } from '../common/log-entries.js';
+import { contentsOf, type Epochs } from '../common/log-entries.js';
 import type { Upstream } from '../proxy/router.js';
-import { timeoutsFor, type Member } from './state-machine.js';
 import { directorySources, wantsDirectory } from './directory-source.js';
 import { latestPrimary, type ReplicationMember } from '../../cluster/members/program-status.js';
+import { timeoutsFor } from './state.js';
+import type { Member } from './events.js';
 
 /**
  * The minimum time between an election or a failed attempt and the transfer of leadership to the primary. A
@@ -89,7 +90,8 @@ export class Candidates {
     const is_first_directory = !has_files && wantsDirectory(voters);
     // After an upgrade from 0.4.0, the last primary may have writes that no replica has.
     const adopting = voters.filter(
-      ({ node, directory }) => hasDirectory(epochs) && node === primary && directory === 'adopt',
+      ({ node, directory }) =>
+        contentsOf(epochs) === 'directory' && node === primary && directory === 'adopt',
     );
     const suitable = has_files
       ? adopting.length > 0
@@ -111,7 +113,7 @@ export class Candidates {
           session > 0 && !is_failing && !(is_filtered && this.#isLegacy(node)),
       )
       .toSorted((a, b) => rank(a) - rank(b) || a.behind - b.behind || a.node - b.node)
-      .map(({ node, session }) => ({ node, session, ...(isDirectory(node) && { is_directory: true }) }));
+      .map(({ node, session }) => ({ node, session, ...(isDirectory(node) && { entry_format: 'tree' }) }));
   }
 
   /** Whether the log may already have the first start, although this replica has not applied it. */
@@ -167,7 +169,7 @@ export class Candidates {
   migrationTarget(): Member | undefined {
     const able = this.#sources().filter(({ session, is_failing }) => session > 0 && !is_failing);
     const target = able.find(({ node }) => node === this.#peers.self) ?? able[0];
-    return target && { node: target.node, session: target.session, is_directory: true };
+    return target && { node: target.node, session: target.session, entry_format: 'tree' };
   }
 
   #sources(): readonly ReplicationMember[] {

@@ -12,9 +12,9 @@ import {
 import { GROWTH_PER_CUT, type Cut } from '../capture/capture.js';
 import type { Program } from '../program/supervisor.js';
 import type { ControlClient } from '../replica/control.js';
-import { IDLE_CHECK_MS } from './state-machine.js';
 import { TransferWindow } from './transfer-window.js';
 import type { Blocked } from '../databases/node/database-monitor.js';
+import { IDLE_CHECK_MS } from './cycle.js';
 
 /** D15: a blocked cut is reported after the first time, and causes a failover after the second. */
 const BLOCKED_REPORT_MS = 2_000;

@@ -1,18 +1,15 @@
+/**
+ * Run-time assertions for `step` in `state-machine.ts`. Above all, they check that output is released only after the
+ * log has accepted everything that its cycle captured. A step that violates one sends and releases nothing.
+ *
+ * They compare the effects with the event and with the state before it, and use none of the state machine's helper
+ * functions, so that one mistake does not both release output and approve of that.
+ */
 import { assertInvariant, InvariantError } from '../../core/state/invariants.js';
 import { parseResponse } from '../common/log-entries.js';
-import {
-  step,
-  type PrimaryState,
-  type ProgramEffect,
-  type ProgramEvent,
-  type ProgramState,
-  type ReplicationCycle,
-} from './state-machine.js';
-
-/**
- * Run-time assertions for `step`. They compare its effects with the event and with the state before it, and use
- * none of its helper functions, so that one mistake does not both release output and approve of that.
- */
+import { step } from './state-machine.js';
+import type { PrimaryState, ProgramState, ReplicationCycle } from './state.js';
+import type { ProgramEffect, ProgramEvent } from './events.js';
 
 /** The values from before a step, which modifies the state in place. */
 export interface PriorState {

@@ -9,7 +9,7 @@ import type {
   DirectoryReport,
   ReplicationReport,
 } from '../../cluster/members/program-status.js';
-import { hasDirectory, type Epochs } from '../common/log-entries.js';
+import { contentsOf, type Epochs } from '../common/log-entries.js';
 import { setAsideDirectories } from '../checkout/displaced.js';
 import { IgnoreRules, journalPatterns, loggedPattern, plainPattern } from '../fs/ignore.js';
 import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../fs/paths.js';
@@ -352,7 +352,7 @@ export class KeptDirectory {
   }
 
   noteEpochs(epochs: Epochs): void {
-    this.#has_tree = hasDirectory(epochs);
+    this.#has_tree = contentsOf(epochs) === 'directory';
     const { path, databases } = this.#options;
     this.#replicated = epochs.has_files ? databases.filter((one) => one !== path).map(tryResolveLinks) : [];
   }

@@ -1,20 +1,15 @@
 import { assertStep, priorStateOf } from '../../../src/keep/primary/invariants.js';
 import { parseResponse, formatChunk } from '../../../src/keep/common/log-entries.js';
-import {
-  FREEZE_MS,
-  IDLE_GRACE_MS,
-  newProgramState,
-  step,
-  type ProgramEffect,
-  type ProgramEvent,
-  type ProgramTimer,
-} from '../../../src/keep/primary/state-machine.js';
 import { mutants } from '../../../tools/mutants/switches.js';
 import type { ScheduledEvent } from '../../simulator/world/schedule.js';
 import type { ModelReplica } from './replica.js';
 import { Violation, writeChange, type Message } from './checker.js';
 import type { Log } from './log.js';
 import { Program, type Machine, type Environment } from './machine.js';
+import { FREEZE_MS, newProgramState } from '../../../src/keep/primary/state.js';
+import { IDLE_GRACE_MS } from '../../../src/keep/primary/cycle.js';
+import { step } from '../../../src/keep/primary/state-machine.js';
+import type { ProgramEffect, ProgramEvent, ProgramTimer } from '../../../src/keep/primary/events.js';
 
 export interface World extends Environment {
   readonly log: Log;

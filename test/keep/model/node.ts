@@ -1,7 +1,7 @@
-import type { ProgramEvent } from '../../../src/keep/primary/state-machine.js';
 import { ModelReplica } from './replica.js';
 import { Incarnation, type World } from './incarnation.js';
 import type { Machine } from './machine.js';
+import type { ProgramEvent } from '../../../src/keep/primary/events.js';
 
 /** A machine and its node, which can crash and restart from its disk. */
 export class Node {

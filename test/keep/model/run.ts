@@ -1,12 +1,13 @@
 import { Counters } from '../../simulator/report/counters.js';
 import { Random } from '../../simulator/world/random.js';
 import { Schedule } from '../../simulator/world/schedule.js';
-import { isFailing, type Member } from '../../../src/keep/primary/state-machine.js';
 import { Checker, Violation } from './checker.js';
 import { Log } from './log.js';
 import type { Machine, Program } from './machine.js';
 import type { Incarnation, World } from './incarnation.js';
 import { Node } from './node.js';
+import { isFailing } from '../../../src/keep/primary/state-machine.js';
+import type { Member } from '../../../src/keep/primary/events.js';
 
 export interface Result {
   readonly seed: number;

@@ -1,0 +1,152 @@
+/**
+ * The state of the state machine in `state-machine.ts`, in three nested lifetimes: a `ProgramState` lasts as long as
+ * the node's process, a `PrimaryState` for one epoch, and a `ReplicationCycle` for one capture and its log requests.
+ * Only `step` modifies it. None of it is stored, so a restarted node is never the primary of an earlier epoch.
+ */
+import { NO_EPOCH, type Epochs } from '../common/log-entries.js';
+import type { Member } from './events.js';
+
+/**
+ * The program is frozen if its epoch is unconfirmed for this long. A member that is unreachable for longer
+ * (`FAILOVER_MS`) is ineligible.
+ */
+export const FREEZE_MS = 300;
+const FAILOVER_MS = 400;
+
+/** Scales both timeouts with the leader timeout, which is raised on slow machines. */
+export function timeoutsFor(leader_timeout_ms: number): {
+  readonly freeze_ms: number;
+  readonly failover_ms: number;
+} {
+  const failover_ms = Math.max(FAILOVER_MS, leader_timeout_ms);
+  return { freeze_ms: (failover_ms * FREEZE_MS) / FAILOVER_MS, failover_ms };
+}
+
+type Stage =
+  /** Waiting for an earlier run to exit. */
+  | 'waiting'
+  /** Obtaining the files and the port. */
+  | 'preparing'
+  /** The files or the port are unavailable for now. */
+  | 'unprepared'
+  /** Confirming that the epoch is current and the files are fully replicated. The program starts next. */
+  | 'confirming'
+  | 'running'
+  /** The program is stopping, to be started again in this epoch. */
+  | 'restarting'
+  /** The program has failed too often. */
+  | 'resting'
+  /** The program is stopping for a switchover. */
+  | 'leaving'
+  /** The program has exited, and its last commits are being replicated. */
+  | 'left';
+
+/** The ID of an epoch check that no cycle waits for yet, or `confirmed` once it has succeeded. */
+type EarlyCheck = number | 'confirmed' | undefined;
+
+/** The state of an epoch in which this node is the primary. */
+export interface PrimaryState {
+  readonly epoch: number;
+  /** Whether the log was empty at the promotion, so that the local files become the cluster's. */
+  readonly is_first: boolean;
+  /** Whether the log has yet to accept the last chunk of the initial files. */
+  is_copying: boolean;
+  stage: Stage;
+  /** The sequence number of the last accepted chunk. */
+  no: number;
+  /** The numbers of the last buffered output and of the last released output. */
+  output: number;
+  released: number;
+  cycle: ReplicationCycle | undefined;
+  /** Whether a capture is due even without buffered output. */
+  is_due: boolean;
+  /** The number of captures since the log last confirmed the epoch. */
+  captures: number;
+  /** Whether the last output needed only one epoch check. The next check then starts early. */
+  is_reading: boolean;
+  /** The epoch check that started after the last input, until a cycle takes it. */
+  input_check: EarlyCheck;
+  /** Whether `freeze` is in effect. It also applies to commands that run while the program does not. */
+  is_frozen: boolean;
+  /** The target of a requested switchover. */
+  target: Member | undefined;
+  /** Whether the node stops without a successor. */
+  is_shutdown: boolean;
+}
+
+/** One capture, and the log requests that follow it (`cycle.ts`). */
+export interface ReplicationCycle {
+  /** The last output that the cycle covers. */
+  output: number;
+  /** Whether the capture was blocked or partial. The cycle then releases no output. */
+  is_blocked: boolean;
+  /** Whether the changeset continues in the next cycle. */
+  is_partial: boolean;
+  /** Whether the cycle covers no output, and `changed` will report the next commit. */
+  is_idle: boolean;
+  type: 'capture' | 'check-epoch' | 'send';
+  /** The ID of the pending request; undefined between a failure and the retry. */
+  request_id: number | undefined;
+  /** The epoch check that started with the capture, or after the last input before it. */
+  early_check: EarlyCheck;
+  /** The index of the chunk being sent, out of `chunks`. */
+  chunk: number;
+  chunks: number;
+  /** Whether the program had exited for a switchover before the cycle started. */
+  readonly is_last: boolean;
+  /** The outputs after `output` and up to this number are only ends of connections. */
+  ends: number;
+}
+
+export interface ProgramState {
+  readonly node: number;
+  /** The number of databases configured on this node. */
+  readonly files: number;
+  readonly freeze_ms: number;
+  session: number;
+  /** The epoch state of the local replica. */
+  epochs: Epochs;
+  /** The last epoch in which this node was the primary. */
+  last_primary_epoch: number;
+  leads: boolean;
+  eligible: readonly Member[];
+  /** Defined while this node considers itself the primary. */
+  primary: PrimaryState | undefined;
+  program: 'none' | 'running' | 'frozen' | 'dying';
+  /** The number of local failures since the `steady` timer was set. */
+  failures: number;
+  /** Whether `prepare` failed recently. */
+  is_unprepared: boolean;
+  /** The ID of the last capture or log request. */
+  last_request_id: number;
+  /** The pending request to promote a member. */
+  promotion: (Member & { readonly request_id: number; readonly epoch: number }) | undefined;
+  /** Whether the `failover` timer is running. */
+  awaits_failover: boolean;
+}
+
+export function newProgramState(node: number, { files = 1, freeze_ms = FREEZE_MS } = {}): ProgramState {
+  return {
+    node,
+    files,
+    freeze_ms,
+    session: 0,
+    epochs: NO_EPOCH,
+    last_primary_epoch: 0,
+    leads: false,
+    eligible: [],
+    primary: undefined,
+    program: 'none',
+    failures: 0,
+    is_unprepared: false,
+    last_request_id: 0,
+    promotion: undefined,
+    awaits_failover: false,
+  };
+}
+
+/** IDs are never reused, so a late result cannot be taken for that of a later request. */
+export function newRequestId(state: ProgramState): number {
+  state.last_request_id++;
+  return state.last_request_id;
+}
