@@ -1,9 +1,15 @@
+/**
+ * Checks ahead of a failover whether this machine could run the program, so that the user learns of a problem while
+ * the primary still works. A lasting problem, such as a missing executable, makes the node ineligible. A conflict with
+ * another process may end by itself, and only makes it the last choice.
+ */
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 import { listenerOn } from './program/health.js';
 import type { KeptDatabases } from './databases/node/kept-databases.js';
 import { isUsedByOther } from './program/port-owner.js';
 import type { Program } from './program/supervisor.js';
+import { conditionIf, type Condition } from '../cluster/common/condition.js';
 
 export interface EligibilityOptions {
   readonly ports: readonly number[];
@@ -13,10 +19,9 @@ export interface EligibilityOptions {
   readonly log: Log;
 }
 
-/** Checks ahead of a failover whether this machine could run the program. */
 export class Eligibility {
   readonly #options: EligibilityOptions;
-  #ineligible: string | undefined;
+  #ineligible: Condition | undefined;
   #port_conflict: string | undefined;
   #logged: string | undefined;
 
@@ -25,7 +30,7 @@ export class Eligibility {
   }
 
   /** Why this replica cannot become the primary. */
-  get ineligible(): string | undefined {
+  get ineligible(): Condition | undefined {
     return this.#ineligible ?? this.#options.databases()?.ineligible;
   }
 
@@ -38,17 +43,16 @@ export class Eligibility {
   async pollStandby(is_replica: boolean): Promise<void> {
     const { ports, program, log } = this.#options;
     try {
-      this.#ineligible = await program.fault();
+      this.#ineligible = conditionIf('program-missing', await program.fault());
       const port = is_replica ? ports.find(isUsedByOther) : undefined;
-      this.#port_conflict =
-        port === undefined
-          ? undefined
-          : (this.#port_conflict ??
-            `${listenerOn(port)} listens on the program's port ${port}. Stop that process`);
+      if (port === undefined) this.#port_conflict = undefined;
+      else {
+        this.#port_conflict ??= `${listenerOn(port)} listens on the program's port ${port}. Stop that process`;
+      }
     } catch (error) {
-      this.#ineligible = describeError(error);
+      this.#ineligible = { code: 'program-failed', text: describeError(error) };
     }
-    const problem = this.ineligible ?? this.conflict;
+    const problem = this.ineligible?.text ?? this.conflict;
     if (problem !== undefined && problem !== this.#logged) {
       log('warn', 'keep-ineligible', `this node cannot become the primary: ${problem}`);
     }
@@ -57,6 +61,8 @@ export class Eligibility {
 
   /** Forgets the results of `pollStandby`, once this node is the primary. */
   reset(): void {
-    this.#ineligible = this.#port_conflict = this.#logged = undefined;
+    this.#ineligible = undefined;
+    this.#port_conflict = undefined;
+    this.#logged = undefined;
   }
 }

@@ -1,23 +1,43 @@
+/**
+ * The program's data on this machine: prepares it for an epoch, maintains it on a replica, and determines whether the
+ * program could run on it.
+ *
+ * The data is a directory or a set of databases (`program/mode.ts`). This class makes that choice, so that
+ * `ProgramManager` treats both alike. The mode is fixed at a promotion and lasts for the whole epoch. A node whose
+ * flags contradict the log or the other members is ineligible, and its checkout fails, because it would serve the
+ * wrong data.
+ */
 import { dirname } from 'node:path';
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
-import { ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
 import type { ProgramReport, ReplicationReport } from '../cluster/members/program-status.js';
 import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
-import { databasesIn, contentsOf, type Epochs } from './common/log-entries.js';
+import {
+  contentsOf,
+  databasesIn,
+  entryFormatOf,
+  type Epochs,
+  type LogContents,
+} from './common/log-entries.js';
 import { Eligibility } from './eligibility.js';
 import type { Candidates } from './primary/candidates.js';
 import { DatabaseNames } from './databases/node/database-names.js';
 import { InitialDatabases } from './databases/node/initial-database.js';
 import { KeptDatabases, type KeptDatabasesOptions } from './databases/node/kept-databases.js';
-import { KeptDirectory, unlessUnavailable, type KeptDirectoryOptions } from './program/kept-directory.js';
+import { KeptDirectory, type KeptDirectoryOptions } from './program/kept-directory.js';
 import type { EpochState, Marker } from './program/marker.js';
 import type { Program } from './program/supervisor.js';
 import { VolumeMonitor, type Volume } from './program/volume-monitor.js';
-import { ControlClient } from './replica/control.js';
+import { ControlClient, unlessUnavailable } from './replica/control.js';
 import { tryResolveLinks } from './sqlite/paths.js';
 import { hasOtherFiles } from './primary/state-machine.js';
 import type { ProgramState } from './primary/state.js';
+import { conditionIf, type Condition } from '../cluster/common/condition.js';
+import { chooseMode, type EpochEnd, type KeepFlags, type KeptData, type Mode } from './program/mode.js';
+import { Migration } from './primary/migration.js';
+import type { MixedCluster } from './legacy/mixed-cluster.js';
+import { removePlaceholders } from './legacy/placeholder.js';
+import { assertInvariant } from '../core/state/invariants.js';
 
 /** The flags that name the program's data. */
 export interface DataSettings {
@@ -44,10 +64,6 @@ export interface ProgramDataOptions extends DataSettings {
   readonly peers: () => ReplicationPeers | undefined;
 }
 
-/**
- * The program's data on this machine, which is either its databases or its directory: prepares it for an
- * epoch, maintains it on a replica, and determines whether the program could run on it.
- */
 export class ProgramData {
   readonly #options: ProgramDataOptions;
   readonly #databases: KeptDatabases;
@@ -58,20 +74,21 @@ export class ProgramData {
   readonly #volumes: VolumeMonitor;
   readonly #initial = new InitialDatabases();
   #directory_poll: Promise<void> | undefined;
-  /** Whether the epoch in which this node was last promoted replicates the directory. */
-  #is_directory = false;
-  /** Whether the markers and placeholders of the databases were removed, because a directory has replaced them. */
-  #is_cleared = false;
+  readonly migration: Migration;
+  /** The mode of the epoch in which this node was last promoted. */
+  #epoch_mode: Mode = 'databases';
 
   constructor(options: ProgramDataOptions) {
     const { replica_dir, files: paths, names, directory, is_shared, ports, program, peers, log } = options;
+    // A marker counts only if a member of this cluster wrote it, at a point of the log that this node has reached.
     const isOwn = ({ journal, entry }: Pick<Marker, 'journal' | 'entry'>): boolean =>
       peers()?.isMemberJournal(journal) === true && (peers()?.committed ?? 0) >= entry;
     const cluster: KeptDirectoryOptions['cluster'] = () => ({
       journal: peers()?.journal ?? '',
       entry: peers()?.committed ?? 0,
     });
-    const control = (this.control = new ControlClient(replica_dir, log));
+    const control = new ControlClient(replica_dir, log);
+    this.control = control;
     this.#options = options;
     this.names = new DatabaseNames(replica_dir, names);
     const common: KeptDatabasesOptions = {
@@ -87,6 +104,14 @@ export class ProgramData {
     };
     this.#directory = directory && new KeptDirectory({ ...directory, ...common });
     this.#databases = new KeptDatabases(common);
+    this.migration = new Migration({
+      databases: this.#databases,
+      directory: this.#directory,
+      self: () => options.state().node,
+      contents: () => this.#contents,
+      epochMode: () => this.#epoch_mode,
+      log,
+    });
     this.#eligibility = new Eligibility({ ports, databases: () => this.#active_databases, program, log });
     this.#volumes = new VolumeMonitor({ volumes: () => this.#listVolumes(), log });
   }
@@ -95,7 +120,7 @@ export class ProgramData {
   #listVolumes(): Volume[] {
     const { replica_dir, files } = this.#options;
     const program =
-      this.#directory?.is_certain === true
+      this.#directory !== undefined && this.#flags !== 'databases'
         ? [this.#directory.volume]
         : files.map((name) => ({ name, directory: dirname(tryResolveLinks(name)) }));
     return [...program, { name: replica_dir, directory: replica_dir }];
@@ -105,10 +130,37 @@ export class ProgramData {
     return this.#options.state().epochs;
   }
 
+  get #contents(): LogContents {
+    return contentsOf(this.#epochs);
+  }
+
+  get #is_primary(): boolean {
+    return this.#options.state().primary !== undefined;
+  }
+
+  get #flags(): KeepFlags {
+    return this.#directory?.keep_flags ?? 'databases';
+  }
+
+  /** The mode that follows from the flags and the log. */
+  get #configured_mode(): Mode {
+    return chooseMode(this.#flags, this.#contents);
+  }
+
+  /** The mode in effect. The primary that copies the directory has changed to it before the log has. */
+  get #mode(): Mode {
+    return this.#is_primary && this.#epoch_mode === 'directory' ? 'directory' : this.#configured_mode;
+  }
+
+  #dataOf(mode: Mode): KeptData {
+    if (mode === 'databases') return this.#databases;
+    assertInvariant(this.#directory !== undefined, 'a directory is replicated only if --keep names it');
+    return this.#directory;
+  }
+
   /** Undefined if the databases are replicated as part of a directory, or there are none. */
   get #active_databases(): KeptDatabases | undefined {
-    const is_copying = this.#is_directory && this.#options.state().primary !== undefined;
-    return is_copying || this.#directory?.is_exclusive === true ? undefined : this.#databases;
+    return this.#mode === 'databases' ? this.#databases : undefined;
   }
 
   /** The resolved paths of the databases, while only they are replicated. */
@@ -122,54 +174,45 @@ export class ProgramData {
     const directory = this.#directory;
     if (is_renamed) this.names.confirm();
     return (
-      (directory?.is_certain === true ? directory.check() : this.names.fault) ??
+      (this.#flags === 'databases' ? this.names.fault : directory?.check()) ??
       (directory?.mayProvide(run) === true ? undefined : await program.fault()) ??
       (await this.#active_databases?.check())
     );
   }
 
-  /** Decides what the epoch in which this node has been promoted replicates. Returns true for the directory. */
-  beginEpoch(candidates: Pick<Candidates, 'is_source'>): boolean {
-    const directory = this.#directory;
-    return (this.#is_directory = directory !== undefined && (directory.is_exclusive || candidates.is_source));
+  /** Chooses the mode of the epoch in which this node has been promoted. */
+  beginEpoch(candidates: Candidates): Mode {
+    const mode = this.#configured_mode;
+    const may_supply_directory = mode === 'databases' && this.#directory !== undefined;
+    this.#epoch_mode = may_supply_directory && this.migration.isSource(candidates) ? 'directory' : mode;
+    return this.#epoch_mode;
   }
 
-  /** The owner of the start lock in the current epoch. */
-  get lockable(): KeptDirectory | KeptDatabases {
-    return (this.#is_directory && this.#directory) || this.#databases;
-  }
-
-  /** Whether the current epoch adds the directory to databases that the log has. */
-  get #is_migration(): boolean {
-    return this.#is_directory && this.#epochs.has_files && contentsOf(this.#epochs) !== 'directory';
+  /** The files of the epoch in which this node was last promoted. */
+  get epoch_data(): KeptData {
+    return this.#dataOf(this.#epoch_mode);
   }
 
   /** Gives the program's files the replica's state. Returns false if the replica is not in the epoch now. */
-  async checkOut(epoch: number, candidates: Pick<Candidates, 'modes' | 'filter_conflict'>): Promise<boolean> {
-    const { has_files, has_tree } = this.#epochs;
-    const fault =
-      this.settings_fault ?? (this.#is_directory || has_tree ? undefined : candidates.filter_conflict);
-    if (fault !== undefined) throw new Error(fault);
-    const needs_fence = (this.#options.peers()?.format ?? 0) < ATTACHMENTS_FORMAT;
-    const filter = { needs_fence, modes: candidates.modes };
-    if (!has_files || contentsOf(this.#epochs) === 'directory') this.#databases.removePlaceholders();
-    if (this.#is_migration && !(await this.#databases.checkOut('restore', epoch, filter))) return false;
-    const promotion = this.#is_directory
-      ? this.#directory?.promote(epoch)
-      : this.#databases.checkOut('promote', epoch, filter);
-    if ((await promotion) !== true) return false;
-    this.#eligibility.reset();
-    return true;
+  async checkOut(epoch: number, legacy: MixedCluster): Promise<boolean> {
+    const { mismatch, migration } = this;
+    if (mismatch !== undefined) throw new Error(mismatch.text);
+    if (this.#epoch_mode === 'databases') legacy.requireConvertible(this.#epochs);
+    if (this.#contents === 'empty' || this.#contents === 'directory') {
+      removePlaceholders(this.#databases.paths);
+    }
+    if (migration.is_copying) {
+      const is_restored = await migration.beginCopy(epoch, legacy.settings);
+      if (!is_restored) return false;
+    }
+    const is_promoted = await this.epoch_data.promote(epoch, legacy.settings);
+    if (is_promoted) this.#eligibility.reset();
+    return is_promoted;
   }
 
   /** Records the state of the epoch for `paxosd copy`. */
   record(state: EpochState): void {
-    if (!this.#volumes.is_stalled) void this.lockable.record(state);
-  }
-
-  /** A migration to a directory that has not completed is not repeated, because it interrupts the service. */
-  abandonMigration(): boolean {
-    return this.#is_migration && this.#directory?.abandonMigration() === true;
+    if (!this.#volumes.is_stalled) void this.epoch_data.record(state);
   }
 
   /** Ends the use of the files, once the program has exited. */
@@ -177,22 +220,10 @@ export class ProgramData {
     await unlessUnavailable(this.control.request('release', {}), true);
   }
 
-  /** As `release`, on the primary. `stopped`: the node shuts down, and no other has taken over. */
-  async endEpoch(state: 'stopped' | 'superseded'): Promise<void> {
-    const { is_stalled } = this.#volumes;
-    if (this.#is_directory) {
-      await Promise.all([
-        is_stalled ? undefined : this.#directory?.record(state),
-        this.#directory?.endEpoch(is_stalled),
-      ]);
-      return;
-    }
-    if (!is_stalled && state === 'stopped') return this.#databases.shutDown();
-    try {
-      if (!is_stalled) this.#databases.endEpoch();
-    } finally {
-      await this.release();
-    }
+  /** As `release`, on the primary. */
+  async endEpoch(end: EpochEnd): Promise<void> {
+    this.migration.endEpoch();
+    await this.epoch_data.endEpoch(end, this.#volumes.is_stalled);
   }
 
   close(): void {
@@ -203,15 +234,15 @@ export class ProgramData {
 
   noteEpochs(epochs: Epochs): void {
     this.#directory?.noteEpochs(epochs);
-    if (epochs.has_files) this.#initial.stop();
+    if (contentsOf(epochs) !== 'empty') this.#initial.stop();
   }
 
   /** Called frequently. */
   pollMembers(): void {
     const { state, peers } = this.#options;
     if (peers()?.primary?.names === this.names.digests) this.names.confirm();
-    if (this.#epochs.has_files) return;
-    const paths = this.#active_databases === undefined ? [] : this.#options.files;
+    if (this.#contents !== 'empty') return;
+    const paths = this.#mode === 'directory' ? [] : this.#options.files;
     this.#initial.poll(paths, state().primary === undefined);
   }
 
@@ -223,7 +254,7 @@ export class ProgramData {
   /** Whether the program runs on another node. */
   get #is_replica(): boolean {
     const { epochs, node } = this.#options.state();
-    return epochs.has_files && epochs.node !== node && this.#options.peers()?.primary !== undefined;
+    return this.#contents !== 'empty' && epochs.node !== node && this.#options.peers()?.primary !== undefined;
   }
 
   /** Called every second, but never during a checkout. */
@@ -244,70 +275,87 @@ export class ProgramData {
 
   /** Called every second. `isStopping` is whether the node is shutting down. */
   pollDirectory(isStopping: () => boolean): Promise<void> {
-    const { state, peers, program, log } = this.#options;
+    this.#directory_poll ??= this.#pollFiles(isStopping)
+      .catch((error: unknown) => this.#options.log('debug', 'keep-failed', describeError(error)))
+      .finally(() => (this.#directory_poll = undefined));
+    return this.#directory_poll;
+  }
+
+  /** The directory is polled in both modes, because a migration needs to know whether it has files. */
+  async #pollFiles(isStopping: () => boolean): Promise<void> {
+    const { peers, program } = this.#options;
+    // These are functions because the node may be promoted during the first request.
     const isFollowing = (): boolean =>
       this.#is_replica && this.#is_idle && !isStopping() && peers()?.replica_problem === undefined;
-    const poll = async (): Promise<void> => {
-      const pids = (): number[] => (state().primary === undefined ? [] : program.pids());
-      if (contentsOf(this.#epochs) === 'directory' && this.#directory !== undefined && !this.#is_cleared) {
-        this.#databases.removePlaceholders();
-        this.#databases.removeMarkers();
-        this.#is_cleared = true;
-      }
-      await this.#directory?.poll(isFollowing(), pids, this.#active_databases === undefined);
-      const has_databases = this.#epochs.databases !== undefined && this.settings_fault === undefined;
-      if (!this.#volumes.is_stalled) {
-        await this.#active_databases?.poll(isFollowing() && has_databases, pids());
-      }
-    };
-    return (this.#directory_poll ??= poll()
-      .catch((error: unknown) => log('debug', 'keep-failed', describeError(error)))
-      .finally(() => (this.#directory_poll = undefined)));
+    const pids = (): number[] => (this.#is_primary ? program.pids() : []);
+    this.migration.cleanUp();
+    await this.#directory?.poll(isFollowing(), pids, this.#mode === 'directory');
+    if (this.#volumes.is_stalled) return;
+    const has_databases = this.#contents === 'databases' && this.mismatch === undefined;
+    await this.#active_databases?.poll(isFollowing() && has_databases, pids());
   }
 
   /** A difference from the other members' flags that would make this node serve the wrong data. */
-  get settings_fault(): string | undefined {
+  get mismatch(): Condition | undefined {
+    return conditionIf('keep-mismatch', this.#describeMismatch());
+  }
+
+  #describeMismatch(): string | undefined {
+    const directory = this.#directory;
+    switch (this.#contents) {
+      case 'empty':
+        return this.#describeOtherDatabases();
+      case 'changesets':
+      case 'databases':
+        if (directory?.keep_flags !== 'directory') return this.#describeOtherDatabases();
+        return `the cluster replicates SQLite databases, but --keep names only the directory ${directory.shown_path}. Name the databases too, as on the other nodes`;
+      case 'directory':
+        if (directory !== undefined) return undefined;
+        return 'the cluster replicates a directory, but --keep names only files. Add --keep DIR';
+    }
+  }
+
+  /** The log identifies databases by position, so all members need the same number and order. */
+  #describeOtherDatabases(): string | undefined {
     const state = this.#options.state();
-    const { files, epochs } = state;
-    if (contentsOf(epochs) === 'directory') {
-      return this.#directory === undefined
-        ? 'the cluster replicates a directory, but --keep names only files. Add --keep DIR'
-        : undefined;
-    }
-    if (epochs.has_files && this.#directory?.is_exclusive === true) {
-      return `the cluster replicates SQLite databases, but --keep names only the directory ${this.#directory.shown_path}. Name the databases too, as on the other nodes`;
-    }
     if (hasOtherFiles(state)) {
-      return `the cluster replicates ${databasesIn(epochs)} databases, but --keep names ${files}. Use the same --keep flags on all nodes; only a new cluster can change their number`;
+      return `the cluster replicates ${databasesIn(state.epochs)} databases, but --keep names ${state.files}. Use the same --keep flags on all nodes; only a new cluster can change their number`;
     }
     const other = this.#options.peers()?.members.find(({ names }) => this.names.conflictsWith(names));
-    return (
-      other &&
-      `--keep lists the databases in a different order than on member ${other.node}. Use the same order on all nodes`
-    );
+    if (other === undefined) return undefined;
+    return `--keep lists the databases in a different order than on member ${other.node}. Use the same order on all nodes`;
   }
 
   /** Why the program must not run here. */
-  get ineligible(): string | undefined {
-    const { primary, epochs } = this.#options.state();
-    if (this.#volumes.problem !== undefined) return this.#volumes.problem;
+  get ineligible(): Condition | undefined {
+    const { primary } = this.#options.state();
+    const volume = conditionIf('volume-failed', this.#volumes.problem);
+    if (volume !== undefined) return volume;
+    // The other conditions predict whether a preparation will succeed, so they must not demote a running primary.
     if (primary !== undefined && primary.stage !== 'preparing') return undefined;
-    const initial = epochs.has_files ? undefined : this.#initial.problem;
+    const initial =
+      this.#contents === 'empty' ? conditionIf('initial-database-failed', this.#initial.problem) : undefined;
     const machine =
       primary === undefined ? (this.#directory?.ineligible ?? this.#eligibility.ineligible) : undefined;
-    return this.settings_fault ?? initial ?? machine ?? this.#options.peers()?.replica_problem;
+    return this.mismatch ?? initial ?? machine ?? this.#options.peers()?.replica_problem;
   }
 
   /** Why this replica is not ready, although it would be promoted if it were the only candidate. */
-  get checkout_wait(): string | undefined {
-    const { primary, epochs } = this.#options.state();
-    if (primary !== undefined || this.#options.peers()?.primary === undefined) return undefined;
-    if (epochs.has_tree) {
-      return (contentsOf(epochs) === 'directory' ? this.#directory : this.#active_databases)?.checkout_wait;
+  get checkout_wait(): Condition | undefined {
+    if (this.#is_primary || this.#options.peers()?.primary === undefined) return undefined;
+    // A primary serves only after it has committed its files, so a replica that lacks that commit is behind.
+    const behind: Condition = { code: 'catching-up', text: 'its replica is catching up' };
+    const expects_tree = entryFormatOf(this.#epochs) === 'tree';
+    switch (this.#contents) {
+      case 'empty':
+        return expects_tree || this.#directory !== undefined ? behind : undefined;
+      case 'changesets':
+        return expects_tree ? behind : undefined;
+      case 'databases':
+        return this.#active_databases?.checkout_wait;
+      case 'directory':
+        return this.#directory?.checkout_wait;
     }
-    // The primary serves, so the log has data that this replica has not applied yet.
-    const is_behind = epochs.is_directory === true || (this.#directory !== undefined && !epochs.has_files);
-    return is_behind ? 'its replica is catching up' : undefined;
   }
 
   /** Why the program might not work here, given `other` reasons that do not concern its data. */
@@ -316,43 +364,43 @@ export class ProgramData {
       this.#eligibility.conflict ??
       other ??
       this.#directory?.warning ??
-      (this.#epochs.databases === undefined ? undefined : this.checkout_wait)
+      (this.#contents === 'databases' ? this.checkout_wait?.text : undefined)
     );
   }
 
   /** Whether it is still unknown which initial databases this replica has. */
   get is_unsettled(): boolean {
-    return (
-      !this.#epochs.has_files && this.#options.state().primary === undefined && !this.#initial.is_settled
-    );
+    return this.#contents === 'empty' && !this.#is_primary && !this.#initial.is_settled;
   }
 
   /** The fields of this node's report to the other members. */
   get report(): Pick<ReplicationReport, 'file' | 'names' | 'directory'> {
-    const file = this.#epochs.has_files ? ','.repeat(this.#options.state().files - 1) : this.#initial.digests;
-    const directory = this.#directory?.report;
-    const is_copying =
-      directory !== undefined && this.#is_migration && this.#options.state().primary !== undefined;
-    return { file, names: this.names.digests, directory: is_copying ? 'copying' : directory };
+    // Only the choice of the first primary needs the digests. Afterwards they are empty, and show only the number.
+    const empty_digests = ','.repeat(this.#options.state().files - 1);
+    return {
+      file: this.#contents === 'empty' ? this.#initial.digests : empty_digests,
+      names: this.names.digests,
+      directory: this.migration.report(this.#is_primary),
+    };
   }
 
-  /** The fields of the node's status. `bytes` is absent until the log has a directory. */
+  /** The fields of the node's status. `bytes` is absent until the log has a tree. */
   get status(): Pick<ProgramReport, 'file' | 'set_aside' | 'directory' | 'volume_problem'> & {
     readonly bytes?: number;
   } {
-    const kept = this.#directory;
-    const file = kept?.is_exclusive === true ? kept.shown_path : this.#options.names.join(', ');
-    const status = kept?.status;
+    const shown_directory = this.#configured_mode === 'directory' ? this.#directory?.shown_path : undefined;
+    const file = shown_directory ?? this.#options.names.join(', ');
     const volume_problem = this.#volumes.problem;
-    const stored = this.#epochs.databases !== undefined && { bytes: this.#databases.bytes };
-    if (status === undefined) {
-      return { file, volume_problem, set_aside: this.#active_databases?.set_aside, ...stored };
+    const status = this.#directory?.status;
+    if (status !== undefined) {
+      const { bytes, ...directory } = status;
+      return { file, volume_problem, bytes, directory };
     }
-    const { bytes, ...directory } = status;
-    return { file, volume_problem, bytes, directory };
+    const stored = this.#contents === 'databases' && { bytes: this.#databases.bytes };
+    return { file, volume_problem, set_aside: this.#active_databases?.set_aside, ...stored };
   }
 
   get copy(): ProgramReport['copy'] {
-    return (this.#active_databases ?? this.#directory)?.copy;
+    return this.#dataOf(this.#mode).copy;
   }
 }

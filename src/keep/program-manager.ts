@@ -1,3 +1,25 @@
+/**
+ * The entry point of `--run` with `--keep`: runs a program on one node of the cluster at a time, and replicates its
+ * files (docs/design/replication.md). Every node has one `ProgramManager`.
+ *
+ * The state machine in `primary/state-machine.ts` makes the decisions. This class connects it to the components:
+ *
+ *     ProgramProxy, OutputGate    clients' connections, and the output that waits for the log
+ *     Program, ExecServer         the program's processes, and the commands of `paxosd exec`
+ *     ProgramData, PrimaryEpoch   the program's files, and their capture on the primary
+ *     LogClient                   requests to the log
+ *     Candidates                  the reports of the other members
+ *
+ * `#dispatch` passes an event to the state machine, and `#execute` performs each effect, whose result is a later event.
+ * Periodic checks supply the other events, and `#publish` reports this node's state to the members.
+ *
+ * Invariants:
+ *
+ * - Events are handled one at a time, in order. An event that an effect causes waits for the remaining effects.
+ * - Buffered output leaves only through a `release` effect.
+ * - Preparations and starts run one at a time (`#enqueue`). The epoch can end during any `await`, so each checks
+ *   afterwards that it is still wanted.
+ */
 import { closeSync, type FSWatcher } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
@@ -9,7 +31,7 @@ import { afterTimeout } from '../cluster/common/platform.js';
 import type { ProgramCondition, ProgramReport } from '../cluster/members/program-status.js';
 import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
 import { KeepError } from './common/errors.js';
-import { contentsOf, entryFormatOf, formatChunk } from './common/log-entries.js';
+import { contentsOf, entryFormatOf, formatChunk, isTree, type LogContents } from './common/log-entries.js';
 import { Poller } from './common/poller.js';
 import { admission } from './exec/admission.js';
 import { ExecServer } from './exec/server.js';
@@ -37,6 +59,8 @@ import { hasOutputSinceCapture } from './primary/cycle.js';
 import { newProgramState, timeoutsFor, type ProgramState } from './primary/state.js';
 import type { Member, ProgramEffect, ProgramEvent, ProgramTimer } from './primary/events.js';
 import { convertEpoch } from './legacy/entry-format.js';
+import { conditionIf, type Condition } from '../cluster/common/condition.js';
+import type { Mode } from './program/mode.js';
 
 /**
  * Polling intervals: the other members, during changes and otherwise; this machine's eligibility.
@@ -89,11 +113,6 @@ export interface ProgramManagerOptions extends DataSettings {
   readonly data_dir: string;
 }
 
-/**
- * Runs a program on one node of the cluster at a time and replicates its databases
- * (docs/design/replication.md). `step` makes the decisions; this class executes its effects and
- * feeds the results back as events.
- */
 export class ProgramManager {
   readonly #options: ProgramManagerOptions;
   readonly #stats: Stats;
@@ -129,7 +148,6 @@ export class ProgramManager {
   #is_checking = false;
   /** The commit index at the last full poll of this machine, and the polls skipped since. */
   #machine_poll = { committed: -1, skipped: 0 };
-  #is_migrating = false;
   #replica_version = '';
   /** Set while the replica's epoch is unreadable. This node would not notice its own promotion. */
   #epoch_problem: string | undefined;
@@ -154,19 +172,21 @@ export class ProgramManager {
     this.#options = { ...options, log };
     this.#start_timeout_ms = options.start_timeout_ms;
     this.#unreplicated = new UnreplicatedFiles({ ...options, pids: () => this.#program.serverPids() });
-    const program = (this.#program = new Program(
+    const program = new Program(
       run,
       paths[0] ?? options.directory?.path ?? '',
       options.log,
       options.supervision,
-    ));
-    const data = (this.#data = new ProgramData({
+    );
+    this.#program = program;
+    const data = new ProgramData({
       ...this.#options,
       ports,
       program,
       state: () => this.#state,
       peers: () => this.#peers,
-    }));
+    });
+    this.#data = data;
     data.control.onChanged = () => this.#dispatch({ type: 'changed' });
     data.control.onBusy = (has_backlog) => {
       if (has_backlog) this.#epoch?.capture.throttle();
@@ -198,7 +218,7 @@ export class ProgramManager {
       run,
       pids: () => program.serverPids(),
     });
-    this.#lock = new StartLock({ files: () => data.lockable, program, run, ports });
+    this.#lock = new StartLock({ files: () => data.epoch_data, program, run, ports });
     this.#proxy = new ProgramProxy({
       ...options.proxy,
       listen: fronts.map(({ listen }) => listen),
@@ -237,7 +257,7 @@ export class ProgramManager {
       report: () => this.#report,
       copy: () => this.#data.copy,
       onChange: () => this.#poller.wake(),
-      moveTo: (target) => this.#proxy.drain(() => this.#moveTo(target)),
+      moveTo: (target) => this.#switchOver(target),
       stop: () => this.#stop(),
       acceptTunnel: (socket) => this.#proxy.acceptTunnel(socket),
     });
@@ -262,7 +282,7 @@ export class ProgramManager {
     const target = this.#candidates?.eligible(epochs).find((one) => one.node !== node);
     if (this.#has_majority) {
       this.#is_handed_over = target !== undefined;
-      await this.#proxy.drain(() => this.#moveTo(target ?? { node, session }));
+      await this.#switchOver(target ?? { node, session });
     }
     await this.#proxy.finish(() => this.#has_candidate);
     for (const cancel of [this.#stopMachinePolls, ...this.#timers.values()]) cancel?.();
@@ -282,6 +302,10 @@ export class ProgramManager {
     this.#client?.close();
   }
 
+  get #contents(): LogContents {
+    return contentsOf(this.#state.epochs);
+  }
+
   get #has_majority(): boolean {
     return this.#candidates?.hasMajority === true;
   }
@@ -291,6 +315,11 @@ export class ProgramManager {
     const { node, epochs } = this.#state;
     const others = [this.#peers?.primary, ...(this.#candidates?.eligible(epochs) ?? [])];
     return this.#has_majority && others.some((one) => one !== undefined && one.node !== node);
+  }
+
+  /** Lets the requests in progress finish, and then moves the program. */
+  #switchOver(to: Member): Promise<void> {
+    return this.#proxy.drain(() => this.#moveTo(to));
   }
 
   /** Resolves when this node's epoch has ended, or after a timeout. A migration may promote this node again. */
@@ -309,9 +338,11 @@ export class ProgramManager {
     this.#events.push(event);
     if (this.#events.length > 1) return;
     let has_changed = false;
-    for (let next; (next = this.#events[0]) !== undefined; this.#events.shift()) {
+    for (let next = this.#events[0]; next !== undefined; next = this.#events[0]) {
       has_changed ||= !isFrequent(next);
       for (const effect of checkedStep(this.#state, next, this.#onViolation)) this.#execute(effect);
+      // The event stays in the queue until now, so that a nested call only appends to it.
+      this.#events.shift();
     }
     if (this.#state.primary === undefined && this.#state.program === 'none') this.#closeEpoch();
     if (!has_changed) return;
@@ -329,7 +360,8 @@ export class ProgramManager {
   #execute(effect: ProgramEffect): void {
     switch (effect.type) {
       case 'prepare': {
-        const generation = ++this.#generation;
+        this.#generation++;
+        const generation = this.#generation;
         return this.#enqueue(() => this.#prepare(generation, effect.epoch, effect.is_first));
       }
       case 'start':
@@ -385,7 +417,8 @@ export class ProgramManager {
 
   async #prepare(generation: number, number: number, is_first: boolean): Promise<void> {
     const isWanted = (): boolean => !this.#is_stopping && generation === this.#generation;
-    const [peers, candidates] = [this.#peers, this.#candidates];
+    const peers = this.#peers;
+    const candidates = this.#candidates;
     if (peers === undefined || candidates === undefined || !isWanted()) return;
     this.#closeEpoch();
     try {
@@ -393,22 +426,24 @@ export class ProgramManager {
         await convertEpoch(peers, isWanted, () => this.#dispatch({ type: 'convert' }));
       }
       if (!isWanted()) return;
-      const is_directory = this.#data.beginEpoch(candidates);
+      const mode = this.#data.beginEpoch(candidates);
       // The first copy of a directory is made while the user's own process may still be serving from it.
-      if (!(await this.#lock.becomesFree(isWanted, is_directory && is_first ? [] : undefined))) return;
-      while (isWanted() && !(await this.#data.checkOut(number, candidates))) await pause(WAIT_MS);
+      const ignores_ports = mode === 'directory' && is_first;
+      const is_free = await this.#lock.becomesFree(isWanted, ignores_ports ? [] : undefined);
+      if (!is_free) return;
+      while (isWanted() && !(await this.#data.checkOut(number, candidates.legacy))) await pause(WAIT_MS);
       if (!isWanted()) return;
-      this.#epoch = this.#newEpoch(number, peers, is_directory);
+      this.#epoch = this.#newEpoch(number, peers, mode);
       this.#data.record('running');
       this.#dispatch({ type: 'prepared', epoch: number });
     } catch (error) {
       this.#options.log('error', 'keep-failed', describeError(error));
-      this.#data.abandonMigration();
+      this.#data.migration.abandon();
       if (isWanted()) this.#dispatch({ type: 'unprepared', epoch: number });
     }
   }
 
-  #newEpoch(number: number, peers: ReplicationPeers, is_directory: boolean): PrimaryEpoch {
+  #newEpoch(number: number, peers: ReplicationPeers, mode: Mode): PrimaryEpoch {
     const { replica_dir, run, log } = this.#options;
     const isCurrent = (): boolean => this.#state.primary?.epoch === number;
     const onLost = (error: unknown): void => {
@@ -416,18 +451,16 @@ export class ProgramManager {
       // A wrong `--keep` path needs an operator, so it counts as a failure of the program.
       const is_wrong_path = error instanceof KeepError && error.code === 'bypassed';
       if (!is_wrong_path) this.#lost.note(describeError(error));
-      this.#data.abandonMigration();
+      this.#data.migration.abandon();
       this.#dispatch({ type: 'lost-track' });
     };
     const whyHeld = async (): Promise<string | undefined> => {
-      const user =
-        !is_directory || this.#state.epochs.has_files || this.#state.primary?.stage !== 'confirming'
-          ? undefined
-          : await this.#lock.portUser();
-      return (
-        user &&
-        `the files are copied, but ${user}. Stop that process, and paxosd starts the program in its place`
-      );
+      // The user's own process may still be serving from the directory, so the first copy is not committed before it exits.
+      const is_first_copy =
+        mode === 'directory' && this.#contents === 'empty' && this.#state.primary?.stage === 'confirming';
+      const user = is_first_copy ? await this.#lock.portUser() : undefined;
+      if (user === undefined) return undefined;
+      return `the files are copied, but ${user}. Stop that process, and paxosd starts the program in its place`;
     };
     const hasOutput = (): boolean => !this.#gate.is_empty || isLeaving(this.#state);
     const hasLeft = (): boolean => this.#state.primary?.stage === 'left';
@@ -437,8 +470,7 @@ export class ProgramManager {
       hasOutput,
       hasLeft,
       whyHeld,
-      isReplicated: () =>
-        is_directory ? contentsOf(this.#state.epochs) === 'directory' : this.#state.epochs.has_tree === true,
+      isReplicated: () => (mode === 'directory' ? this.#contents === 'directory' : isTree(this.#contents)),
       format: () => peers.format,
       attachments: peers.attachments,
       data_dir: dirname(replica_dir),
@@ -490,7 +522,7 @@ export class ProgramManager {
     }
     const started_ms = performance.now();
     this.#stats.started();
-    const directory = epoch.is_directory ? this.#options.directory?.path : undefined;
+    const directory = epoch.mode === 'directory' ? this.#options.directory?.path : undefined;
     this.#unreplicated.started(this.#state.primary?.is_first === true, directory);
     log('info', 'keep-starts', `starting ${run} (epoch ${epoch.number})`);
     epoch.started({
@@ -563,7 +595,8 @@ export class ProgramManager {
 
   /** Calls `then` with whether nothing was committed between the capture and the last output. */
   #withLatest(is_useful: boolean, then: (is_latest: boolean) => void): void {
-    const [{ primary }, epoch] = [this.#state, this.#epoch];
+    const { primary } = this.#state;
+    const epoch = this.#epoch;
     const output = primary?.output;
     if (!is_useful || !hasOutputSinceCapture(primary) || epoch === undefined) then(false);
     else void epoch.isLatest().then((is_latest) => then(is_latest && primary?.output === output));
@@ -582,7 +615,8 @@ export class ProgramManager {
 
   #upstream(front: number): Upstream | undefined {
     if (this.#state.primary === undefined) return this.#candidates?.proxyOfPrimary(front);
-    const [epoch, port] = [this.#epoch, this.#options.fronts[front]?.port];
+    const epoch = this.#epoch;
+    const port = this.#options.fronts[front]?.port;
     const address = epoch?.health?.hostOf(front);
     if (epoch?.is_serving !== true || address === undefined || this.#state.program !== 'running') {
       return undefined;
@@ -604,19 +638,20 @@ export class ProgramManager {
     this.#replica_version = replica.version;
     this.#data.noteEpochs(replica.epochs);
     this.#dispatch({ type: 'epoch', epochs: replica.epochs });
-    if (hasOtherFiles(this.#state)) this.#options.log('error', 'keep-waits', this.#data.settings_fault ?? '');
+    if (hasOtherFiles(this.#state)) this.#options.log('error', 'keep-waits', this.#data.mismatch?.text ?? '');
   }
 
   /** Returns whether a failover or a start may be in progress. */
   #pollMembers(): boolean {
-    const [peers, candidates] = [this.#peers, this.#candidates];
+    const peers = this.#peers;
+    const candidates = this.#candidates;
     if (peers === undefined || candidates === undefined) return true;
     // In case inotify is unavailable.
     this.#pollReplica();
     const { epochs, primary } = this.#state;
     try {
       this.#data.pollMembers();
-      if (primary !== undefined) this.#pollProgram();
+      if (primary !== undefined) this.#pollProgram(candidates);
     } catch (error) {
       this.#options.log('debug', 'keep-failed', describeError(error));
     }
@@ -642,19 +677,24 @@ export class ProgramManager {
 
   /** The replica process may be blocked too, so it can neither respond as the leader nor report the next epoch. */
   #leaveHungVolume(peers: ReplicationPeers, best: Member | undefined): void {
-    const [{ primary, epochs }, { primary: reported, leads }] = [this.#state, peers];
+    const { primary, epochs } = this.#state;
+    const { primary: reported, leads } = peers;
     if (leads && best !== undefined) void peers.handLeadTo(best.node);
     if (primary === undefined || reported === undefined || reported.runs <= primary.epoch) return;
     const { runs: epoch, node, session } = reported;
     this.#dispatch({ type: 'epoch', epochs: { ...epochs, epoch, node, session } });
   }
 
-  #pollProgram(): void {
+  #pollProgram(candidates: Candidates): void {
     const epoch = this.#epoch;
     if (epoch === undefined) return;
-    if (!epoch.is_directory) this.#pollMigration();
-    else if (epoch.capture.problem !== undefined && this.#data.abandonMigration()) {
-      return this.#dispatch({ type: 'lost-track' });
+    const { migration } = this.#data;
+    if (epoch.mode === 'databases') {
+      if (!this.#is_stopping) migration.poll(candidates, (to) => this.#switchOver(to));
+    } else if (epoch.capture.problem !== undefined) {
+      // Without the directory, the next epoch can serve the databases again.
+      const is_abandoned = migration.abandon();
+      if (is_abandoned) return this.#dispatch({ type: 'lost-track' });
     }
     epoch.tick();
     if (this.#state.primary?.stage === 'left') this.#exec.abort();
@@ -687,19 +727,6 @@ export class ProgramManager {
     this.#dispatch({ type: 'move', to });
   }
 
-  /** Switches from `--keep FILE` to the directory, once all members have one. */
-  #pollMigration(): void {
-    const to = this.#candidates?.migrationTarget();
-    if (to === undefined || this.#is_migrating || this.#is_stopping) return;
-    this.#is_migrating = true;
-    this.#options.log(
-      'info',
-      'keep-restarts',
-      `stopping the program to replicate the directory of member ${to.node}`,
-    );
-    void this.#proxy.drain(() => this.#moveTo(to)).finally(() => (this.#is_migrating = false));
-  }
-
   get #is_idle_replica(): boolean {
     const { own, primary, committed, self } = this.#peers ?? {};
     const is_eligible = own !== undefined && !own.is_failing && own.problem === undefined;
@@ -710,7 +737,8 @@ export class ProgramManager {
     // A rotated key must be in the credentials before a failover needs them.
     void this.#peers?.credentials().catch(() => undefined);
     this.#data.pollVolumes();
-    if (this.#is_idle_replica && this.#machine_poll.skipped++ < SKIPPED_MACHINE_POLLS) {
+    if (this.#is_idle_replica && this.#machine_poll.skipped < SKIPPED_MACHINE_POLLS) {
+      this.#machine_poll.skipped++;
       return Promise.resolve();
     }
     this.#machine_poll = { committed: this.#peers?.committed ?? -1, skipped: 0 };
@@ -753,32 +781,48 @@ export class ProgramManager {
     return primary.stage === 'resting' ? 'failed' : (this.#epoch?.health?.condition ?? 'starting');
   }
 
-  /** Sends this node's state to the other members, if it has changed. */
-  #publish(): void {
-    const { run, fronts, log } = this.#options;
-    const { primary, session } = this.#state;
-    const ports = fronts.map(({ listen }) => listen.port);
-    const was_serving = this.#is_serving;
-    this.#is_serving = this.#epoch?.is_serving === true;
-    if (this.#is_serving && !was_serving) {
-      this.#failure = undefined;
-      const text = `this node is the primary: ${run} accepts connections (epoch ${primary?.epoch}). Clients can use any node; here the port is ${ports.join(', ')}`;
-      log('info', 'keep-runs', text);
-    }
-    // A failure of the program lasts until it serves here again. One of the capture expires by itself.
-    if (hasFailed(this.#state) && this.#lost.warning === undefined) this.#failure ??= this.#stats.problem;
-    const ineligible = this.#data.ineligible ?? this.#epoch_problem ?? this.#epoch?.capture.fault;
-    const { is_unsettled } = this.#data;
-    const is_leaving = this.#is_stopping && !isLeaving(this.#state) && !this.#proxy.is_draining;
+  /** Why the program must not run here. */
+  get #ineligible(): Condition | undefined {
+    return this.#data.ineligible ?? conditionIf('epoch-unreadable', this.#epoch_problem);
+  }
+
+  /** Whether the leader should promote another member, although no condition makes this node ineligible. */
+  get #declines_promotion(): boolean {
+    // During a switchover this node promotes its successor itself, after replicating the last commits.
+    const is_shutting_down = this.#is_stopping && !isLeaving(this.#state) && !this.#proxy.is_draining;
     const is_overdue = this.#epoch?.health?.is_overdue === true;
     const has_failed = is_overdue || isFailing(this.#state) || this.#lost.needs_failover;
+    return this.#data.is_unsettled || is_shutting_down || has_failed;
+  }
+
+  get #proxy_ports(): string[] {
+    return this.#options.fronts.map(({ listen }) => listen.port);
+  }
+
+  #updateServing(): void {
+    const { run, log } = this.#options;
+    const was_serving = this.#is_serving;
+    this.#is_serving = this.#epoch?.is_serving === true;
+    if (!this.#is_serving || was_serving) return;
+    this.#failure = undefined;
+    const text = `this node is the primary: ${run} accepts connections (epoch ${this.#state.primary?.epoch}). Clients can use any node; here the port is ${this.#proxy_ports.join(', ')}`;
+    log('info', 'keep-runs', text);
+  }
+
+  /** Sends this node's state to the other members, if it has changed. */
+  #publish(): void {
+    const { primary, session } = this.#state;
+    this.#updateServing();
+    // A failure of the program lasts until it serves here again. One of the capture expires by itself.
+    if (hasFailed(this.#state) && this.#lost.warning === undefined) this.#failure ??= this.#stats.problem;
+    const ineligible = this.#ineligible ?? this.#epoch?.capture.fault;
     this.#peers?.publish({
       session: clientId(session),
       runs: this.#is_serving && this.#state.program === 'running' ? (primary?.epoch ?? 0) : 0,
-      fronts: ports.join(),
+      fronts: this.#proxy_ports.join(),
       ...this.#data.report,
-      is_failing: ineligible !== undefined || is_unsettled || is_leaving || has_failed,
-      problem: ineligible ?? this.#warning,
+      is_failing: ineligible !== undefined || this.#declines_promotion,
+      problem: ineligible?.text ?? this.#warning,
       tunnel: true,
       pid: this.#epoch?.health?.listener ?? this.#program.pid,
       health: this.#condition,
@@ -798,8 +842,8 @@ export class ProgramManager {
     const wal_sizes = this.#epoch
       ? forStatus(() => this.#data.database_paths.map((path) => sizeOf(`${path}-wal`)), [])
       : [];
-    const ineligible = this.#data.ineligible ?? this.#epoch_problem ?? this.#data.checkout_wait;
-    const migration = this.#candidates?.migration_wait;
+    const ineligible = this.#ineligible ?? this.#data.checkout_wait;
+    const migration = this.#data.migration.wait;
     const about = {
       program: run,
       connections: this.#proxy.counts.connections,
@@ -809,12 +853,12 @@ export class ProgramManager {
       epoch: epochs.epoch,
       wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),
       unkept: [
-        ...(this.#epoch && !this.#epoch.is_directory && migration ? [migration] : []),
+        ...(this.#epoch?.mode === 'databases' && migration ? [migration] : []),
         ...this.#unreplicated.lines,
       ],
       not_ready:
         this.#epoch?.problem ??
-        (ineligible && `this node cannot be the primary: ${ineligible}`) ??
+        (ineligible && `this node cannot be the primary: ${ineligible.text}`) ??
         this.#proxy.problem,
       holds_requests: this.#holdsRequests || undefined,
     };

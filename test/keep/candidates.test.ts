@@ -180,18 +180,6 @@ describe('keep, candidates for primary', () => {
     expect(eligible(5_000, 'files')).to.deep.equal([1]);
   });
 
-  it('does not immediately repeat an interrupted migration', () => {
-    const members = [{ ...PRIMARY, idle_ms: 0, directory: 'adopt' }];
-    const peers = { self: 1, leader_timeout_ms: 400, voters: 1, members, raiseFormat: () => undefined };
-    const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
-    expect(candidates.migrationTarget()).to.include({ node: 2 });
-    members[0]!.directory = 'copying';
-    candidates.eligible({ ...NO_EPOCH, node: 2, has_files: true, is_directory: true });
-    members[0]!.directory = 'adopt';
-    expect(candidates.migrationTarget()).to.equal(undefined);
-    expect(candidates.migration_wait).to.include('interrupted');
-  });
-
   it('prefers a member of 0.4.0 while one can take over, and excludes it once the log has the new layout', () => {
     const members = [1, 2, 3].map((node) => ({ ...PRIMARY, node, idle_ms: 0 }));
     const supports = (node: number, format: number): boolean => node === 1 || format <= DIRECTORY_FORMAT;

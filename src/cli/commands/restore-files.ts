@@ -5,7 +5,6 @@ import { integrityCheck, isSqliteFile } from '../../backup/integrity-check.js';
 import { replayReplica } from '../../backup/replay-replica.js';
 import { pathExists } from '../../common/file-io.js';
 import { removePartialOutput } from '../../common/partial-output.js';
-import { contentsOf } from '../../keep/common/log-entries.js';
 import { runSliced } from '../../keep/common/work.js';
 import { extractDatabase } from '../../keep/databases/extract-database.js';
 import { writeFlat, type ExtractOptions } from '../../keep/checkout/extract.js';
@@ -57,12 +56,12 @@ export async function extractDatabases(
   { replica, scratch, options }: Replayed,
   targets: readonly string[],
 ): Promise<string[]> {
-  const { has_files, databases, files: count } = replica.state;
+  const { databases, files: count } = replica.state;
   const files = databases ?? count;
-  if (contentsOf(replica.state) === 'directory') {
+  if (replica.log_contents === 'directory') {
     throw new CommandFailure('cannot restore a single database: the backup has a directory. Use --directory');
   }
-  if (!has_files) {
+  if (replica.log_contents === 'empty') {
     throw new CommandFailure('cannot restore: the program had no database at that time. Choose a later time');
   }
   if (files !== targets.length) {
@@ -86,7 +85,7 @@ export async function extractDirectory(
   { replica, scratch, options }: Replayed,
   target: string,
 ): Promise<void> {
-  if (contentsOf(replica.state) !== 'directory') {
+  if (replica.log_contents !== 'directory') {
     throw new CommandFailure(
       'cannot restore: the cluster replicated no directory at that time. Use --database, or a later time',
     );
@@ -96,10 +95,13 @@ export async function extractDirectory(
 
 /** Extracts all files, and returns their names for messages, by path. */
 async function extractAll(replayed: Replayed): Promise<Map<string, string>> {
-  const { has_files, files, databases = files } = replayed.replica.state;
+  const { files, databases = files } = replayed.replica.state;
   const target = join(replayed.scratch, 'check');
-  if (contentsOf(replayed.replica.state) !== 'directory') {
-    const paths = Array.from({ length: has_files ? databases : 0 }, (_, number) => `${target}-${number}.db`);
+  if (replayed.replica.log_contents !== 'directory') {
+    const paths = Array.from(
+      { length: replayed.replica.log_contents === 'empty' ? 0 : databases },
+      (_, number) => `${target}-${number}.db`,
+    );
     if (paths.length > 0) await extractDatabases(replayed, paths);
     return new Map(paths.map((path, number) => [path, `number ${number + 1}`]));
   }
@@ -110,9 +112,9 @@ async function extractAll(replayed: Replayed): Promise<Map<string, string>> {
 /** Runs SQLite's `integrity_check` on the program's databases, and returns a summary. Rejects if it fails. */
 export async function checkDatabases(replayed: Replayed): Promise<string> {
   const files = await extractAll(replayed);
-  const has_tree = contentsOf(replayed.replica.state) === 'directory';
+  const has_other_files = replayed.replica.log_contents === 'directory';
   const paths: string[] = [];
-  for (const path of files.keys()) if (!has_tree || (await isSqliteFile(path))) paths.push(path);
+  for (const path of files.keys()) if (!has_other_files || (await isSqliteFile(path))) paths.push(path);
   let checked = 0;
   for (const path of paths) {
     const result = await integrityCheck(path);

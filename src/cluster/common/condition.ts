@@ -31,6 +31,14 @@ export const CONDITION_CODES = [
   'program-failed',
   'program-blocked',
   'volume-failed',
+  // Further reasons why a node cannot be the program's primary.
+  'keep-mismatch',
+  'program-missing',
+  'initial-database-failed',
+  'checkout-failed',
+  'checkout-incomplete',
+  'epoch-unreadable',
+  'capture-blocked',
   // A peer's condition whose code this release does not know.
   'unknown',
 ] as const;
@@ -42,6 +50,11 @@ export interface Condition {
   readonly code: ConditionCode;
   readonly text: string;
   readonly suggestion?: Suggestion;
+}
+
+/** Returns the condition for a check that yields a text only if it fails. */
+export function conditionIf(code: ConditionCode, text: string | undefined): Condition | undefined {
+  return text === undefined ? undefined : { code, text };
 }
 
 /** The parts of a text that ends with a command, for a display that shows the command separately. */

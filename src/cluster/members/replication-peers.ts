@@ -31,7 +31,7 @@ import { ATTACHMENTS_FORMAT, DIRECTORY_FORMAT, FIRST_FORMAT } from '../../core/t
 import type { Driver } from '../../driver/driver.js';
 import type { AttachmentStore } from '../../snapshots/attachment-store.js';
 import { nextConfiguration } from './plan.js';
-import { blocking, type BlockingCondition } from '../common/condition.js';
+import { blocking, type BlockingCondition, type Condition } from '../common/condition.js';
 
 export interface ReplicationPeersOptions {
   readonly state: AgentState;
@@ -230,8 +230,8 @@ export class ReplicationPeers {
   }
 
   /** Why this node's replica cannot be promoted now; undefined if it can. */
-  get replica_problem(): string | undefined {
-    return blocking(this.#options.conditions(), 'promote')?.text;
+  get replica_problem(): Condition | undefined {
+    return blocking(this.#options.conditions(), 'promote');
   }
 
   get own(): ReplicationReport | undefined {

@@ -1,14 +1,29 @@
+/**
+ * Determines from the members' reports which of them can become the primary, and which one is.
+ *
+ * Once the log has data, any reachable voter that does not report a failure is eligible. A poor choice then costs
+ * only time, because a promoted node always starts from the log.
+ *
+ * The first start is different: the first primary's local files become the cluster's, and the other members set
+ * theirs aside. No member is therefore eligible until every voter has reported its files, and the reports leave no
+ * doubt about whose files to use (`first-primary.ts`).
+ *
+ * This class also moves the Paxos leadership to the primary, which saves a round trip for every response.
+ */
 import type { Log } from '../../common/logging.js';
 import { formatAddress } from '../../core/types/address.js';
-import { ATTACHMENTS_FORMAT, DIRECTORY_FORMAT } from '../../core/types/configuration.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
 import { contentsOf, type Epochs } from '../common/log-entries.js';
 import type { Upstream } from '../proxy/router.js';
-import { directorySources, wantsDirectory } from './directory-source.js';
+import { databaseSources, directorySources, waitFor, wantsDirectory, type Sources } from './first-primary.js';
 import { latestPrimary, type ReplicationMember } from '../../cluster/members/program-status.js';
 import { timeoutsFor } from './state.js';
 import type { Member } from './events.js';
+import { WaitLog } from './wait-log.js';
+import { MixedCluster } from '../legacy/mixed-cluster.js';
+import { preferAdoptingPrimary } from '../legacy/missed-writes.js';
+import type { Mode } from '../program/mode.js';
 
 /**
  * The minimum time between an election or a failed attempt and the transfer of leadership to the primary. A
@@ -18,9 +33,6 @@ const TRANSFER_MS = 2_000;
 
 /** A primary that does not serve yet becomes the leader once the log has been idle for this long. */
 const STALL_MS = 2_000;
-
-/** The reason that delays the first start is logged after this time, and then at this interval. */
-const LOG_MS = 10_000;
 
 /**
  * A member that has been unreachable for this long is assumed to have exited, as when all nodes are stopped
@@ -34,10 +46,6 @@ const GONE_MS = 1_000;
  */
 const MIGRATION_GRACE_MS = 10_000;
 
-/** After an interrupted migration, the program serves for this long and the source's replica catches up. */
-const MIGRATION_RETRY_MS = 30_000;
-
-/** Determines which members can become the primary, and which one is. */
 export class Candidates {
   readonly #peers: ReplicationPeers;
   readonly #log: Log;
@@ -46,17 +54,18 @@ export class Candidates {
   #transferred_ms = -Infinity;
   /** The commit index, and since when this node has been the leader without a change of it. */
   #progress: { readonly committed: number; readonly at_ms: number } | undefined;
-  readonly #logged_ms = { 'keep-waits': performance.now(), 'keep-migration': performance.now() };
+  readonly #first_start: WaitLog;
+  /** The last message that named the primary. */
   #primary = '';
-  #migration_wait: string | undefined;
-  /** When a migration was last seen in progress. */
-  #migrating_ms = -Infinity;
-  /** The file modes of the databases on the last primary. */
-  modes: readonly number[] = [];
+  /** When the primary was last seen copying its directory in a migration. */
+  copying_ms = -Infinity;
+  readonly legacy: MixedCluster;
 
   constructor(peers: ReplicationPeers, log: Log) {
     this.#peers = peers;
     this.#log = log;
+    this.#first_start = new WaitLog((reason) => log('warn', 'keep-waits', reason));
+    this.legacy = new MixedCluster(peers);
   }
 
   /** `source` is the member whose directory a migration is copying. */
@@ -66,6 +75,10 @@ export class Candidates {
     return members.filter(
       ({ node, idle_ms }) => idle_ms <= failover_ms + (node === source ? MIGRATION_GRACE_MS : 0),
     );
+  }
+
+  #reachableVoters(source?: number): ReplicationMember[] {
+    return this.#reachable(source).filter(({ role }) => role === 'voter');
   }
 
   /** Whether enough voters are up for the log to respond. */
@@ -83,37 +96,37 @@ export class Candidates {
    * replication lag.
    */
   eligible(epochs: Epochs): Member[] {
-    const { has_files, is_directory, databases, node: primary } = epochs;
     const source = this.#copying(epochs)?.node;
-    if (source !== undefined) this.#migrating_ms = performance.now();
-    const voters = this.#reachable(source).filter(({ role }) => role === 'voter');
-    const is_first_directory = !has_files && wantsDirectory(voters);
-    // After an upgrade from 0.4.0, the last primary may have writes that no replica has.
-    const adopting = voters.filter(
-      ({ node, directory }) =>
-        contentsOf(epochs) === 'directory' && node === primary && directory === 'adopt',
-    );
-    const suitable = has_files
-      ? adopting.length > 0
-        ? adopting
-        : voters
-      : this.#firstPrimaries(voters, is_first_directory);
-    this.#logWait(typeof suitable === 'string' && !this.#is_behind ? suitable : undefined);
-    if (typeof suitable === 'string') return [];
+    if (source !== undefined) this.copying_ms = performance.now();
+    const voters = this.#reachableVoters(source);
+    const suitable = this.#suitable(voters, epochs);
+    this.#first_start.note(this.#is_behind ? undefined : suitable.wait);
+
+    const { legacy } = this;
     const { self } = this.#peers;
+    const is_first_directory = contentsOf(epochs) === 'empty' && wantsDirectory(voters);
     const rank = ({ node, problem }: ReplicationMember): number =>
       (problem === undefined ? 0 : 2) + (node === self ? 0 : 1);
-    const is_filtered =
-      databases !== undefined || (is_directory === true && !has_files && !is_first_directory);
-    const isDirectory = (node: number): boolean =>
-      is_first_directory || (!this.#isLegacy(node) && this.#peers.format >= DIRECTORY_FORMAT);
-    return suitable
-      .filter(
-        ({ node, session, is_failing }) =>
-          session > 0 && !is_failing && !(is_filtered && this.#isLegacy(node)),
-      )
+    return suitable.members
+      .filter((member) => canBePromoted(member) && !legacy.excludes(member.node, epochs, is_first_directory))
       .toSorted((a, b) => rank(a) - rank(b) || a.behind - b.behind || a.node - b.node)
-      .map(({ node, session }) => ({ node, session, ...(isDirectory(node) && { entry_format: 'tree' }) }));
+      .map(({ node, session }): Member => {
+        const writes_trees = is_first_directory || legacy.writesTrees(node);
+        return writes_trees ? { node, session, entry_format: 'tree' } : { node, session };
+      });
+  }
+
+  /** The voters whose local files do not rule out a promotion. */
+  #suitable(voters: readonly ReplicationMember[], epochs: Epochs): Sources {
+    switch (contentsOf(epochs)) {
+      case 'empty':
+        return this.#firstPrimaries(voters, wantsDirectory(voters) ? 'directory' : 'databases');
+      case 'changesets':
+      case 'databases':
+        return { members: voters };
+      case 'directory':
+        return { members: preferAdoptingPrimary(voters, epochs) };
+    }
   }
 
   /** Whether the log may already have the first start, although this replica has not applied it. */
@@ -121,102 +134,36 @@ export class Candidates {
     return this.#peers.primary !== undefined || this.#peers.is_replaying;
   }
 
-  /** Whether a member may run a release that replicates `--keep FILE` with changesets. */
-  #isLegacy(node: number): boolean {
-    return this.#peers.format < ATTACHMENTS_FORMAT && !this.#peers.supports(node, ATTACHMENTS_FORMAT);
-  }
-
   /** Returns the primary if it is copying its directory in a migration. */
   #copying({ node: primary }: Epochs): ReplicationMember | undefined {
     return this.#peers.members.find(({ node, directory }) => node === primary && directory === 'copying');
   }
 
-  /**
-   * Why this node should not yet take over databases that the log has as changesets. That makes the members of
-   * earlier releases ineligible, so it waits while one of them can take over.
-   */
-  upgradeWait({ has_files, has_tree, node: primary }: Epochs): string | undefined {
-    if (has_tree || !has_files || this.#peers.format >= ATTACHMENTS_FORMAT) return undefined;
-    const other = this.#reachable().find(
-      ({ node, role, is_failing }) =>
-        role === 'voter' &&
-        this.#isLegacy(node) &&
-        ((node !== primary && !is_failing) || !this.#peers.supports(node, DIRECTORY_FORMAT)),
-    );
-    return other && `it is the last choice at a failover until member ${other.node} is upgraded too`;
+  /** Why this node is the last choice at a failover during a rolling upgrade. */
+  upgradeWait(epochs: Epochs): string | undefined {
+    return this.legacy.upgradeWait(epochs, () => this.#reachableVoters());
   }
 
-  /** Why the databases must not be logged as a directory: release 0.4.0 would take that for its `--keep DIR`. */
-  get filter_conflict(): string | undefined {
-    const other = this.#peers.members.find(
-      ({ node, directory }) => this.#isLegacy(node) && (directory === 'files' || directory === 'adopt'),
-    );
-    return (
-      other &&
-      `member ${other.node} runs an earlier release with --keep DIR. Upgrade it, or remove that flag there`
-    );
+  /** The members whose directory may become the cluster's; none if no member has `--keep DIR`. */
+  directorySources(): Sources {
+    const voters = this.#reachableVoters();
+    return wantsDirectory(voters) ? this.#firstPrimaries(voters, 'directory') : { members: [] };
   }
 
-  /** Whether this node's directory may become the cluster's now. */
-  get is_source(): boolean {
-    return this.#sources().some(({ node }) => node === this.#peers.self);
-  }
-
-  /**
-   * Returns the member that should take over from a primary of `--keep FILE` to replicate the directory, once
-   * all members are configured for that.
-   */
-  migrationTarget(): Member | undefined {
-    const able = this.#sources().filter(({ session, is_failing }) => session > 0 && !is_failing);
-    const target = able.find(({ node }) => node === this.#peers.self) ?? able[0];
-    return target && { node: target.node, session: target.session, entry_format: 'tree' };
-  }
-
-  #sources(): readonly ReplicationMember[] {
-    const voters = this.#reachable().filter(({ role }) => role === 'voter');
-    const found = wantsDirectory(voters) ? this.#firstPrimaries(voters, true) : [];
-    const is_early = typeof found !== 'string' && performance.now() - this.#migrating_ms < MIGRATION_RETRY_MS;
-    const sources = is_early ? 'the copy was interrupted, and starts again shortly' : found;
-    this.#migration_wait =
-      typeof sources === 'string' ? `the directory is not replicated yet: ${sources}` : undefined;
-    this.#logWait(this.#migration_wait, 'keep-migration');
-    return typeof sources === 'string' ? [] : sources;
-  }
-
-  /** Why the last call of `migrationTarget` found none, although a member has `--keep DIR`. */
-  get migration_wait(): string | undefined {
-    return this.#migration_wait;
-  }
-
-  /**
-   * The first primary must have the initial databases, so all voters must have reported theirs. Returns the
-   * reason to wait otherwise.
-   */
-  #firstPrimaries(
-    voters: readonly ReplicationMember[],
-    is_directory: boolean,
-  ): readonly ReplicationMember[] | string {
+  /** A voter that has not reported may be the one with the user's data, so all must be among `voters`. */
+  #firstPrimaries(voters: readonly ReplicationMember[], mode: Mode): Sources {
     const missing = this.#peers.voters - voters.length;
     if (missing > 0) {
-      return `the first start waits until all members run with --keep; still missing: ${missing}`;
+      return waitFor(`the first start waits until all members run with --keep; still missing: ${missing}`);
     }
-    const suitable = is_directory ? directorySources(voters) : databaseSources(voters);
-    if (typeof suitable === 'string') return suitable;
-    const needs_format = is_directory || voters.every(({ node }) => !this.#isLegacy(node));
+    const sources = mode === 'directory' ? directorySources(voters) : databaseSources(voters);
+    if (sources.wait !== undefined) return sources;
+    const needs_format = mode === 'directory' || voters.every(({ node }) => !this.legacy.isLegacy(node));
     const unsupported = needs_format ? this.#peers.raiseFormat() : undefined;
-    if (unsupported !== undefined) return unsupported;
-    const { node, problem } = suitable.find((member) => member.problem !== undefined) ?? {};
-    const is_stuck = problem !== undefined && suitable.every(({ is_failing }) => is_failing);
-    return is_stuck ? `the program cannot start on member ${node}: ${problem}` : suitable;
-  }
-
-  #logWait(reason: string | undefined, code: 'keep-waits' | 'keep-migration' = 'keep-waits'): void {
-    const now_ms = performance.now();
-    if (reason !== undefined && now_ms - this.#logged_ms[code] < LOG_MS) return;
-    this.#logged_ms[code] = now_ms;
-    if (reason === undefined) return;
-    if (code === 'keep-waits') this.#log('warn', 'keep-waits', reason);
-    else this.#log('warn', 'keep-migration', reason);
+    if (unsupported !== undefined) return waitFor(unsupported);
+    const { node, problem } = sources.members.find((member) => member.problem !== undefined) ?? {};
+    const is_stuck = problem !== undefined && sources.members.every(({ is_failing }) => is_failing);
+    return is_stuck ? waitFor(`the program cannot start on member ${node}: ${problem}`) : sources;
   }
 
   /** Returns the route to a proxy port on the primary, if that is another node. */
@@ -259,33 +206,16 @@ export class Candidates {
     );
   }
 
-  #notePrimary({ node, address, runs, modes }: ReplicationMember): void {
-    if (modes !== undefined) this.modes = modes.split(',').map((mode) => Number.parseInt(mode, 8));
+  #notePrimary(primary: ReplicationMember): void {
+    const { node, address, runs } = primary;
+    this.legacy.notePrimary(primary);
     const text = `the primary is ${formatAddress(address)} (epoch ${runs}); this node is a replica`;
     if (text !== this.#primary && node !== this.#peers.self) this.#log('info', 'keep-follows', text);
     this.#primary = text;
   }
 }
 
-/** Returns the number of databases in a list of digests. */
-function countIn(digests: string): number {
-  return digests.split(',').length;
-}
-
-/** Returns the members that have the initial databases, or the reason to wait. */
-function databaseSources(voters: readonly ReplicationMember[]): readonly ReplicationMember[] | string {
-  const odd = voters.find(({ file }) => countIn(file) !== countIn(voters[0]?.file ?? ''));
-  if (odd !== undefined) {
-    const [one, other] = [voters[0] ?? odd, odd].map(
-      ({ address, file }) => `${countIn(file)} on ${formatAddress(address)}`,
-    );
-    return `the number of --keep flags differs: ${one}, and ${other}. Use the same flags on all nodes`;
-  }
-  const owners = voters.filter(({ file }) => /[^,]/.test(file));
-  const other = owners.find(({ file }) => file !== owners[0]?.file);
-  if (owners[0] !== undefined && other !== undefined) {
-    const names = [owners[0], other].map(({ address }) => formatAddress(address)).join(' and ');
-    return `${names} have different databases at the --keep path. Move one of them away`;
-  }
-  return owners.length > 0 ? owners : voters;
+/** A promotion names the member's log session, so it must have opened one. */
+export function canBePromoted({ session, is_failing }: ReplicationMember): boolean {
+  return session > 0 && !is_failing;
 }

@@ -1,3 +1,25 @@
+/**
+ * The node's side of the capture during one epoch, in both modes. A cut is the state of the program's files at one
+ * instant. The replica process computes its differences from the store (`capture/capture.ts`); this class requests
+ * cuts, and holds their chunks until the log has accepted them.
+ *
+ * A request has one of three outcomes:
+ *
+ * - `complete`: the chunks commit the cut, and the output that preceded the request can then be released.
+ * - `partial`: the change is large or the files are still changing. The chunks only stage data.
+ * - `blocked`: a file cannot be read now. If that lasts, it is reported, and then causes a failover.
+ *
+ * Any error ends the epoch, because it is unknown which changes the replica process has consumed.
+ *
+ * Invariants:
+ *
+ * - While output is waiting, a cut is never omitted merely to save time.
+ * - `is_partial` is set unless the cut was complete, so that the state machine releases nothing.
+ * - A large chunk is passed as a file, its draft. That is retained until the log has accepted the chunk or the epoch
+ *   has ended, because a retry needs it.
+ *
+ * The replica process does not control the program, so this class also pauses it when a cut needs that.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
@@ -15,8 +37,9 @@ import type { ControlClient } from '../replica/control.js';
 import { TransferWindow } from './transfer-window.js';
 import type { Blocked } from '../databases/node/database-monitor.js';
 import { IDLE_CHECK_MS } from './cycle.js';
+import { conditionIf, type Condition } from '../../cluster/common/condition.js';
 
-/** D15: a blocked cut is reported after the first time, and causes a failover after the second. */
+/** A cut that stays blocked is reported after the first duration, and causes a failover after the second (D15). */
 const BLOCKED_REPORT_MS = 2_000;
 const BLOCKED_FAILOVER_MS = 4_000;
 /** Fewer results may be unrelated failures during one long cut. */
@@ -28,7 +51,10 @@ const SLOW_REPORT_MS = 5_000;
 /** A request counts as blocked after this time. A replica process that copies a large file needs seconds. */
 const UNRESPONSIVE_MS = 30_000;
 
-/** D6: without output, cuts take about a tenth of the time at most, however much they must compare again. */
+/**
+ * A growing file is compared again at each cut. While no output waits, cuts therefore rest in proportion to those
+ * bytes, and take about a tenth of the time at most (D6).
+ */
 const REST_MS_PER_BYTE = 3 / 2 ** 20;
 
 /**
@@ -59,7 +85,6 @@ export interface DirectoryCaptureOptions {
   readonly log: Log;
 }
 
-/** The node's side of the capture of a directory: requests cuts from the replica process during one epoch. */
 export class DirectoryCapture {
   readonly #options: DirectoryCaptureOptions;
   #chunks: readonly string[] = [];
@@ -111,12 +136,15 @@ export class DirectoryCapture {
     return this.#logged.has('slow') ? `responses are delayed: ${this.#activity}` : undefined;
   }
 
-  /** D15: why another node should become the primary. */
-  get fault(): string | undefined {
-    return this.#logged.has('fault') ? this.#blocked?.reason : undefined;
+  /** Set once cuts have been blocked for so long that another node should become the primary. */
+  get fault(): Condition | undefined {
+    return this.#logged.has('fault') ? conditionIf('capture-blocked', this.#blocked?.reason) : undefined;
   }
 
-  /** D6: how much of an upload the program may receive per cut. Growing with the file, it keeps the time linear. */
+  /**
+   * How much of an upload the program may receive per cut. Each cut compares the whole growing file, so a fixed amount
+   * would take quadratic time in total. An amount that grows with the file takes linear time (D6).
+   */
   get paced_bytes(): number {
     return Math.max(this.#window.bytes, GROWTH_PER_CUT * this.#recompared_bytes);
   }
@@ -133,7 +161,8 @@ export class DirectoryCapture {
   async poll(): Promise<number | 'blocked' | undefined> {
     const { control, hasOutput, hasLeft, whyHeld, check, onLost, log } = this.#options;
     try {
-      await (this.#sweep ??= this.#options.attachments.releaseAll());
+      this.#sweep ??= this.#options.attachments.releaseAll();
+      await this.#sweep;
       const finding = check && (await check());
       this.#is_skipping = finding !== undefined;
       if (finding !== undefined) return await this.#skipCut(finding);
@@ -154,19 +183,7 @@ export class DirectoryCapture {
         window_bytes: this.#window.bytes,
       };
       const cut = await control.request('cut', request);
-      const { outcome, chunks, needs_pause } = cut;
-      this.#requested_ms = undefined;
-      this.#drafts = [...this.#drafts, ...chunks.filter(isAttachmentName)];
-      if (this.#is_stopped) {
-        this.#releaseDrafts();
-        return undefined;
-      }
-      [this.#chunks, this.#received_ms] = [chunks, performance.now()];
-      this.#idle_ms = is_quiet && outcome === 'complete' && chunks.length === 0 ? now_ms : -Infinity;
-      this.is_partial = outcome !== 'complete';
-      this.#pause(needs_pause && (this.is_partial || chunks.length > 0));
-      this.#note(cut, held);
-      return outcome === 'blocked' && chunks.length === 0 ? 'blocked' : chunks.length;
+      return this.#receive(cut, held, is_quiet ? now_ms : -Infinity);
     } catch (error) {
       if (this.#is_stopped) return undefined;
       log('error', 'keep-lost', `${describeError(error)}. Restarting the program from the replicated state`);
@@ -175,9 +192,29 @@ export class DirectoryCapture {
     }
   }
 
+  /** Returns as `poll`. `idle_ms` is the next value of `#idle_ms` if the cut has found nothing. */
+  #receive(cut: Cut, held: string | undefined, idle_ms: number): number | 'blocked' | undefined {
+    const { outcome, chunks, needs_pause } = cut;
+    this.#requested_ms = undefined;
+    this.#drafts = [...this.#drafts, ...chunks.filter(isAttachmentName)];
+    if (this.#is_stopped) {
+      this.#releaseDrafts();
+      return undefined;
+    }
+    this.#chunks = chunks;
+    this.#received_ms = performance.now();
+    this.#idle_ms = outcome === 'complete' && chunks.length === 0 ? idle_ms : -Infinity;
+    this.is_partial = outcome !== 'complete';
+    this.#pause(needs_pause && (this.is_partial || chunks.length > 0));
+    this.#note(cut, held);
+    return outcome === 'blocked' && chunks.length === 0 ? 'blocked' : chunks.length;
+  }
+
   async #skipCut(finding: Blocked | 'empty'): Promise<0 | 'blocked' | undefined> {
     const reason = finding === 'empty' ? undefined : finding.reason;
-    [this.#chunks, this.#idle_ms, this.is_partial] = [[], -Infinity, false];
+    this.#chunks = [];
+    this.#idle_ms = -Infinity;
+    this.is_partial = false;
     this.#pause(false);
     if (reason === undefined) this.#note({ outcome: 'complete', chunks: [], needs_pause: false }, undefined);
     else this.#block(reason, true, performance.now());
@@ -193,7 +230,8 @@ export class DirectoryCapture {
     if (outcome === 'blocked') this.#block(held ?? reason, held !== undefined, now_ms);
     if (outcome !== 'complete') return;
     if (chunks.length > 0) this.#rest_end_ms = now_ms + REST_MS_PER_BYTE * this.#recompared_bytes;
-    this.#began_ms = this.#blocked = undefined;
+    this.#began_ms = undefined;
+    this.#blocked = undefined;
     this.#logged.clear();
   }
 
@@ -225,7 +263,7 @@ export class DirectoryCapture {
     if (this.#options.hasOutput()) this.#logOnce('slow', `responses are delayed: ${this.#activity}`);
   }
 
-  /** D6: pauses the program until the result of the next poll. */
+  /** Pauses a program that writes faster than the log accepts data, until the result of the next poll (D6). */
   throttle(): void {
     if (!this.#is_stopped && !this.#is_skipping) this.#pause(true);
   }

@@ -1,3 +1,13 @@
+/**
+ * The capture and the runs of the program during one epoch on its primary. The capture lasts for the whole epoch,
+ * while the program may exit and be restarted on the same files.
+ *
+ * A run gets clients (`is_serving`) once it listens, and a capture that began after that has examined its files.
+ *
+ * With `--keep FILE`, a `DatabaseMonitor` must also approve each capture. It pins each database, that is, holds it
+ * open in WAL mode. Some programs cannot start on a pinned database, so one that opened its database before the pin
+ * is restarted once. It then fails while the user is watching, and not at the first failover.
+ */
 import type { Log } from '../../common/logging.js';
 import type { DatabaseNames } from '../databases/node/database-names.js';
 import { ProgramHealth, type ProgramHealthOptions } from '../program/health.js';
@@ -5,6 +15,7 @@ import type { StrayDatabases } from '../databases/node/stray-database.js';
 import type { CommandEnd, Program } from '../program/supervisor.js';
 import { DatabaseMonitor, lastWrite_ms, type PinMode } from '../databases/node/database-monitor.js';
 import { DirectoryCapture, type DirectoryCaptureOptions } from './directory-capture.js';
+import type { Mode } from '../program/mode.js';
 
 /**
  * A new database that is still being written this long after the program began to listen is pinned anyway.
@@ -44,7 +55,6 @@ interface Run {
   needs_restart: boolean;
 }
 
-/** The capture and the runs of the program during one epoch on its primary. */
 export class PrimaryEpoch {
   readonly #options: PrimaryEpochOptions;
   readonly capture: DirectoryCapture;
@@ -57,7 +67,7 @@ export class PrimaryEpoch {
   constructor(options: PrimaryEpochOptions) {
     const { paths, capture, program, strays, names, hasOutput } = options;
     this.#options = options;
-    const monitor = (this.#monitor =
+    const monitor =
       paths.length === 0
         ? undefined
         : new DatabaseMonitor({
@@ -70,7 +80,8 @@ export class PrimaryEpoch {
               names.confirm();
               strays.reset();
             },
-          }));
+          });
+    this.#monitor = monitor;
     this.capture = new DirectoryCapture({
       ...capture,
       check:
@@ -88,8 +99,8 @@ export class PrimaryEpoch {
     return this.#options.number;
   }
 
-  get is_directory(): boolean {
-    return this.#monitor === undefined;
+  get mode(): Mode {
+    return this.#monitor === undefined ? 'directory' : 'databases';
   }
 
   get health(): ProgramHealth | undefined {

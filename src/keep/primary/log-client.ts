@@ -1,3 +1,11 @@
+/**
+ * A node's client of the replication log, with its own session. A network client finds the leader and handles
+ * failures. The primary is usually the leader; in that case an in-process client takes over the session after
+ * the first response.
+ *
+ * The log accepts chunks only from the session that the promotion named, so a change of client retains the session,
+ * and happens only while the network client has no pending request or the in-process client is being closed.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Client } from 'paxosd/client';
 import { InProcessClient, type Session } from '../../cluster/common/in-process-client.js';
@@ -12,11 +20,6 @@ const TIMEOUT_MS = 5_000;
 
 type Node = Pick<ReplicationPeers, 'leads' | 'servers' | 'shown_cluster' | 'credentials' | 'ownClient'>;
 
-/**
- * A node's client of the replication log, with its own session. A network client finds the leader and handles
- * failures. The primary is usually the leader; in that case an in-process client takes over the session after
- * the first response.
- */
 export class LogClient {
   readonly #node: Node;
   readonly #newClient: (session?: Session) => Client;

@@ -1,4 +1,11 @@
-import { readFileSync, statSync } from 'node:fs';
+/**
+ * Decides whether `paxosd copy` may take a local database for the cluster's current data.
+ *
+ * The command runs without a connection to a node, and every machine has a file at the same path. It therefore reads
+ * the role that the node has recorded (`marker.ts`). A marker outlives a crash, so a running primary must also be
+ * shown to hold its lock. A database whose marker is unreadable is never reported as current.
+ */
+import { statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isAccessible } from '../../common/path-errors.js';
@@ -10,6 +17,7 @@ import { NODE_LOCK, possibleStatePaths } from '../fs/state-directory.js';
 import { isPlaceholder } from '../legacy/placeholder.js';
 import { resolveLinks } from '../sqlite/paths.js';
 import { isLocked, markerPath, readMarker, rolePath, type Marker } from './marker.js';
+import { isStatelessMarker } from '../legacy/markers.js';
 
 /**
  * Whether a working file has the cluster's current data. `stale`: another node may have accepted later writes.
@@ -19,9 +27,6 @@ export type Freshness =
   | { readonly type: 'current'; readonly epoch?: number }
   | { readonly type: 'replica' }
   | { readonly type: 'stale' | 'unknown'; readonly reason: string };
-
-/** The marker of release 0.3.0 has a device and an inode number, but no state. Only a primary locks it. */
-const STATELESS_MARKER = /^\d+ \d+\n?$/;
 
 /** A primary releases the lock while it restarts the program, and may miss a few confirmations. */
 const SETTLE_MS = 2_000;
@@ -66,14 +71,6 @@ function freshnessNow(database: string): Freshness {
     return { type: 'unknown', reason: `the role of its node in ${path} is unreadable` };
   }
   return isLocked(path) ? { type: 'current' } : stale('the program is not running on this machine');
-}
-
-function isStatelessMarker(path: string): boolean {
-  try {
-    return STATELESS_MARKER.test(readFileSync(path, 'latin1'));
-  } catch {
-    return false;
-  }
 }
 
 function freshnessOfMarker({ state, epoch, is_only_copy, lock }: Marker): Freshness {

@@ -1,3 +1,17 @@
+/**
+ * The node's side of `--keep DIR`. The replica process reads and writes the directory; this class validates the path
+ * and the ignore patterns, sends the requests, and maintains the locks and the role marker in the state directory.
+ *
+ * Its work depends on the log and on the node's role:
+ *
+ * - Until the log has a directory, `report` shows the other members whether the local one has files, so that they
+ *   can choose the first primary. A directory that cannot be read is never reported as empty.
+ * - On a replica, `poll` has the replica process keep the directory equal to the store.
+ * - On the primary, `promote` and `endEpoch` enclose the capture.
+ *
+ * Every `follow` and `promote` request is preceded by `check`, because a deployment may change a link at any time.
+ * That ensures that the directory does not hold the node's own data, and that no other node maintains it.
+ */
 import { accessSync, closeSync, constants, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describeError } from '../../common/errors.js';
@@ -9,14 +23,13 @@ import type {
   DirectoryReport,
   ReplicationReport,
 } from '../../cluster/members/program-status.js';
-import { contentsOf, type Epochs } from '../common/log-entries.js';
+import { contentsOf, type Epochs, type LogContents } from '../common/log-entries.js';
 import { setAsideDirectories } from '../checkout/displaced.js';
 import { IgnoreRules, journalPatterns, loggedPattern, plainPattern } from '../fs/ignore.js';
 import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../fs/paths.js';
 import {
   extendDirectoryMarker,
   INNER_STATE,
-  isLegacyMarker,
   limitDirectoryMarker,
   NODE_LOCK,
   readDirectoryMarker,
@@ -25,6 +38,7 @@ import {
 import { MAX_WATCH_SHARE } from '../fs/watches.js';
 import {
   ReplicaUnavailableError,
+  unlessUnavailable,
   type ControlClient,
   type DirectorySettings,
   type DirectoryStatus,
@@ -46,6 +60,9 @@ import { discardedPath, MAX_SET_ASIDE } from '../databases/set-aside.js';
 import { CopyMonitor } from './copy-monitor.js';
 import { forStatus } from './for-status.js';
 import type { Volume } from './volume-monitor.js';
+import type { Condition } from '../../cluster/common/condition.js';
+import type { EpochEnd, KeepFlags, KeptData } from './mode.js';
+import { AdoptionOffer } from '../legacy/missed-writes.js';
 
 export interface KeptDirectoryOptions {
   /** The absolute path of the `--keep` argument that is or may become the directory, and those of the databases. */
@@ -70,21 +87,18 @@ export interface KeptDirectoryOptions {
 
 /** A directory with this many subdirectories counts as having files. */
 const MAX_SEARCHED = 1_000;
-/** A migration is abandoned after this many interrupted copies, because each pauses the service. */
-const MAX_MIGRATIONS = 3;
 
 const START_LOCK = 'program.lock';
 
 type PathType = 'directory' | 'file' | 'missing' | 'unknown';
 
-/** The node's view of the directory of `--keep DIR`. The replica process reads and writes its files. */
-export class KeptDirectory {
+export class KeptDirectory implements KeptData {
   readonly #options: KeptDirectoryOptions;
   #path_type: PathType = 'unknown';
-  #has_tree = false;
-  #has_files = false;
+  #contents: LogContents = 'empty';
+  #has_local_files = false;
   /** The databases that the log has from `--keep FILE`. */
-  #replicated: readonly string[] = [];
+  #replicated_databases: readonly string[] = [];
   #status: DirectoryStatus | undefined;
   /** Held while the node runs, so that two nodes never maintain one directory. */
   #owner: { readonly path: string; readonly fd: number } | undefined;
@@ -96,17 +110,15 @@ export class KeptDirectory {
   /** The fields of the role marker that can change during an epoch. */
   #recorded: string | undefined;
   #recording = Promise.resolve();
-  #may_be_legacy = true;
+  readonly #adoption: AdoptionOffer;
   #problem: string | undefined;
   #logged: string | undefined;
   readonly #copies: CopyMonitor;
   #has_warned = false;
-  /** The epochs in which this node has begun a migration from `--keep FILE`, and whether it has given up. */
-  readonly #migrations = new Set<number>();
-  #has_failed = false;
 
   constructor(options: KeptDirectoryOptions) {
     this.#options = options;
+    this.#adoption = new AdoptionOffer(options.is_source);
     this.#copies = new CopyMonitor(options.path, options.log);
   }
 
@@ -120,10 +132,16 @@ export class KeptDirectory {
     return tryResolveLinks(this.#options.path);
   }
 
-  /** Whether the path is certain to be a directory, and not a database that does not exist yet. */
-  get is_certain(): boolean {
+  /** A `--keep` path that does not exist counts as a database, until the log or the disk shows a directory. */
+  get keep_flags(): KeepFlags {
     const { path, databases } = this.#options;
-    return !databases.includes(path) || this.#has_tree || this.#probe() === 'directory';
+    const is_ambiguous = databases.includes(path) && !this.#is_replicated;
+    if (is_ambiguous && this.#probe() !== 'directory') return 'databases';
+    return databases.some((one) => one !== path) ? 'both' : 'directory';
+  }
+
+  get #is_replicated(): boolean {
+    return this.#contents === 'directory';
   }
 
   /** Every report to the other members depends on this, so an error yields the last result instead of stopping the node. */
@@ -144,30 +162,13 @@ export class KeptDirectory {
     return databases.filter((one) => one !== path).map((one) => resolveLinks(one));
   }
 
-  /** Whether `--keep-adopt` applies to a directory that release 0.4.0 was the last to use. */
-  get #is_legacy_source(): boolean {
-    try {
-      this.#may_be_legacy &&=
-        this.#options.is_source && isLegacyMarker(readDirectoryMarker(statePathOf(this.path)));
-    } catch {
-      // The directory may have writes that no replica has, until its marker shows otherwise.
-    }
-    return this.#may_be_legacy;
-  }
-
   /** The `directory` field of this node's report, until the log has a directory or it has been adopted again. */
   get report(): ReplicationReport['directory'] {
-    if (this.#has_tree) return this.#is_legacy_source ? 'adopt' : undefined;
-    if (this.#has_failed) return undefined;
-    if (!this.is_certain) return this.#probe() === 'missing' ? 'missing' : undefined;
+    if (this.#is_replicated) return this.#adoption.isOpen(() => this.path) ? 'adopt' : undefined;
+    if (this.keep_flags === 'databases') return this.#probe() === 'missing' ? 'missing' : undefined;
     if (this.#options.is_shared) return 'empty';
     if (this.#options.is_source) return 'adopt';
-    return this.#has_files ? 'files' : 'empty';
-  }
-
-  /** Whether the databases are no longer replicated by themselves, or never will be. */
-  get is_exclusive(): boolean {
-    return this.#has_tree || (this.is_certain && this.#replicated.length === 0);
+    return this.#has_local_files ? 'files' : 'empty';
   }
 
   /** Whether `command` names a file that this machine may still receive from the cluster. */
@@ -216,7 +217,7 @@ export class KeptDirectory {
 
   /** Returns why the node must not start with this directory, or undefined. */
   check(): string | undefined {
-    if (!this.is_certain) return undefined;
+    if (this.keep_flags === 'databases') return undefined;
     const { path } = this;
     if (this.#private_paths.includes('') || isWithin(path, resolveLinks(this.#options.replica_dir))) {
       return `--keep: ${path} holds the node's own data. Give --data-dir another directory`;
@@ -267,7 +268,6 @@ export class KeptDirectory {
     return state_path;
   }
 
-  /** The start lock, which the program's processes inherit. See `KeptDatabases`. */
   get lock_path(): string {
     return join(this.#stateDirectory(), START_LOCK);
   }
@@ -279,7 +279,8 @@ export class KeptDirectory {
   /** Throws if the directory cannot be used. */
   get #settings(): DirectorySettings {
     const { cluster, isOwn } = this.#options;
-    const state_path = (this.#state_path = this.#stateDirectory());
+    const state_path = this.#stateDirectory();
+    this.#state_path = state_path;
     const fault = this.check();
     if (fault !== undefined) throw new Error(fault);
     const marker = readDirectoryMarker(state_path);
@@ -295,10 +296,9 @@ export class KeptDirectory {
     return { ...paths, ignore, private_paths: this.#private_paths, databases, is_own, ...cluster() };
   }
 
-  /** Resolves to false if the replica is not in `epoch`. */
   async promote(epoch: number): Promise<boolean> {
-    this.#problem = this.#recorded = undefined;
-    if (!this.#has_tree && this.#replicated.length > 0) this.#migrations.add(epoch);
+    this.#problem = undefined;
+    this.#recorded = undefined;
     const settings = this.#settings;
     this.#epoch_state_path = settings.state_path;
     return unlessUnavailable(this.#options.control.request('promote', { ...settings, epoch }), false);
@@ -309,15 +309,17 @@ export class KeptDirectory {
    * asynchronous, so that a frozen volume does not block the node. After a failure, the next call repeats it.
    */
   record(state: EpochState): Promise<void> {
-    const [{ cluster, epoch, isAlone, is_shared }, state_path] = [this.#options, this.#state_path];
-    if (!this.#has_tree || is_shared || state_path === undefined) return this.#recording;
+    const { cluster, epoch, isAlone, is_shared } = this.#options;
+    const state_path = this.#state_path;
+    if (!this.#is_replicated || is_shared || state_path === undefined) return this.#recording;
     const is_only_copy = isAlone();
     if (this.#recorded === `${state} ${is_only_copy}`) return this.#recording;
     this.#recorded = `${state} ${is_only_copy}`;
     const marker = { ...cluster(), epoch: epoch(), state, is_only_copy, lock: START_LOCK };
-    return (this.#recording = this.#recording
+    this.#recording = this.#recording
       .then(() => replaceMarker(rolePath(state_path), { ...marker, excluded: this.#excluded }))
-      .catch(() => (this.#recorded = undefined)));
+      .catch(() => (this.#recorded = undefined));
+    return this.#recording;
   }
 
   async #follow(): Promise<void> {
@@ -329,32 +331,21 @@ export class KeptDirectory {
     await this.#options.control.request('follow', settings).finally(() => recording);
   }
 
-  /** Call on the primary once the program has exited. The replica process renews the marker, but may have exited first. */
-  async endEpoch(is_stalled = false): Promise<void> {
+  async endEpoch(end: EpochEnd, is_stalled: boolean): Promise<void> {
+    const recording = is_stalled ? undefined : this.record(end);
     this.#status &&= { ...this.#status, is_ready: false };
-    if (this.#has_tree && !is_stalled && this.#epoch_state_path !== undefined) {
+    // The replica process extends the directory marker to the program's last writes, but may have exited first.
+    if (this.#is_replicated && !is_stalled && this.#epoch_state_path !== undefined) {
       extendDirectoryMarker(this.#epoch_state_path);
     }
-    if (!this.#has_tree && this.#migrations.size >= MAX_MIGRATIONS) {
-      this.abandonMigration(
-        `The copy was interrupted ${MAX_MIGRATIONS} times. If the machines are overloaded, raise --leader-timeout-ms`,
-      );
-    }
-    await unlessUnavailable(this.#options.control.request('release', {}), true);
-  }
-
-  /** Prevents another migration until the node restarts. Returns false if that was done before. */
-  abandonMigration(remedy = 'Remove the cause logged above'): boolean {
-    if (this.#has_failed) return false;
-    const text = `cannot start to replicate ${this.shown_path}; only the databases are replicated. ${remedy}, and restart this node to try again`;
-    this.#options.log('error', 'keep-failed', text);
-    return (this.#has_failed = true);
+    await Promise.all([recording, unlessUnavailable(this.#options.control.request('release', {}), true)]);
   }
 
   noteEpochs(epochs: Epochs): void {
-    this.#has_tree = contentsOf(epochs) === 'directory';
     const { path, databases } = this.#options;
-    this.#replicated = epochs.has_files ? databases.filter((one) => one !== path).map(tryResolveLinks) : [];
+    this.#contents = contentsOf(epochs);
+    this.#replicated_databases =
+      this.#contents === 'empty' ? [] : databases.filter((one) => one !== path).map(tryResolveLinks);
   }
 
   /**
@@ -363,14 +354,21 @@ export class KeptDirectory {
    */
   async poll(is_replica: boolean, pids: () => number[], needs_status = true): Promise<void> {
     const { control, cluster, is_shared, log } = this.#options;
-    if (!this.is_certain) return;
+    if (this.keep_flags === 'databases') return;
     try {
-      if (!this.#has_tree) {
+      if (!this.#is_replicated) {
         // A directory that cannot be read must not be taken for an empty one.
-        this.#has_files = true;
-        this.#has_files = hasFiles(toBytePath(this.path), this.#rules, this.#replicated.map(toBytePath));
+        this.#has_local_files = true;
+        this.#has_local_files = hasFiles(
+          toBytePath(this.path),
+          this.#rules,
+          this.#replicated_databases.map(toBytePath),
+        );
       } else if (is_replica && !is_shared) await this.#follow();
-      if (!needs_status) return void (this.#problem = undefined);
+      if (!needs_status) {
+        this.#problem = undefined;
+        return;
+      }
       this.#status = await control.request('status', { pids: pids(), entry: cluster().entry });
       this.#problem = this.#status.is_conflict === true ? undefined : this.#status.problem;
       this.#logStatus(this.#status);
@@ -378,7 +376,7 @@ export class KeptDirectory {
       if (error instanceof ReplicaUnavailableError) this.#status = undefined;
       else this.#problem = describeError(error);
     }
-    const { ineligible } = this;
+    const ineligible = this.ineligible?.text;
     if (ineligible !== undefined && ineligible !== this.#logged) {
       log('warn', 'keep-ineligible', `this node cannot become the primary: ${ineligible}`);
     }
@@ -386,7 +384,8 @@ export class KeptDirectory {
   }
 
   #logStatus(status: DirectoryStatus): void {
-    const [{ log, path }, { watches, max_watches }] = [this.#options, status];
+    const { log, path } = this.#options;
+    const { watches, max_watches } = status;
     this.#copies.note(status);
     if (this.#has_warned || max_watches === null || watches < MAX_WATCH_SHARE * max_watches) return;
     this.#has_warned = true;
@@ -399,9 +398,9 @@ export class KeptDirectory {
     return { name: this.#options.path, directory: this.#state_path ?? statePathOf(this.path) };
   }
 
-  /** Why this node's directory cannot be brought up to date. */
-  get ineligible(): string | undefined {
-    return this.#problem && `cannot update ${this.#options.path}: ${this.#problem}`;
+  get ineligible(): Condition | undefined {
+    if (this.#problem === undefined) return undefined;
+    return { code: 'checkout-failed', text: `cannot update ${this.#options.path}: ${this.#problem}` };
   }
 
   /** Why a failover to this node would be slow, or would change which files are replicated. */
@@ -409,19 +408,21 @@ export class KeptDirectory {
     if (this.#status?.is_conflict === true && this.#status.problem !== undefined) return this.#status.problem;
     const ignore = this.#status?.ignore.map(plainPattern);
     if (
-      this.#has_tree &&
+      this.#is_replicated &&
       ignore !== undefined &&
       ignore.join() !== forStatus(() => this.patterns, ignore).join()
     ) {
       return `its --keep-ignore patterns differ from the cluster's (${ignore.join(' ') || 'none'}), and replace them when it becomes the primary`;
     }
-    return this.#has_tree ? this.checkout_wait : undefined;
+    return this.#is_replicated ? this.checkout_wait?.text : undefined;
   }
 
-  /** Set until a replica's directory has been equal to its store. A promotion would first have to complete it. */
-  get checkout_wait(): string | undefined {
-    if (this.#options.is_shared || (this.#has_tree && this.#status?.is_ready === true)) return undefined;
-    return `it is still writing the replicated files to ${this.#options.path}`;
+  get checkout_wait(): Condition | undefined {
+    if (this.#options.is_shared || (this.#is_replicated && this.#status?.is_ready === true)) return undefined;
+    return {
+      code: 'checkout-incomplete',
+      text: `it is still writing the replicated files to ${this.#options.path}`,
+    };
   }
 
   get copy(): CopyProgress | undefined {
@@ -430,19 +431,10 @@ export class KeptDirectory {
 
   /** Undefined until the log has a directory. */
   get status(): (DirectoryReport & { readonly bytes: number }) | undefined {
-    if (!this.#has_tree || this.#status === undefined) return undefined;
+    if (!this.#is_replicated || this.#status === undefined) return undefined;
     const { files, bytes, watches, max_watches, costly } = this.#status;
     const set_aside = forStatus(() => setAsideDirectories(this.volume.directory), []);
     return { path: this.#options.path, files, bytes, watches, max_watches, costly, set_aside };
-  }
-}
-
-export async function unlessUnavailable<T>(request: Promise<T>, fallback: T): Promise<T> {
-  try {
-    return await request;
-  } catch (error) {
-    if (error instanceof ReplicaUnavailableError) return fallback;
-    throw error;
   }
 }
 
@@ -455,7 +447,10 @@ function hasFiles(top: string, rules: IgnoreRules, databases: readonly string[])
       const is_ignored = rules.matches(path.slice(top.length + 1), () => isRealDirectory(path));
       const stats = is_ignored || own.has(path) ? undefined : lstat(path);
       const type = stats && typeOf(stats);
-      if (type !== undefined && (type !== 'directory' || directories.push(path) > MAX_SEARCHED)) return true;
+      if (type === undefined) continue;
+      if (type !== 'directory') return true;
+      directories.push(path);
+      if (directories.length > MAX_SEARCHED) return true;
     }
   }
   return false;

@@ -1,3 +1,10 @@
+/**
+ * The role marker, a small file beside the program's data in which a node records whether it is the primary, and the
+ * file locks that show whether its writer still runs. `paxosd copy` uses both to refuse stale data (`freshness.ts`).
+ * If an update fails, the marker is emptied, so that it does not continue to claim the former role.
+ *
+ * The directory marker in `fs/state-directory.ts` is a different file. It records when the files were watched.
+ */
 import { closeSync, constants, ftruncateSync, mkdirSync, openSync, readFileSync, statSync } from 'node:fs';
 import { rename, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -37,7 +44,7 @@ interface StoppedFile {
   readonly stamp: string;
   readonly wal_stamp?: string;
   readonly stored?: DatabaseFiles;
-  /** Release 0.4.0 has this instead of `wal_stamp` and `stored`: whether the log has every commit. */
+  /** Present instead of `wal_stamp` and `stored` in a legacy marker (`legacy/markers.ts`). */
   readonly is_logged?: boolean;
 }
 
@@ -71,7 +78,7 @@ export function openLocked(path: string): number | undefined {
   return undefined;
 }
 
-/** Returns undefined if the marker is missing, unreadable, torn, or in the format of 0.3.0, which proves nothing. */
+/** Returns undefined if the marker is missing, unreadable, torn or without a state. Such a marker proves nothing. */
 export function readMarker(database: string): Marker | undefined {
   try {
     const [line = ''] = readFileSync(markerPath(database), 'utf8').split('\n');

@@ -1,3 +1,8 @@
+/**
+ * The connection between a node and its replica process, for everything that is not a log entry: JSON lines on a Unix
+ * socket, in a directory that only the node's user can enter. The node calls the `Methods`, and the replica process
+ * also sends a `Notice` by itself. If the process exits, every pending request is rejected.
+ */
 import { closeSync, mkdirSync, openSync, rmSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
@@ -7,11 +12,6 @@ import type { Log, LogLevel } from '../../common/logging.js';
 import type { Cut, CutRequest } from '../capture/capture.js';
 import type { DatabaseState, FilterSettings } from '../databases/database-filter.js';
 import type { DatabaseFiles } from '../sqlite/committed-state.js';
-
-/**
- * The connection between a node and its replica process, for everything that is not a log entry: JSON lines on
- * a Unix socket in a directory that only the node's user can enter.
- */
 
 export interface DirectorySettings {
   /** The directory with links resolved, and the node's state directory for it. */
@@ -101,8 +101,9 @@ function onLines(socket: Socket, onLine: (line: string) => void): void {
   const pieces: Buffer[] = [];
   socket.on('data', (bytes: Buffer) => {
     let start = 0;
-    for (let end; (end = bytes.indexOf('\n', start)) >= 0; start = end + 1) {
+    for (let end = bytes.indexOf('\n'); end >= 0; end = bytes.indexOf('\n', start)) {
       onLine(Buffer.concat([...pieces.splice(0), bytes.subarray(start, end)]).toString());
+      start = end + 1;
     }
     if (start < bytes.length) pieces.push(bytes.subarray(start));
   });
@@ -136,6 +137,15 @@ export function serveControl(directory: string, methods: Methods): (notice: Noti
 /** The replica process is not running, or has exited during a request. */
 export class ReplicaUnavailableError extends Error {}
 
+export async function unlessUnavailable<T>(request: Promise<T>, fallback: T): Promise<T> {
+  try {
+    return await request;
+  } catch (error) {
+    if (error instanceof ReplicaUnavailableError) return fallback;
+    throw error;
+  }
+}
+
 /** The node's end. It connects on demand, because the replica process may be restarted. */
 export class ControlClient {
   readonly #directory: string;
@@ -156,7 +166,8 @@ export class ControlClient {
   request<M extends keyof Methods>(method: M, request: Request<M>): Promise<Result<M>> {
     return new Promise((resolve, reject) => {
       this.#socket ??= this.#connect();
-      this.#pending.set(++this.#id, { resolve, reject });
+      this.#id++;
+      this.#pending.set(this.#id, { resolve, reject });
       send(this.#socket, { id: this.#id, method, request });
       if (method === 'status') this.has_changes = true;
     });

@@ -1,3 +1,26 @@
+/**
+ * Executes the node's requests (`control.ts`) in the replica process, which owns the store and watches the program's
+ * files. Changes flow in one direction at a time: on a replica from the store to the files, and on the primary from
+ * the files to the log. A `Session` is one period of watching the files:
+ *
+ *     no session ── follow ──► Follower ── promote ──► Capture ── next epoch, or release ──► no session
+ *
+ * A promotion retains the session's `Tree`, its record of which local files equal the store, so that a failover need
+ * not read the whole directory. The first primary has no follower, because its files are to fill the store. When a
+ * session ends, the files that are proven equal are remembered for the next one as the known files.
+ *
+ * With `--keep FILE`, the settings have a `filter`. The session then uses a `DatabaseTree`, a `DatabaseCheckout` and
+ * a `DatabaseFilter`, and is otherwise the same.
+ *
+ * Invariants:
+ *
+ * - A session never has both a follower and a capture. If it had a follower, the capture starts only after the files
+ *   equal the store, and while the replica is still in the epoch of the promotion.
+ * - A cut compares the files with the store, so it starts only when the store has all chunks of the previous cuts.
+ * - After a cut has failed, every later cut of the epoch fails too, so no further output is released.
+ * - The directory marker lets a later checkout discard the files that changed while they were watched. It must not
+ *   cover a file that may be the user's only copy, such as any file before the first commit.
+ */
 import { mkdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -17,29 +40,29 @@ import { Displaced } from '../checkout/displaced.js';
 import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '../fs/file-system.js';
 import { Follower } from '../checkout/follower.js';
 import { IgnoreRules } from '../fs/ignore.js';
-import { shown, stampOf, toBytePath } from '../fs/paths.js';
+import { stampOf, toBytePath } from '../fs/paths.js';
 import { ProgramProcesses } from '../capture/program-processes.js';
 import { reclaimSpace } from './reclaim-space.js';
 import {
   addKnownFiles,
-  isLegacyMarker,
   loadKnownFiles,
   MarkerWriter,
   readDirectoryMarker,
   resetState,
   revokeKnownFiles,
   saveKnownFiles,
-  type DirectoryMarker,
   type KnownFiles,
 } from '../fs/state-directory.js';
 import { Tree, type LocalFile } from '../fs/tree.js';
-import { whyNotIntact } from '../legacy/missed-writes.js';
+import { isLegacyMarker, logAdoptionComplete, mayReplaceStore } from '../legacy/missed-writes.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import { databaseCount, storedFiles } from '../store/database-layout.js';
 import type { Commit, Store } from '../store/store.js';
 import type { DirectorySettings, DirectoryStatus, Methods, Notice } from './control.js';
 import type { Replica, ReplicaListener } from './replica.js';
 import { MIXED } from '../fs/compare.js';
+import { isTree } from '../common/log-entries.js';
+import { convertedDatabases } from '../legacy/entry-format.js';
 
 export interface DirectoryServiceOptions {
   readonly replica: Replica;
@@ -72,7 +95,7 @@ interface Primary {
   readonly processes: ProgramProcesses;
   /** The number of chunks handed to the node. */
   chunks: number;
-  /** Whether the log has yet to accept the files that replace those of release 0.4.0. */
+  /** Whether the log has yet to accept the local files that replace the store's (`mayReplaceStore`). */
   is_adopting: boolean;
   /** The events since the last cut. */
   events: number;
@@ -107,7 +130,6 @@ const APPLYING = 'the replica process is saving a snapshot or applying earlier c
 const CLOSE_MS = 3_000;
 const CLOSE_RETRY_MS = 20;
 
-/** Executes the node's requests in the replica process, which owns the store and watches the directory. */
 export class DirectoryService implements Methods, ReplicaListener {
   readonly #options: DirectoryServiceOptions;
   readonly #log: Log;
@@ -150,23 +172,23 @@ export class DirectoryService implements Methods, ReplicaListener {
   }
 
   /** Whether the store has a tree with the layout of these settings. */
-  #holds({ filter, databases }: DirectorySettings): boolean {
+  #isInStore({ filter, databases }: DirectorySettings): boolean {
     const { store } = this.#options.replica;
     return store.has_root && databaseCount(store.ignore) === (filter && databases.length);
   }
 
   /** The databases of changesets can be checked out only in an epoch that converts them. */
   #canCheckOut(settings: DirectorySettings): boolean {
-    const { has_files, has_tree, is_directory, files } = this.#options.replica.epochs;
-    if (has_tree || settings.filter === undefined) return this.#holds(settings);
-    return has_files && is_directory === true && files === settings.databases.length;
+    const { state, log_contents } = this.#options.replica;
+    if (isTree(log_contents) || settings.filter === undefined) return this.#isInStore(settings);
+    return convertedDatabases(state) === settings.databases.length;
   }
 
   onReload(): void {
     this.#close();
   }
 
-  /** D10: verifies one file in the store and in the directory. */
+  /** A disk can damage data without any event. This checks one stored file against its checksum and its local copy (D10). */
   *#scrub(id: number, onUnverified: (error: unknown) => void): Work {
     yield* this.#options.replica.store.contents.verify(id);
     const { primary, follower } = this.#session ?? {};
@@ -193,7 +215,7 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   follow(settings: DirectorySettings): Promise<true> {
     return new Promise((resolve) => {
-      if (this.#holds(settings)) this.#open(settings);
+      if (this.#isInStore(settings)) this.#open(settings);
       resolve(true);
     });
   }
@@ -230,10 +252,10 @@ export class DirectoryService implements Methods, ReplicaListener {
   #newSession(settings: DirectorySettings, tree: Tree, is_promotion: boolean): Session {
     const { state_path, journal, entry, filter } = settings;
     const last = readDirectoryMarker(state_path);
-    const is_adopted = settings.is_source === true && is_promotion && this.#holds(settings);
+    const is_adopted = settings.is_source === true && is_promotion && this.#isInStore(settings);
     const is_replacing =
-      is_adopted && settings.is_own && isLegacyMarker(last) && this.#mayReplace(tree, last);
-    // Under 0.4.0 a file could have writes that the store lacked, so none that differs is proven redundant.
+      is_adopted && settings.is_own && mayReplaceStore(tree, last, this.#options.replica, this.#log);
+    // The saved state allows files to be reused or discarded unread, so it is dropped unless it can be trusted.
     const is_own = settings.is_own && !isLegacyMarker(last);
     if (!is_own) resetState(state_path);
     const found = readDirectoryMarker(state_path);
@@ -257,7 +279,8 @@ export class DirectoryService implements Methods, ReplicaListener {
     parts: Pick<Session, 'tree' | 'marker' | 'displaced'> & { readonly known: KnownFiles },
   ): Follower {
     const { replica, onDamaged } = this.#options;
-    const [{ tree }, options] = [parts, { ...parts, store: replica.store, log: this.#log }];
+    const { tree } = parts;
+    const options = { ...parts, store: replica.store, log: this.#log };
     const checkout =
       tree instanceof DatabaseTree
         ? new DatabaseCheckout({ ...options, tree })
@@ -270,30 +293,6 @@ export class DirectoryService implements Methods, ReplicaListener {
     });
   }
 
-  /** Whether the directory is that of the last primary, which ran release 0.4.0, and may replace the store. */
-  #mayReplace(tree: Tree, marker: DirectoryMarker): boolean {
-    const { epochs, previous } = this.#options.replica;
-    // A primary sends chunks only after its checkout is complete.
-    const was_primary =
-      previous.epoch === epochs.epoch - 1 && previous.node === epochs.node && previous.no > 0;
-    const reason = was_primary ? whyNotIntact(tree, marker) : 'this node did not replicate the last writes';
-    const { path } = tree;
-    if (reason === undefined) {
-      this.#log(
-        'info',
-        'keep-sends',
-        `comparing all of ${shown(path)} with the replica, to add the writes that release 0.4.0 has missed`,
-      );
-    } else {
-      this.#log(
-        'warn',
-        'keep-aside',
-        `--keep-adopt has no effect on ${shown(path)}, because ${reason}. Files that differ from the replica are set aside`,
-      );
-    }
-    return reason === undefined;
-  }
-
   /** Returns a session whose files are ready for the program, or undefined if the replica has left the epoch. */
   async #checkOut(settings: DirectorySettings & { readonly epoch: number }): Promise<Session | undefined> {
     const { replica } = this.#options;
@@ -302,7 +301,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       const session = this.#open(settings, true);
       const { follower } = session;
       // Otherwise the local files would replace the cluster's.
-      if (follower === undefined && settings.filter !== undefined && replica.epochs.has_files) {
+      if (follower === undefined && settings.filter !== undefined && replica.log_contents !== 'empty') {
         throw new Error('cannot check out the databases: --keep differs from the flags of the other nodes');
       }
       session.displaced.is_promoting = true;
@@ -370,16 +369,17 @@ export class DirectoryService implements Methods, ReplicaListener {
       filter,
       processes,
       chunks: 0,
-      is_adopting: capture.is_replacing && this.#holds(settings),
+      is_adopting: capture.is_replacing && this.#isInStore(settings),
       events: 0,
       is_idle: false,
       backlog_timer: undefined,
       failure: undefined,
     };
-    Object.assign(session, { follower: undefined, primary });
+    session.follower = undefined;
+    session.primary = primary;
     tree.onEvent = (is_relevant) => {
       // Until the first commit, every file in the directory is the user's only copy.
-      if (follower !== undefined || this.#holds(settings)) marker.touch();
+      if (follower !== undefined || this.#isInStore(settings)) marker.touch();
       if (is_relevant) this.#noteEvent(primary);
     };
   }
@@ -388,7 +388,8 @@ export class DirectoryService implements Methods, ReplicaListener {
   #noteEvent(primary: Primary): void {
     const { notify } = this.#options;
     if (primary.events === 0 && primary.is_idle) notify({ type: 'changed' });
-    if (++primary.events === BUSY_EVENTS) notify({ type: 'busy', has_backlog: false });
+    primary.events++;
+    if (primary.events === BUSY_EVENTS) notify({ type: 'busy', has_backlog: false });
     if (primary.backlog_timer === undefined) this.#checkBacklog(primary);
   }
 
@@ -407,7 +408,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     }
   }
 
-  /** D13: without a result, the capture relies on neither timestamps nor leases. */
+  /** The capture's shortcuts need working timestamps and leases. If their test fails, it relies on neither (D13). */
   #testFileSystem({ path, state_path, databases }: DirectorySettings): Abilities {
     try {
       const directories = [...databases.map((one) => dirname(one)), state_path].filter((one) =>
@@ -421,6 +422,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     }
   }
 
+  /** Completes the checkout for a promotion. A file without a watch may have changed unnoticed, so it is examined too. */
   async #prepare(): Promise<void> {
     const { store } = this.#options.replica;
     const tree = this.#session?.tree;
@@ -470,7 +472,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     assertInvariant(replica.epochs.no === primary.chunks, 'the store has exactly the chunks of this capture');
     if (primary.is_adopting && !primary.capture.is_replacing) {
       primary.is_adopting = false;
-      this.#log('info', 'keep-sends', 'the replicas now have every write that release 0.4.0 had missed');
+      logAdoptionComplete(this.#log);
     }
     primary.events = 0;
     primary.is_idle = !request.has_output;
@@ -480,7 +482,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     if (primary !== this.#primary) throw new Error('the epoch has ended');
     primary.chunks += cut.chunks.length;
     const session = this.#session;
-    if (session && this.#holds(session.settings)) session.marker.suspend(primary.capture.has_only_copies);
+    if (session && this.#isInStore(session.settings)) session.marker.suspend(primary.capture.has_only_copies);
     return cut;
   }
 
@@ -493,7 +495,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     // A file that has taken the place of a database, or was moved in, is the user's. The rollback must retain it.
     const is_replaced =
       primary.filter !== undefined && error instanceof KeepError && !isDiskError(error.cause);
-    if (is_replaced || (primary.capture.has_only_copies && this.#holds(session.settings))) {
+    if (is_replaced || (primary.capture.has_only_copies && this.#isInStore(session.settings))) {
       session.marker.suspend(true);
     }
     return primary.failure;
@@ -519,28 +521,31 @@ export class DirectoryService implements Methods, ReplicaListener {
   }
 
   status(request: Parameters<Methods['status']>[0]): Promise<DirectoryStatus> {
-    return new Promise((resolve) => resolve(this.#poll(request)));
+    return new Promise((resolve) => {
+      const session = this.#session;
+      if (session !== undefined) this.#maintain(session, request);
+      resolve(this.#statusOf(session));
+    });
   }
 
-  #poll({ pids, entry }: Parameters<Methods['status']>[0]): DirectoryStatus {
+  /** The periodic work of a session. The node requests the status every second, so this needs no timer. */
+  #maintain(session: Session, { pids, entry }: Parameters<Methods['status']>[0]): void {
     const { store } = this.#options.replica;
-    const session = this.#session;
-    const { tree, follower, primary } = session ?? {};
-    const has_tree = session !== undefined && this.#holds(session.settings);
-    if (session !== undefined) {
-      session.marker.owner = {
-        journal: session.settings.journal,
-        entry: Math.max(entry, store.contents.entry),
-      };
-      if (primary !== undefined && has_tree && pids.length > 0) session.marker.touch(PROGRAM_LEASE_MS);
-      reclaimSpace(session.settings, store.table, false, this.#log);
-      const interval_ms = Math.max(SAVE_MS, session.tree.size * SAVE_MS_PER_FILE);
-      if (primary === undefined && Date.now() - session.saved_ms > interval_ms) void this.#save(session);
-    }
+    const { settings, tree, marker, primary } = session;
+    marker.owner = { journal: settings.journal, entry: Math.max(entry, store.contents.entry) };
+    if (primary !== undefined && this.#isInStore(settings) && pids.length > 0) marker.touch(PROGRAM_LEASE_MS);
+    reclaimSpace(settings, store.table, false, this.#log);
+    const interval_ms = Math.max(SAVE_MS, tree.size * SAVE_MS_PER_FILE);
+    if (primary === undefined && Date.now() - session.saved_ms > interval_ms) void this.#save(session);
     for (const pin of primary?.filter?.pins ?? []) pin.checkGrowth(this.#log);
-    tree?.watches.readLimit();
+    tree.watches.readLimit();
     primary?.processes.poll(pids);
     primary?.capture.poll();
+  }
+
+  #statusOf(session: Session | undefined): DirectoryStatus {
+    const { store } = this.#options.replica;
+    const { tree, follower, primary } = session ?? {};
     return {
       files: Math.max(0, store.table.size - 1),
       bytes: store.bytes,
@@ -552,45 +557,43 @@ export class DirectoryService implements Methods, ReplicaListener {
       is_conflict: follower?.is_conflict,
       costly: primary?.capture.costs.warnings ?? [],
       staged_bytes: primary?.capture.staged_bytes ?? 0,
-      copy: session && copyProgress(session, store, has_tree),
+      copy: session && copyProgress(session, store, this.#isInStore(session.settings)),
     };
   }
 
   /** Saves the known files. The program must not be running: see `revokeKnownFiles`. */
   #save(session: Session): Promise<void> {
-    const { settings, tree, follower } = session;
-    if (
-      !session.is_unsaved ||
-      this.#has_failed_flush ||
-      !this.#holds(settings) ||
-      follower?.is_ready === false
-    ) {
-      return session.saving ?? Promise.resolve();
+    const is_possible =
+      !this.#has_failed_flush && this.#isInStore(session.settings) && session.follower?.is_ready !== false;
+    if (session.is_unsaved && is_possible) {
+      session.saving ??= this.#saveNow(session).finally(() => (session.saving = undefined));
     }
-    return (session.saving ??= (async () => {
-      const now_ms = Date.now();
-      const promotions = this.#promotions;
-      const isRevoked = (): boolean =>
-        promotions !== this.#promotions || this.#session?.primary !== undefined;
-      session.is_unsaved = false;
-      session.saved_ms = now_ms;
-      try {
-        await saveKnownFiles(
-          settings.state_path,
-          tree,
-          (file) => maySave(session, file),
-          session.flushed_ms,
-          isRevoked,
-        );
-        session.flushed_ms = now_ms - 2 * TIMESTAMP_MS;
-      } catch (error) {
-        session.is_unsaved = true;
-        this.#has_failed_flush = (error as NodeJS.ErrnoException).syscall === 'fsync';
-        const text = `cannot save the state of ${settings.path}: ${describeError(error)}`;
-        if (this.#has_failed_flush) this.#log('warn', 'keep-failed', `${text}. Check the disk`);
-        else this.#log('debug', 'keep-failed', text);
-      }
-    })().finally(() => (session.saving = undefined)));
+    return session.saving ?? Promise.resolve();
+  }
+
+  async #saveNow(session: Session): Promise<void> {
+    const { settings, tree } = session;
+    const now_ms = Date.now();
+    const promotions = this.#promotions;
+    const isRevoked = (): boolean => promotions !== this.#promotions || this.#session?.primary !== undefined;
+    session.is_unsaved = false;
+    session.saved_ms = now_ms;
+    try {
+      await saveKnownFiles(
+        settings.state_path,
+        tree,
+        (file) => maySave(session, file),
+        session.flushed_ms,
+        isRevoked,
+      );
+      session.flushed_ms = now_ms - 2 * TIMESTAMP_MS;
+    } catch (error) {
+      session.is_unsaved = true;
+      this.#has_failed_flush = (error as NodeJS.ErrnoException).syscall === 'fsync';
+      const text = `cannot save the state of ${settings.path}: ${describeError(error)}`;
+      if (this.#has_failed_flush) this.#log('warn', 'keep-failed', `${text}. Check the disk`);
+      else this.#log('debug', 'keep-failed', text);
+    }
   }
 
   async release(): Promise<true> {
@@ -599,7 +602,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     session.tree.watches.drain();
     if (session === this.#session) this.#close();
     this.#ended = undefined;
-    if (this.#holds(session.settings) && this.#session === undefined) session.marker.end();
+    if (this.#isInStore(session.settings) && this.#session === undefined) session.marker.end();
     await session.saving;
     session.is_unsaved ||= session.primary !== undefined;
     await this.#save(session);
@@ -621,16 +624,16 @@ export class DirectoryService implements Methods, ReplicaListener {
       tree.close();
     }
     // The program of an epoch that has ended is being killed.
-    if (primary !== undefined && this.#holds(session.settings)) marker.touch();
+    if (primary !== undefined && this.#isInStore(session.settings)) marker.touch();
   }
 }
 
 function copyProgress(
   { tree, primary, follower }: Session,
   store: Store,
-  has_tree: boolean,
+  is_replicated: boolean,
 ): CopyProgress | undefined {
-  if (primary !== undefined && !has_tree) {
+  if (primary !== undefined && !is_replicated) {
     const { staged_bytes: done_bytes, local_bytes: total_bytes } = primary.capture;
     return { kind: 'adoption', done_bytes, total_bytes };
   }

@@ -1,3 +1,8 @@
+/**
+ * Writes the directory of a replica to a path, for `paxosd restore`. The files are written and flushed under a
+ * temporary name, and then moved into place. No existing file is replaced, and after an error the partial output is
+ * removed, so that it cannot be taken for a complete restore.
+ */
 import { chmodSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { hasCode } from '../../common/errors.js';
@@ -9,6 +14,7 @@ import { writeTree, type ExtractOptions } from '../checkout/extract.js';
 import { list, lstat, raw, shown, toBytePath } from '../fs/paths.js';
 import { flushEach, flushFile, flushFileSystem } from '../store/flush.js';
 import type { Replica } from './replica.js';
+import { isTree } from '../common/log-entries.js';
 
 /**
  * Writes the replicated directory to `target`, where nothing appears before all files are complete. An existing
@@ -22,8 +28,11 @@ export async function exportReplica(
   options?: ExtractOptions,
 ): Promise<void> {
   replica.finish();
-  if (!replica.epochs.has_tree) throw new KeepError('missing', 'the cluster has not replicated a directory');
-  const [from, to] = [toBytePath(staging), toBytePath(target)];
+  if (!isTree(replica.log_contents)) {
+    throw new KeepError('missing', 'the cluster has not replicated a directory');
+  }
+  const from = toBytePath(staging);
+  const to = toBytePath(target);
   mkdirSync(staging, { recursive: true, mode: 0o700 });
   const published: string[] = [];
   try {

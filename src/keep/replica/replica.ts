@@ -1,3 +1,21 @@
+/**
+ * The state machine that every node, including the primary, builds from the log. It decides with `applyEntry` whether
+ * an entry is accepted, and writes the accepted chunks to the store.
+ *
+ * A client is waiting for the response to each entry. `answer` therefore only validates the entry, and `finish` writes
+ * it afterwards. That is safe because the entry is already durable in the log: each start of the process discards the
+ * store, and rebuilds it from a snapshot and the log.
+ *
+ * The node learns of a promotion from the epoch file, which this class replaces when an epoch begins or the kind of
+ * contents changes.
+ *
+ * Invariants:
+ *
+ * - An entry is finished before the next one is applied, and before a snapshot is saved.
+ * - An invalid chunk is rejected, and leaves the epoch state unchanged.
+ * - After any other error, the store may have half of an entry. The epoch file is then removed and every later entry
+ *   fails, until a snapshot is loaded, so that this node is not promoted with those files.
+ */
 import {
   mkdirSync,
   readFileSync,
@@ -12,19 +30,23 @@ import { dirname, join } from 'node:path';
 import type { BackgroundSave } from 'paxosd/client';
 import { ChangesetError } from '../common/errors.js';
 import {
-  respondToEpochCheck,
   applyEntry,
+  contentsOf,
+  entryFormatOf,
+  formatEpochCheck,
   loadEpochs,
   NO_EPOCH,
+  respondToEpochCheck,
   saveEpochs,
-  formatEpochCheck,
   type Action,
   type Epochs,
+  type LogContents,
 } from '../common/log-entries.js';
 import { ChangesetReplica } from '../legacy/changeset-replica.js';
 import { databaseCount } from '../store/database-layout.js';
 import { isManifest, loadManifest, saveManifest } from '../store/manifest.js';
 import { Store, type Commit } from '../store/store.js';
+import { convertedDatabases } from '../legacy/entry-format.js';
 
 /**
  * In a replica's directory: its epoch; absent while unknown. It has its own directory so that watchers are not
@@ -39,10 +61,6 @@ export interface ReplicaListener {
   onReload(): void;
 }
 
-/**
- * Applies the replication log to the store (docs/design/replication.md). The log and snapshots contain everything
- * needed, so files from an earlier run are discarded.
- */
 export class Replica {
   readonly #epoch_path: string;
   readonly store: Store;
@@ -75,6 +93,10 @@ export class Replica {
     return { ...this.#epochs, databases: databaseCount(this.store.ignore) };
   }
 
+  get log_contents(): LogContents {
+    return contentsOf(this.state);
+  }
+
   #reset(): void {
     this.store.reset();
     this.invalidate();
@@ -98,7 +120,7 @@ export class Replica {
       const { answer, write } = this.#handle(value, session);
       this.#rest = () => {
         const commit = write?.();
-        if (this.#epochs.has_files) this.#publishChange();
+        if (this.log_contents !== 'empty') this.#publishChange();
         this.listener?.onApplied(commit);
       };
       return answer;
@@ -144,7 +166,7 @@ export class Replica {
       if (!(error instanceof ChangesetError)) throw error;
       this.#epochs = before;
       // A transaction on a directory is checked only against the table, which is the same everywhere.
-      if (!before.is_directory) this.#changesets.noteRejection(before, error);
+      if (entryFormatOf(before) === 'changesets') this.#changesets.noteRejection(before, error);
       // This response ends the primary's epoch.
       return { answer: this.read(formatEpochCheck(0)) };
     } finally {
@@ -162,21 +184,21 @@ export class Replica {
       this.#begin(before);
       return undefined;
     }
-    if (!before.is_directory) return this.#changesets.take(action, action.type === 'apply', before);
+    if (entryFormatOf(before) === 'changesets') {
+      return this.#changesets.take(action, action.type === 'apply', before);
+    }
     return action.type === 'keep' ? this.store.stage(action.content) : this.store.commit(action.content);
   }
 
   #begin(previous: Epochs): void {
     this.previous = previous;
-    const { is_directory, has_files, files } = this.#epochs;
-    this.store.begin(is_directory && has_files ? files : 0);
+    this.store.begin(convertedDatabases(this.state));
     this.#changesets.begin(this.#epochs);
     this.#publish();
   }
 
   get #summary(): string {
-    const { has_files, has_tree } = this.#epochs;
-    return `${has_files} ${has_tree} ${this.store.ignore[0]}`;
+    return `${this.log_contents} ${this.store.ignore[0]}`;
   }
 
   #publishChange(): void {
@@ -200,7 +222,7 @@ export class Replica {
   /** Rejects with a DamagedReplicaError instead of saving damaged databases. The node verifies objects. */
   async beginSave(path: string): Promise<BackgroundSave | undefined> {
     this.finish();
-    if (this.#epochs.is_directory) return saveManifest(path, this.store, this.#epochs);
+    if (entryFormatOf(this.#epochs) === 'tree') return saveManifest(path, this.store, this.#epochs);
     await this.#changesets.save(path, this.#epochs);
     return undefined;
   }

@@ -196,19 +196,6 @@ describe('keep, directory: the node', () => {
     expect(capture.count).to.equal(1);
   });
 
-  it('abandons a migration after three interrupted copies', async () => {
-    const { primary } = newPair();
-    const node = nodeOf(primary, [primary.at('db')]);
-    node.noteEpochs({ ...NO_EPOCH, has_files: true, is_directory: true });
-    const reports = [];
-    for (const epoch of [2, 4, 6]) {
-      await node.promote(epoch);
-      await node.endEpoch();
-      reports.push(node.report);
-    }
-    expect(reports).to.deep.equal(['empty', 'empty', undefined]);
-  });
-
   it('moves files written after the replica process died to discarded', async () => {
     const pair = newPair();
     const { primary } = pair;
@@ -222,7 +209,7 @@ describe('keep, directory: the node', () => {
     const expired = { ...(JSON.parse(fs.readFileSync(marker, 'utf8')) as object), periods: [[0, 1]] };
     fs.writeFileSync(marker, JSON.stringify(expired));
     fs.writeFileSync(primary.at('late'), 'never acknowledged');
-    await node.endEpoch();
+    await node.endEpoch('superseded', false);
     await primary.follow();
     expect(primary.displaced('discarded')).to.deep.equal({ late: 'never acknowledged' });
   });
@@ -242,7 +229,7 @@ describe('keep, directory: the node', () => {
     fs.writeFileSync(primary.at('own'), 'of the user');
     fs.rmSync(link);
     fs.symlinkSync(primary.path, link);
-    await node.endEpoch();
+    await node.endEpoch('superseded', false);
     await primary.follow();
     expect(primary.displaced('before-1')).to.deep.equal({ own: 'of the user' });
   });

@@ -98,7 +98,7 @@ describe("keep, a node's view of the databases of --keep FILE", function () {
     });
   }
 
-  for (const end of ['endEpoch', 'shutDown'] as const) {
+  for (const end of ['superseded', 'stopped'] as const) {
     it(`sets aside the user's database if a link is changed back to it before ${end}`, async () => {
       const pair = withDatabases(newPair());
       const { replica } = pair;
@@ -118,11 +118,11 @@ describe("keep, a node's view of the databases of --keep FILE", function () {
       const marker = { ...readDirectoryMarker(`${path}.paxosd`), periods: [[0, 1]] };
       writeFileSync(`${path}.paxosd/marker`, JSON.stringify(marker));
       linkTo(`${path}2`);
-      await view.checkOut('promote', pair.epoch + 1, { needs_fence: false, modes: [] });
+      await view.promote(pair.epoch + 1, { needs_fence: false, modes: [] });
       await sqlite.program.run(path, `insert into t values ('of the user')`);
       await sqlite.program.close(path);
       linkTo(path);
-      await view[end]();
+      await view.endEpoch(end, false);
       await follow();
       expect(existsSync(`${path}.discarded`), 'the file that the next one replaces').to.equal(false);
       const rows = await query(sqlite.program, pair, `${path}.before-1`, 'select v from t');

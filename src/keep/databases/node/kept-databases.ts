@@ -1,18 +1,28 @@
+/**
+ * The node's side of `--keep FILE`. The replica process reads and writes the databases; this class sends it the
+ * requests to do so, and maintains the locks and the role markers (`program/marker.ts`) beside them.
+ *
+ * The marker of the first database is also the start lock, and only its holder may change the files. On the primary,
+ * the program's processes inherit it, so it is held until the last of them exits. On a replica, the node holds it
+ * while the files follow the store. If several nodes on one machine share the path, no replica maintains the files,
+ * and they are written only at a promotion.
+ *
+ * A user may edit a database while the cluster is stopped, and the next checkout would replace it. A shutdown
+ * therefore records the state of the files in the markers, and `check` refuses to start after such an edit.
+ */
 import { closeSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describeError } from '../../../common/errors.js';
 import type { CopyProgress, SetAside } from '../../../cluster/members/program-status.js';
 import { runSliced } from '../../common/work.js';
-import type { FilterSettings } from '../database-filter.js';
 import {
   extendDirectoryMarker,
   limitDirectoryMarker,
   readDirectoryMarker,
 } from '../../fs/state-directory.js';
-import { replicaPath } from '../../legacy/changeset-replica.js';
-import { isPlaceholder } from '../../legacy/placeholder.js';
 import {
   ReplicaUnavailableError,
+  unlessUnavailable,
   type DirectorySettings,
   type DirectoryStatus,
 } from '../../replica/control.js';
@@ -21,7 +31,7 @@ import { checkpointIfClosed } from '../../sqlite/checkpoint.js';
 import { haveEqualCommits, type DatabaseFiles } from '../../sqlite/committed-state.js';
 import { isAt, isMountPoint, isSameFile, resolveLinks, sizeOf, stampAt } from '../../sqlite/paths.js';
 import { unsupportedFileSystem } from '../../program/keep-paths.js';
-import { unlessUnavailable, type KeptDirectoryOptions } from '../../program/kept-directory.js';
+import { type KeptDirectoryOptions } from '../../program/kept-directory.js';
 import {
   ensureDirectory,
   markerPath,
@@ -33,16 +43,15 @@ import {
 } from '../../program/marker.js';
 import { bytesWithJournals, discardedPath, setAsidePaths } from '../set-aside.js';
 import { CopyMonitor } from '../../program/copy-monitor.js';
+import { legacyStoredCopy } from '../../legacy/markers.js';
+import { NO_UPGRADE, type UpgradeSettings } from '../../legacy/mixed-cluster.js';
+import { contentsOf, NO_EPOCH } from '../../common/log-entries.js';
+import type { Condition } from '../../../cluster/common/condition.js';
+import type { EpochEnd, KeptData } from '../../program/mode.js';
 
 export type KeptDatabasesOptions = Omit<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'>;
 
-/**
- * The node's view of the databases of `--keep FILE`. The replica process reads and writes them.
- *
- * The marker of the first database is also the start lock. On the primary, the program's processes inherit it, so
- * it is held until the last of them exits. On a replica, the node holds it while it maintains the files.
- */
-export class KeptDatabases {
+export class KeptDatabases implements KeptData {
   readonly #options: KeptDatabasesOptions;
   readonly #copies: CopyMonitor;
   /** Held by every node that runs with this path. Only a node that has the path to itself maintains a copy there. */
@@ -75,12 +84,12 @@ export class KeptDatabases {
   /** Returns why the node must not start with these files, or undefined. */
   async check(): Promise<string | undefined> {
     const { replica_dir, log } = this.#options;
-    const epochs = readReplicaState(replica_dir)?.epochs;
+    const epochs = readReplicaState(replica_dir)?.epochs ?? NO_EPOCH;
     for (const [number, path] of this.paths.entries()) {
       if (isMountPoint(path)) {
         return `--keep: ${path} is a mount point, so it cannot be replaced at a failover or restart. Mount its directory instead`;
       }
-      if (epochs?.has_files === true && (await this.#wasEditedOffline(path, number, epochs.epoch))) {
+      if (contentsOf(epochs) !== 'empty' && (await this.#wasEditedOffline(path, number, epochs.epoch))) {
         return (
           `--keep: ${path} was modified while the node was stopped, and the cluster does not have those changes. ` +
           `Rename it to ${path}.edited, together with its -wal file if there is one, and start the node. ` +
@@ -106,10 +115,11 @@ export class KeptDatabases {
     const marker = readMarker(path);
     if (marker?.state !== 'stopped' || (marker.epoch < epoch && !marker.is_only_copy)) return false;
     if (marker.file === undefined || !isSameFile(stampAt(path), marker.file.stamp)) return false;
-    const changesets = { main: replicaPath(this.#options.replica_dir, number), wal: undefined };
-    // Release 0.4.0 may leave a WAL. Even a reader then changes the main file, by checkpointing unreplicated commits.
-    const { stamp, wal_stamp = walStamp(path), stored = changesets, is_logged = true } = marker.file;
-    if (!is_logged || (stamp === stampAt(path) && wal_stamp === walStamp(path))) return false;
+    const { stamp, wal_stamp = walStamp(path) } = marker.file;
+    const stored = marker.file.stored ?? legacyStoredCopy(marker.file, this.#options.replica_dir, number);
+    if (stored === undefined) return false;
+    if (stamp === stampAt(path) && wal_stamp === walStamp(path)) return false;
+    // A reader can change the timestamps too, so only different commits count as an edit.
     return !(await runSliced(haveEqualCommits(path, stored, true)));
   }
 
@@ -132,9 +142,7 @@ export class KeptDatabases {
     ensureDirectory(this.#state_path, 0o700);
   }
 
-  #settings(
-    filter: Omit<FilterSettings, 'configured_paths'> = { needs_fence: false, modes: [] },
-  ): DirectorySettings {
+  #settings(upgrade: UpgradeSettings): DirectorySettings {
     const { databases: configured_paths, cluster, isOwn } = this.#options;
     const path = this.#state_path;
     const marker = readDirectoryMarker(path);
@@ -145,30 +153,30 @@ export class KeptDatabases {
       ignore: [],
       private_paths: [],
       databases: this.paths,
-      filter: { ...filter, configured_paths },
+      filter: { ...upgrade, configured_paths },
       is_own: marker !== undefined && isOwn(marker),
       ...cluster(),
     };
   }
 
-  /** See `Methods`. Resolves to false if the replica is not in `epoch`. */
-  checkOut(
-    method: 'promote' | 'restore',
-    epoch: number,
-    filter: Omit<FilterSettings, 'configured_paths'>,
-  ): Promise<boolean> {
-    this.#problem = this.#recorded = undefined;
+  promote(epoch: number, upgrade: UpgradeSettings): Promise<boolean> {
+    return this.#checkOut('promote', epoch, upgrade);
+  }
+
+  /** As `promote`, but starts no capture. */
+  restore(epoch: number, upgrade: UpgradeSettings): Promise<boolean> {
+    return this.#checkOut('restore', epoch, upgrade);
+  }
+
+  #checkOut(method: 'promote' | 'restore', epoch: number, upgrade: UpgradeSettings): Promise<boolean> {
+    this.#problem = undefined;
+    this.#recorded = undefined;
     this.#epoch_state_path = this.#state_path;
     this.#createDirectories();
     return unlessUnavailable(
-      this.#options.control.request(method, { ...this.#settings(filter), epoch }),
+      this.#options.control.request(method, { ...this.#settings(upgrade), epoch }),
       false,
     );
-  }
-
-  /** Call before files that are not a copy of the store take the place of the databases. */
-  removePlaceholders(): void {
-    for (const path of this.paths) if (isPlaceholder(path)) rmSync(path);
   }
 
   /** Removes the markers, once the databases are replicated as part of a directory. */
@@ -205,15 +213,24 @@ export class KeptDatabases {
     this.#recorded = is_complete ? `${state} ${is_only_copy}` : undefined;
   }
 
-  /** Call on the primary once the program has exited. It may have outlived the replica process. */
-  endEpoch(): void {
+  async endEpoch(end: EpochEnd, is_stalled: boolean): Promise<void> {
+    if (!is_stalled && end === 'stopped') return this.#shutDown();
+    try {
+      if (!is_stalled) this.#markSuperseded();
+    } finally {
+      await unlessUnavailable(this.#options.control.request('release', {}), true);
+    }
+  }
+
+  /** The program may have outlived the replica process, so the node extends the directory marker to its last writes. */
+  #markSuperseded(): void {
     this.#status &&= { ...this.#status, is_ready: false };
     if (this.#epoch_state_path !== undefined) extendDirectoryMarker(this.#epoch_state_path);
     if (this.#is_last_user) this.record('superseded');
   }
 
-  /** As `endEpoch`, if no other node takes over. Afterwards each database is complete without its WAL. */
-  async shutDown(): Promise<void> {
+  /** Ends the epoch if no other node takes over. Afterwards each database is complete without its WAL. */
+  async #shutDown(): Promise<void> {
     const copies = await unlessUnavailable(this.#options.control.request('storedFiles', {}), []);
     await unlessUnavailable(this.#options.control.request('release', {}), true);
     const lock = openLocked(this.lock_path);
@@ -248,7 +265,7 @@ export class KeptDatabases {
         this.#unlock();
       }
       if (is_replica && !this.#is_path_shared && this.#lockAsReplica()) {
-        await control.request('follow', this.#settings());
+        await control.request('follow', this.#settings(NO_UPGRADE));
       }
       await this.#pollStatus(pids);
       this.#problem = undefined;
@@ -286,10 +303,13 @@ export class KeptDatabases {
     this.#lock = undefined;
   }
 
-  /** Why the databases cannot be brought up to date. */
-  get ineligible(): string | undefined {
+  get ineligible(): Condition | undefined {
     const problem = this.#problem ?? (this.#status?.is_conflict === true ? undefined : this.#status?.problem);
-    return problem && `cannot update ${this.#options.databases.join(', ')}: ${problem}`;
+    if (problem === undefined) return undefined;
+    return {
+      code: 'checkout-failed',
+      text: `cannot update ${this.#options.databases.join(', ')}: ${problem}`,
+    };
   }
 
   /** Another process has a database open. It may be gone by the time of a failover. */
@@ -297,12 +317,10 @@ export class KeptDatabases {
     return this.#status?.is_conflict === true ? this.#status.problem : undefined;
   }
 
-  /** Set until a replica's databases have been equal to its store. */
-  get checkout_wait(): string | undefined {
+  get checkout_wait(): Condition | undefined {
     if (this.#is_path_shared || this.#status?.is_ready === true) return undefined;
-    return (
-      this.conflict ?? `it is still writing the replicated database to ${this.#options.databases.join(', ')}`
-    );
+    const writing = `it is still writing the replicated database to ${this.#options.databases.join(', ')}`;
+    return { code: 'checkout-incomplete', text: this.conflict ?? writing };
   }
 
   get copy(): CopyProgress | undefined {
