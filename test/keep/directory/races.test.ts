@@ -10,6 +10,7 @@ import { WalIndex } from '../../../src/keep/sqlite/wal-index.js';
 import { eventually } from '../../support/process.js';
 import { needsPython } from '../../support/python.js';
 import { usePair, type Pair } from './support.js';
+import { useFixedWalIndexStamp } from './wal-index-stamp.js';
 
 /** Starts a Python process, and returns a function that executes a statement in it synchronously. */
 function startProgram(pair: Pair, cleanUps: (() => void)[]): (code: string) => void {
@@ -121,6 +122,7 @@ describe('keep, directory: writes at chosen steps of a cut', () => {
   });
 
   describe('compares only the checkpointed pages of a database', () => {
+    const fixStamp = useFixedWalIndexStamp();
     const isWal = ({ path }: { path: string }): boolean => path.endsWith('-wal');
 
     /** `race` must insert a row into each of the tables `a`, `b` and `c`, by the end of the next cut. */
@@ -134,6 +136,7 @@ describe('keep, directory: writes at chosen steps of a cut', () => {
         sql('create table pad as select randomblob(2000000); pragma journal_mode=wal');
         for (const table of ['a', 'b', 'c']) {
           sql(`create table ${table}(n)`);
+          fixStamp(pair.primary.at('db-shm'));
           await pair.cut();
         }
         const { contents } = pair.primary.replica.store;
@@ -170,7 +173,7 @@ describe('keep, directory: writes at chosen steps of a cut', () => {
       after(WalIndex.prototype, 'refresh', () => after(WalIndex.prototype, 'refresh', complete));
     });
 
-    itNarrows('if a round is abandoned while it reads the WAL', async (pair, sql) => {
+    itNarrows('if an attempt is abandoned while it reads the WAL', async (pair, sql) => {
       sql('insert into a values(1)');
       process.kill(pair.pids[0]!, 'SIGSTOP');
       await eventually('the stop', () => stopStamp(pair.pids));
