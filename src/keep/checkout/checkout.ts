@@ -1,3 +1,33 @@
+/**
+ * Keeps a replica's directory (`--keep DIR`) equal to its store, so that the program can start there after a failover.
+ *
+ * The directory can be in any state: empty, a few commits behind, left by a former primary with unacknowledged writes,
+ * or changed by a user. The checkout therefore does not replay commits. Commits and inotify events only mark names and
+ * files in the `Tree`, and `update` makes each marked one equal to the store, whatever is on the disk.
+ *
+ * A pass of `update` has three steps. Suppose that the primary has renamed `a` to `b` and appended to it:
+ *
+ * 1. Names (`#updateName`). The store no longer has the name `a` but still has its inode, so the file is *parked*,
+ *    which means moved to a private work directory. It is then linked as `b`, so the rename copies nothing.
+ * 2. Parked entries (`#disposeParked`). The work directory is emptied.
+ * 3. Contents (`#updateFile`). `FileWriter` copies the appended bytes.
+ *
+ * A file that must leave the directory is in one of three classes, which `#remove` distinguishes:
+ *
+ * - *Redundant*: it holds no data, or it is *proven* to have only replicated contents, because its stamp (size, mtime
+ *   and ctime) is unchanged since it was written from the store or compared with it. It is deleted.
+ * - *Foreign*: it or a directory above it changed while this node was not watching, or it is ignored. It may be the
+ *   user's only copy, so it is set aside in `before-N`, where paxosd never deletes it.
+ * - Any other file changed while this node was watching, so the log has all of its acknowledged writes. It moves to
+ *   `discarded`, which the next rollback replaces (displaced.ts).
+ *
+ * Invariants:
+ *
+ * - Only a redundant file is deleted, and only a proven file is updated in place (D8).
+ * - A name or file whose update fails stays marked, so the next pass retries it.
+ * - Nothing outside the directory and the node's state directory is written. Paths consist of validated names below
+ *   directories whose identity was just checked, and symbolic links are never followed (D9).
+ */
 import {
   accessSync,
   chmodSync,
@@ -20,7 +50,7 @@ import type { Log } from '../../common/logging.js';
 import type { Work } from '../common/work.js';
 import { WAL_VERSION } from '../sqlite/wal-index.js';
 import type { Inode } from '../store/inode-table.js';
-import { MAX_NAME_BYTES, PERMISSION_BITS } from '../store/records.js';
+import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
 import { MIXED, needsReplacement } from '../fs/compare.js';
 import type { Displaced } from './displaced.js';
@@ -41,8 +71,9 @@ import {
 } from '../fs/paths.js';
 import type { KnownFiles } from '../fs/state-directory.js';
 import { dropSuperJournal, interruptedJournals } from './super-journals.js';
-import type { LocalFile, Tree } from '../fs/tree.js';
+import type { Link, LocalFile, Tree } from '../fs/tree.js';
 import { isEntryError, Unmovable, UnmovableError } from './unmovable.js';
+import { staleJournals } from '../legacy/stale-journals.js';
 
 export interface CheckoutOptions {
   readonly tree: Tree;
@@ -54,7 +85,14 @@ export interface CheckoutOptions {
   readonly log: Log;
 }
 
-/** Where something was before its removal. If `is_foreign`, it is set aside unless it is proven redundant. */
+/** A name in a local directory, with the inode that the store has under it. If it has none, `id` is 0. */
+interface Entry extends Link {
+  readonly path: string;
+  readonly id: number;
+  readonly inode: Inode | undefined;
+}
+
+/** Where an entry was before its removal. If `is_foreign`, it is set aside unless it is proven redundant. */
 interface Origin {
   readonly relative: string;
   readonly is_foreign: boolean;
@@ -63,32 +101,22 @@ interface Origin {
 /** On a replica the node needs these permissions on every directory. */
 const OWNER_ACCESS = 0o700;
 
-/** A file with a longer name cannot have a journal. */
-const MAX_DATABASE_NAME_BYTES = MAX_NAME_BYTES - '-journal'.length;
-
-/**
- * Keeps a replica's directory equal to its store. Commits and inotify events both only mark names and files;
- * `update` then makes each of them equal to the store, whatever it finds there. The same steps therefore
- * create a new directory, follow the log, roll back a former primary and undo foreign writes (D8).
- *
- * Paths consist only of validated names below directories whose identity was just checked, and links are never
- * followed, so nothing outside the directory is written (D9).
- */
 export class Checkout {
   readonly #options: CheckoutOptions;
   readonly #tree: Tree;
   readonly #store: Store;
   readonly #writer: FileWriter;
   readonly #unmovable: Unmovable;
-  /** What was moved to the work directory because its name is gone, by its path there. */
+  /** The origin of each parked entry, by its path in the work directory. */
   readonly #parked = new Map<string, Origin>();
   /** The directories that changed while the node was not watching. They may have come from elsewhere. */
   readonly #foreign = new WeakSet<LocalFile>();
-  readonly #judged = new WeakSet<LocalFile>();
+  /** The directories for which `#foreign` is final. See `#isForeign`. */
+  readonly #classified = new WeakSet<LocalFile>();
   readonly #parked_at = new Map<LocalFile, string>();
-  /** The nodes that have lost a name. */
+  /** The files that have lost a name in this pass. The tree forgets those that end up without one. */
   readonly #unlinked = new Set<LocalFile>();
-  /** Advances only when a name is used, so that a repeated failure has the same message. */
+  /** The name of the next parked entry. It advances only when used, so a repeated failure has the same message. */
   #serial = Date.now() * 1_000;
   /** The first entry that this pass could not update. The pass continues with the others. */
   #failure: Error | undefined;
@@ -101,6 +129,7 @@ export class Checkout {
     this.#writer = new FileWriter(tree, store);
     this.#unmovable = new Unmovable(tree, options.log);
     mkdirSync(raw(work_path), { recursive: true, mode: OWNER_ACCESS });
+    // An interrupted pass has left these entries. Their origin is unknown, so they count as foreign.
     for (const name of list(work_path)) {
       this.#parked.set(`${work_path}/${name}`, { relative: `/${name}`, is_foreign: true });
     }
@@ -166,7 +195,7 @@ export class Checkout {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** Removing the immutable attribute causes no event. */
+  /** Marks the entries that could not be moved. Their repair, such as `chattr -i`, may cause no event. */
   retryUnmovable(): void {
     this.#unmovable.markAll();
   }
@@ -182,10 +211,16 @@ export class Checkout {
     const { file, path, stats } = found;
     // A replacement would have this owner, which on some file systems is not the node's user.
     const user = lstat(this.#options.work_path)?.uid ?? 0n;
-    if (user !== 0n && user !== stats.uid) {
-      if (file !== this.#tree.root && this.#unmovable.rename(path)) return this.#replace(file);
-    } else if ((Number(stats.mode) & OWNER_ACCESS) !== OWNER_ACCESS && tryGrantAccess(path, stats)) {
-      return void this.#tree.unlisted.add(file);
+    const may_change_mode = user === 0n || user === stats.uid;
+    if (!may_change_mode) {
+      const is_renamed = file !== this.#tree.root && this.#unmovable.rename(path);
+      if (is_renamed) return this.#scheduleReplacement(file);
+    } else if (!hasOwnerAccess(stats.mode)) {
+      const is_granted = tryGrantAccess(path, stats);
+      if (is_granted) {
+        this.#tree.unlisted.add(file);
+        return;
+      }
     }
     this.#failure ??= new UnmovableError(path, error);
   }
@@ -243,7 +278,8 @@ export class Checkout {
 
   #list(directory: LocalFile): void {
     const tree = this.#tree;
-    const [path, inode] = [this.#pathIfInPlace(directory), this.#store.table.get(directory.id)];
+    const path = this.#pathIfInPlace(directory);
+    const inode = this.#store.table.get(directory.id);
     if (path === undefined || inode === undefined) return;
     this.#setMode(directory, inode.mode | OWNER_ACCESS);
     tree.watches.add(directory, path);
@@ -263,52 +299,109 @@ export class Checkout {
     }
   }
 
+  /** Makes the entry at `path` the one that the store has under this name, or removes it if the store has none. */
   #updateName(directory: LocalFile, name: string, path: string): void {
     const tree = this.#tree;
     const id = this.#store.table.child(directory.id, name) ?? 0;
     const inode = this.#store.table.get(id);
-    const before = tree.setName(directory, name, undefined);
-    if (before !== undefined) this.#unlinked.add(before);
+    const entry: Entry = { directory, name, path, id, inode };
+    const before = this.#forgetName(directory, name);
+
+    // An ignored path is not replicated, so it stays as it is.
     if (tree.isIgnored(path, inode?.type)) return;
+
+    // The path is free, so there is nothing to remove.
     const stats = lstat(path);
-    if (stats !== undefined && inode === undefined && typeOf(stats) === undefined) return;
-    let file = stats && inode && this.#recognize(path, stats, id, inode);
-    // The node's own files are below this name, whatever the log has there.
-    if (file === undefined && stats !== undefined && tree.ignore.protects(path.slice(tree.path.length + 1))) {
+    if (stats === undefined) {
+      this.#provide(entry);
       return;
     }
-    // A replicated file may take the name of an ignored directory, whose contents exist only here.
-    const is_foreign =
-      this.#foreign.has(directory) ||
-      (stats !== undefined && (this.#isForeign(stats) || tree.isIgnored(path, typeOf(stats))));
-    if (file === undefined && stats !== undefined) {
-      const cause = this.#tryEvict(path, stats, { relative: path.slice(tree.path.length), is_foreign });
-      if (cause !== undefined) {
-        const identity = identityOf(stats);
-        if (before?.identity === identity || this.#options.known.has(identity)) {
-          this.#unmovable.noteOutdated(stats);
-        }
-        if (!isWritable(dirname(path))) throw cause;
-        if (inode !== undefined) throw new UnmovableError(path, cause);
-        this.#unmovable.leave({ directory, name }, path, stats, cause);
-      }
+
+    // A socket, FIFO or device is not replicated either. It stays unless the store needs its name.
+    const is_special = typeOf(stats) === undefined;
+    if (is_special && inode === undefined) return;
+
+    // The occupant can serve as the store's inode, so it stays. `#updateFile` checks the contents of a file later.
+    const file = inode && this.#recognize(path, stats, id, inode);
+    if (file !== undefined) {
+      const needs_class = file.type === 'directory' && !this.#classified.has(file);
+      if (needs_class && this.#isForeignEntry(entry, stats)) this.#foreign.add(file);
+      this.#recordName(entry, file);
+      return;
     }
-    if (file?.type === 'directory' && !this.#judged.has(file) && is_foreign) this.#foreign.add(file);
-    file ??= inode && (this.#reuse(path, id, inode) ?? this.#create(path, id, inode));
-    for (const link of file?.type === 'directory' ? file.links : []) {
-      tree.setName(link.directory, link.name, undefined);
+
+    // The node's private files are at or below this path, so it stays, whatever the store has there.
+    if (tree.ignore.protects(path.slice(tree.path.length + 1))) return;
+
+    // The store has another inode under this name, or none. Only this case removes the occupant.
+    this.#vacate(entry, stats, before);
+    this.#provide(entry);
+  }
+
+  /** Removes a name from the tree, but not from the disk. Returns the file that had it. */
+  #forgetName(directory: LocalFile, name: string): LocalFile | undefined {
+    const before = this.#tree.setName(directory, name, undefined);
+    if (before !== undefined) this.#unlinked.add(before);
+    return before;
+  }
+
+  /** Records in the tree that `file` is at the entry's path, and schedules the update of a regular file. */
+  #recordName({ directory, name, path }: Entry, file: LocalFile): void {
+    const tree = this.#tree;
+    if (file.type === 'directory') {
+      // A directory has only one name, so it has lost the previous one.
+      for (const link of file.links) tree.setName(link.directory, link.name, undefined);
     }
     tree.setName(directory, name, file);
-    if (file?.type === 'file') {
+    if (file.type === 'file') {
       // The capture needs these watches, and adding them at the promotion would delay it.
       tree.watches.add(file, path);
       tree.dirty_files.add(file);
-    } else if (file !== undefined) this.#judged.add(file);
+    } else {
+      this.#classified.add(file);
+    }
+  }
+
+  /** If the store has an inode for the entry, puts it at the entry's path, which must then be free. */
+  #provide(entry: Entry): void {
+    const { path, id, inode } = entry;
+    if (inode === undefined) return;
+    const file = this.#reuse(path, id, inode) ?? this.#create(path, id, inode);
+    this.#recordName(entry, file);
+  }
+
+  /**
+   * Evicts the occupant of the entry's path, which has `stats`. If that fails, it throws unless the store does not
+   * need the name and the occupant can safely stay. `before` is the file that the tree had under this name.
+   */
+  #vacate(entry: Entry, stats: BigIntStats, before: LocalFile | undefined): void {
+    const { directory, name, path, inode } = entry;
+    const relative = path.slice(this.#tree.path.length);
+    const cause = this.#tryEvict(path, stats, { relative, is_foreign: this.#isForeignEntry(entry, stats) });
+    if (cause === undefined) return;
+
+    const identity = identityOf(stats);
+    const was_replicated = before?.identity === identity || this.#options.known.has(identity);
+    if (was_replicated) this.#unmovable.noteOutdated(stats);
+    // In this case the parent has caused the failure, and `#recover` may be able to repair it.
+    if (!isWritable(dirname(path))) throw cause;
+    if (inode !== undefined) throw new UnmovableError(path, cause);
+    this.#unmovable.leave({ directory, name }, path, stats, cause);
+  }
+
+  /** Whether the occupant of the entry's path, which has `stats`, may be the user's only copy. */
+  #isForeignEntry({ directory, path }: Entry, stats: BigIntStats): boolean {
+    // Moving a directory in leaves the ctimes of its contents unchanged, so they inherit its class.
+    if (this.#foreign.has(directory)) return true;
+    if (this.#isForeign(stats)) return true;
+    // A replicated file may take the name of an ignored directory, whose contents exist only here.
+    return this.#tree.isIgnored(path, typeOf(stats));
   }
 
   /** A program can create a name beyond PATH_MAX with a relative path. It is reached through its directory. */
   #updateLongName(directory: LocalFile, name: string, parent: string): void {
-    const [tree, path] = [this.#tree, `${parent}/${name}`];
+    const tree = this.#tree;
+    const path = `${parent}/${name}`;
     const inode = this.#store.table.get(this.#store.table.child(directory.id, name) ?? 0);
     if (inode !== undefined && !tree.isIgnored(path, inode.type)) {
       throw new UnmovableError(path, nameTooLong());
@@ -317,8 +410,7 @@ export class Checkout {
     try {
       const short = `/proc/self/fd/${fd}/${name}`;
       const stats = lstat(short);
-      const before = tree.setName(directory, name, undefined);
-      if (before !== undefined) this.#unlinked.add(before);
+      this.#forgetName(directory, name);
       if (stats === undefined || tree.isIgnored(path, typeOf(stats) ?? 'file')) return;
       const cause = this.#tryEvict(short, stats, {
         relative: path.slice(tree.path.length),
@@ -330,24 +422,30 @@ export class Checkout {
     }
   }
 
-  /** The checkout's own changes also move a directory's ctime, so a known one retains its first verdict. */
+  /**
+   * Whether an entry last changed while the node was not watching. The checkout's own changes also advance a
+   * directory's ctime, so a directory retains the class that it had when it was first seen.
+   */
   #isForeign(stats: BigIntStats): boolean {
     const file = stats.isDirectory() ? this.#tree.byStats(stats) : undefined;
-    if (file !== undefined && this.#judged.has(file)) return this.#foreign.has(file);
+    if (file !== undefined && this.#classified.has(file)) return this.#foreign.has(file);
     return !this.#options.displaced.wasWatched(stats);
   }
 
-  /** Returns the node for what is at `path`, if that can serve as inode `id`. */
+  /** Returns the `LocalFile` for the occupant of `path`, if that can serve as inode `id`. */
   #recognize(path: string, stats: BigIntStats, id: number, inode: Inode): LocalFile | undefined {
     const tree = this.#tree;
     if (typeOf(stats) !== inode.type || !hasTarget(path, inode)) return undefined;
     const present = tree.byStats(stats);
     if (present !== undefined) return present.id === id ? present : undefined;
+    // The tree does not know this file. It can take over the inode only if no other local file still has that.
     const other = tree.byId(id);
     if (other !== undefined && this.#whereIs(other) !== undefined) return undefined;
-    if (other !== undefined) this.#replace(other);
+    if (other !== undefined) this.#scheduleReplacement(other);
     const content = inode.type === 'symlink' ? MIXED : this.#contentAt(stats);
-    return Object.assign(tree.add(id, stats), { content });
+    const file = tree.add(id, stats);
+    file.content = content;
+    return file;
   }
 
   /** Returns the replicated contents that a file is proven to have. */
@@ -359,7 +457,7 @@ export class Checkout {
     return stamp === stampOf(stats) ? content : undefined;
   }
 
-  /** Returns where a node is now: in the directory, or parked. */
+  /** Returns where a file is now: in the directory, or parked. */
   #whereIs(file: LocalFile): string | undefined {
     const parents = file.links.map(({ directory, name }) => {
       const parent = directory === this.#tree.root ? this.#tree.path : this.#whereIs(directory);
@@ -384,11 +482,15 @@ export class Checkout {
     }
   }
 
-  /** Empties a path. What the store still has under another name is parked, so that a rename copies nothing. */
+  /**
+   * Frees a path. A proven file whose inode the store still has is parked, so that `#reuse` can give it its new name.
+   * Every directory is parked too, because it may contain such files.
+   */
   #evict(path: string, stats: BigIntStats, origin: Origin): void {
     const file = this.#tree.byStats(stats);
     const is_wanted = file !== undefined && this.#store.table.get(file.id) !== undefined;
-    if (!stats.isDirectory() && (!is_wanted || this.#contentAt(stats) === undefined)) {
+    const should_park = stats.isDirectory() || (is_wanted && this.#contentAt(stats) !== undefined);
+    if (!should_park) {
       try {
         return this.#remove(path, stats, origin);
       } catch (error) {
@@ -412,27 +514,31 @@ export class Checkout {
     else this.#options.displaced.move(path, stats, this.#tree.path + relative, relative, !is_foreign);
   }
 
-  /** Adding or removing a name changes a file's stamp, which must not count as a write. */
+  /**
+   * Runs `change`, which adds or removes a name of a file. That advances the file's ctime and would look like a write,
+   * so a stamp that was current is renewed. `to` is the new path, if there is one.
+   */
   #changeName(stats: BigIntStats, change: () => void, to?: string): void {
     const file = this.#tree.byStats(stats);
-    const is_proven = file?.type !== 'directory' && file?.stamp === stampOf(stats);
+    const has_same_stamp = file?.type !== 'directory' && file?.stamp === stampOf(stats);
     if (file?.content === undefined) this.#options.displaced.noteRenamed(stats);
     change();
-    const path = file !== undefined && is_proven ? (to ?? this.#whereIs(file)) : undefined;
+    if (file === undefined || !has_same_stamp) return;
+    const path = to ?? this.#whereIs(file);
     const after = path === undefined ? undefined : lstat(path);
-    if (file !== undefined && after !== undefined && equalsIgnoringCtime(stampOf(after), file.stamp)) {
+    if (after !== undefined && equalsIgnoringCtime(stampOf(after), file.stamp)) {
       file.stamp = stampOf(after);
     }
   }
 
-  /** Moves or links the existing node of an inode to `path`. */
+  /** Moves or links the existing local file of an inode to `path`. */
   #reuse(path: string, id: number, inode: Inode): LocalFile | undefined {
     const file = this.#tree.byId(id);
     if (file === undefined) return undefined;
     const from = this.#whereIs(file);
     const stats = from === undefined || !hasTarget(from, inode) ? undefined : lstat(from);
     if (from === undefined || stats === undefined) {
-      this.#replace(file);
+      this.#scheduleReplacement(file);
       return undefined;
     }
     try {
@@ -440,7 +546,7 @@ export class Checkout {
       else this.#changeName(stats, () => linkSync(raw(from), raw(path)), path);
     } catch (error) {
       if (!isEntryError(error)) throw error;
-      this.#replace(file);
+      this.#scheduleReplacement(file);
       return undefined;
     }
     if (file.type === 'directory' && this.#tree.ignore.is_anchored) this.#tree.markSubtree(file);
@@ -460,20 +566,20 @@ export class Checkout {
     if (stats === undefined) throw new Error(`${shown(path)} was removed by another process`);
     // The file system may have reused the number of an inode that was deleted within the same clock tick.
     const stale = this.#tree.byStats(stats);
-    if (stale !== undefined) this.#drop(stale);
+    if (stale !== undefined) this.#forgetFile(stale);
     const file = this.#tree.add(id, stats);
     if (type === 'file') this.#writer.created(file);
     else if (type === 'symlink') file.content = MIXED;
     return file;
   }
 
-  #drop(file: LocalFile): void {
+  #forgetFile(file: LocalFile): void {
     this.#tree.markLinks(file);
     this.#tree.forget(file);
   }
 
-  /** Makes the next pass remove a node and create its inode again. */
-  #replace(file: LocalFile): void {
+  /** Makes the next pass evict a file and create its inode again. */
+  #scheduleReplacement(file: LocalFile): void {
     this.#tree.unbind(file);
     this.#tree.markLinks(file);
     this.#unlinked.add(file);
@@ -507,7 +613,8 @@ export class Checkout {
     if (stats?.isDirectory() === true) {
       this.#enter(path, stats);
       for (const name of list(path)) {
-        const [child, relative] = [lstat(`${path}/${name}`), `${origin.relative}/${name}`];
+        const child = lstat(`${path}/${name}`);
+        const relative = `${origin.relative}/${name}`;
         const is_watched = child !== undefined && !this.#isForeign(child);
         const is_ignored = this.#tree.ignore.matches(relative.slice(1), () => child?.isDirectory() === true);
         const is_foreign = origin.is_foreign || !is_watched || is_ignored;
@@ -520,37 +627,33 @@ export class Checkout {
 
   *#updateFile(file: LocalFile): Work {
     const { dirty_files } = this.#tree;
-    if (!dirty_files.delete(file) || file.id === 0) return;
+    const was_marked = dirty_files.delete(file);
+    if (!was_marked || file.id === 0) return;
     let is_done = false;
     try {
       // A file whose directory is about to move is updated afterwards.
       const has_moved = file.links.some(({ directory }) => this.#tree.dirty_names.has(directory));
       if (has_moved && this.#tree.locate(file) === undefined) return;
       const { content } = file;
-      if (!(yield* this.#writer.update(file))) this.#replace(file);
-      else if (content !== undefined && content !== file.content) this.#removeIgnoredJournals(file);
+      const is_updated = yield* this.#writer.update(file);
+      if (!is_updated) this.#scheduleReplacement(file);
+      else if (content !== undefined && content !== file.content) this.#removeStaleJournals(file);
       is_done = true;
     } finally {
       if (!is_done) dirty_files.add(file);
     }
   }
 
-  /** A primary of 0.4.0 may ignore the journals of a database. Local ones would corrupt its new contents. */
-  #removeIgnoredJournals(file: LocalFile): void {
-    const tree = this.#tree;
-    const database = tree.ignore.splits_databases ? tree.pathOf(file) : undefined;
-    if (database === undefined || database.length - database.lastIndexOf('/') > MAX_DATABASE_NAME_BYTES) {
-      return;
-    }
-    for (const path of [`${database}-wal`, `${database}-journal`]) {
-      const stats = tree.isIgnored(path, 'file') ? lstat(path) : undefined;
-      if (stats?.isFile() === true) {
-        this.#remove(path, stats, { relative: path.slice(tree.path.length), is_foreign: true });
-      }
+  #removeStaleJournals(file: LocalFile): void {
+    for (const { path, stats } of staleJournals(this.#tree, file)) {
+      this.#remove(path, stats, { relative: path.slice(this.#tree.path.length), is_foreign: true });
     }
   }
 
-  /** D10: compares one file with the store, whose contents were just verified, and replaces it if it differs. */
+  /**
+   * Compares one file with the store, whose contents the caller has just verified, and schedules its replacement if it
+   * differs. This finds damage that changes no timestamp (D10).
+   */
   *audit(id: number): Work {
     const file = this.#tree.byId(id);
     const path = file && this.#tree.pathOf(file);
@@ -563,10 +666,13 @@ export class Checkout {
       `${shown(path)} is unreadable or differs from the replica; replacing it`,
     );
     file.content = undefined;
-    this.#replace(file);
+    this.#scheduleReplacement(file);
   }
 
-  /** Prepares the journals, the modes of the directories and the unmovable entries for the program and the capture. */
+  /**
+   * Prepares the directory for a promotion: marks the unmovable entries for the capture, lets SQLite roll back
+   * interrupted transactions, and gives directories their replicated modes, without the added `OWNER_ACCESS`.
+   */
   restrict(): void {
     this.#unmovable.markAll();
     for (const id of interruptedJournals(this.#store)) {
@@ -576,10 +682,11 @@ export class Checkout {
     }
     const restricted: [LocalFile, number][] = [];
     for (const [id, { type, mode }] of this.#store.table.all()) {
-      const file = type === 'directory' && (mode & OWNER_ACCESS) !== OWNER_ACCESS && this.#tree.byId(id);
-      if (file) restricted.push([file, mode]);
+      if (type !== 'directory' || hasOwnerAccess(mode)) continue;
+      const file = this.#tree.byId(id);
+      if (file !== undefined) restricted.push([file, mode]);
     }
-    // A parent's mode can make its children unreachable.
+    // A parent's mode can make its children unreachable, so the longest paths come first.
     const lengthOf = ([file]: [LocalFile, number]): number => this.#tree.pathOf(file)?.length ?? 0;
     for (const [file, mode] of restricted.sort((a, b) => lengthOf(b) - lengthOf(a))) {
       this.#setMode(file, mode);
@@ -591,8 +698,12 @@ function hasTarget(path: string, { type, target }: Inode): boolean {
   return type !== 'symlink' || readlinkSync(raw(path), 'latin1') === target;
 }
 
+function hasOwnerAccess(mode: number | bigint): boolean {
+  return (Number(mode) & OWNER_ACCESS) === OWNER_ACCESS;
+}
+
 function grantAccess(path: string, { mode }: BigIntStats): void {
-  if ((Number(mode) & OWNER_ACCESS) !== OWNER_ACCESS) chmodSync(raw(path), OWNER_ACCESS);
+  if (!hasOwnerAccess(mode)) chmodSync(raw(path), OWNER_ACCESS);
 }
 
 function tryGrantAccess(path: string, stats: BigIntStats): boolean {

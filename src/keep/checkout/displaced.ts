@@ -1,3 +1,28 @@
+/**
+ * Retains the files that the checkout must remove from a replica's directory but cannot prove redundant (D8).
+ *
+ * Such a file may have bytes that the log lacks. Deleting it could destroy a user's only copy, but retaining every one
+ * for ever would fill the disk, because each failover can leave some. They therefore have two destinations in the
+ * node's state directory:
+ *
+ * - `discarded` is for files that last changed while this node watched the directory. For example, a primary crashes
+ *   after its program has written to `app.db`, but before that write is replicated. No client has seen the write, so
+ *   the file is retained only as a precaution. Each `Displaced` replaces the previous `discarded` when it first needs
+ *   one, and reclaim-space.ts may delete from it earlier.
+ * - `before-N` is for all other files, which are *set aside*. For example, a user copies `notes.txt` into the
+ *   directory while the node is stopped. A warning names the place, and only the user deletes it.
+ *
+ * `wasWatched` distinguishes the two by the file's ctime. The marker (fs/state-directory.ts) lists the periods in
+ * which the node watched the directory. They count only under the same ignore patterns, because a file that was
+ * ignored at the time was never replicated.
+ *
+ * Invariants:
+ *
+ * - In doubt, as without a marker, a file is set aside and not discarded.
+ * - A move never overwrites a file and never follows a symbolic link. If the name is taken in `discarded`, the file is
+ *   set aside; if it is taken in `before-N`, another such directory is started.
+ * - Nothing in `before-N` is ever deleted.
+ */
 import { mkdirSync, readdirSync, renameSync, rmdirSync, type BigIntStats } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -23,11 +48,6 @@ export function setAsideDirectories(state_path: string): string[] {
   return names.filter((name) => /^before-\d+$/.test(name)).map((name) => join(state_path, name));
 }
 
-/**
- * D8: retains the files that the checkout removes but cannot prove redundant. Those written while this node
- * maintained the directory were never acknowledged, or are outdated; they go to `discarded`, which holds one
- * generation. All others are the user's and go to `before-N`.
- */
 export class Displaced {
   readonly #state_path: string;
   readonly #tree: Tree;
@@ -39,7 +59,7 @@ export class Displaced {
   #set_aside: string | undefined;
   /** How often files were set aside since this node became a replica. */
   #set_aside_count = 0;
-  /** Whether the service is waiting for this checkout. */
+  /** Whether a promotion is waiting for this checkout. */
   is_promoting = false;
 
   /** `marker` is undefined unless it belongs to this cluster. */
@@ -74,6 +94,7 @@ export class Displaced {
     this.#set_aside_count++;
   }
 
+  /** Call before a name of a file changes. That advances its ctime, but must not change the result of `wasWatched`. */
   noteRenamed(stats: BigIntStats): void {
     if (this.wasWatched(stats)) this.#renamed.add(identityOf(stats));
   }
@@ -83,7 +104,8 @@ export class Displaced {
     if (is_discarded) {
       this.noteRenamed(stats);
       this.#discarded ??= this.#newDiscarded();
-      if (moveInto(this.#discarded, relative, path)) return;
+      const is_moved = moveInto(this.#discarded, relative, path);
+      if (is_moved) return;
     }
     this.#setAside(path, origin, relative);
   }
@@ -95,8 +117,10 @@ export class Displaced {
   }
 
   #setAside(path: string, origin: string, relative: string): void {
-    const is_empty = this.#set_aside === undefined || !pathExists(this.#set_aside);
-    if (!is_empty && moveInto(this.#set_aside ?? '', relative, path)) return;
+    if (this.#set_aside !== undefined && pathExists(this.#set_aside)) {
+      const is_moved = moveInto(this.#set_aside, relative, path);
+      if (is_moved) return;
+    }
     this.#set_aside = this.#newSetAside(origin);
     moveInto(this.#set_aside, relative, path);
     const text = `moving files that the cluster does not have to ${this.#set_aside}, starting with ${shown(origin)}. Copy them to the primary if they are needed`;
@@ -146,7 +170,7 @@ function moveInto(directory: string, relative: string, path: string): boolean {
   return true;
 }
 
-/** An empty `before-N` would be listed in the status. */
+/** Removes the directories that a failed move has created, because the status would list an empty `before-N`. */
 function removeEmpty(from: string, top: string): void {
   for (let path = from; path.length >= top.length && list(path).length === 0; path = dirname(path)) {
     rmdirSync(raw(path));

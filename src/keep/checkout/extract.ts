@@ -1,3 +1,10 @@
+/**
+ * Writes the committed files of a store into an empty directory, once, as for a restore or the check of a backup.
+ * Unlike the checkout, it has no existing files to consider and follows no later commits.
+ *
+ * Staged bytes are never extracted. A file is hard-linked instead of copied only if no store or snapshot that remains
+ * shares it, so a later write to the result cannot damage either.
+ */
 import { closeSync, linkSync, mkdirSync, openSync, statSync, symlinkSync } from 'node:fs';
 import { pathExists } from '../../common/file-io.js';
 import type { Work } from '../common/work.js';
@@ -29,11 +36,13 @@ export function* writeTree(
   let done_bytes = 0;
   const interrupted = interruptedJournals(store);
   const directories = new Map([[ROOT, top]]);
-  /** The first name of each file that has several. */
+  /** A path that was already written, for each file that has several. */
   const linked = new Map<number, string>();
   for (const [parent, parent_path] of directories) {
     for (const [name, id] of store.table.get(parent)?.entries ?? []) {
-      const [inode, path, first] = [store.table.get(id), `${parent_path}/${name}`, linked.get(id)];
+      const inode = store.table.get(id);
+      const path = `${parent_path}/${name}`;
+      const first = linked.get(id);
       if (inode === undefined) continue;
       if (inode.links > 1) linked.set(id, path);
       if (first !== undefined) linkSync(raw(first), raw(path));
@@ -75,7 +84,8 @@ export function* writeFlat(
   const directories = new Map([[ROOT, '']]);
   for (const [parent, parent_path] of directories) {
     for (const [name, id] of store.table.get(parent)?.entries ?? []) {
-      const [type, path] = [store.table.get(id)?.type, `${top}/${id}`];
+      const type = store.table.get(id)?.type;
+      const path = `${top}/${id}`;
       if (type === 'directory') directories.set(id, `${parent_path}${name}/`);
       if (type !== 'file' || files.has(path)) continue;
       files.set(path, shown(parent_path + name));

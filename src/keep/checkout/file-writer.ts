@@ -1,3 +1,28 @@
+/**
+ * Brings the contents, mode and modification time of a replica's files up to date with the store. The checkout that
+ * calls it is responsible for their names.
+ *
+ * Copying a whole database after each commit would be too slow, so files are patched in place. For example, a commit
+ * overwrites one page and appends another. `changed` records both in the file's `Delta`, and the next `update` copies
+ * only the piece around the first page, and the new end.
+ *
+ * A patch is correct only if the previous contents are known. `LocalFile.content` describes them, and is valid while
+ * the file has the recorded stamp (size, mtime and ctime). A file is in one of these states:
+ *
+ *   State     `content`                    Delta   Action of `update`
+ *   unknown   undefined, or stamp changed  any     compares it with the store; it is then current, or is replaced
+ *   current   the store's version          no      sets the attributes, if they differ
+ *   behind    an earlier version or MIXED  yes     copies the delta
+ *   outdated  an earlier version or MIXED  no      returns false, so that the caller replaces it
+ *
+ * MIXED means that the file has only replicated bytes, but not those of one version, as during a copy.
+ *
+ * Invariants:
+ *
+ * - An unknown file is never written to, because it may have data that the log lacks (D8).
+ * - A file with more hard links than the tree has names for it is never written to (D9).
+ * - A copy yields, so commits can arrive during it. The file becomes current only if none has changed it meanwhile.
+ */
 import {
   closeSync,
   constants,
@@ -24,6 +49,7 @@ import type { LocalFile, Tree } from '../fs/tree.js';
 interface Delta {
   from: number;
   readonly offsets: Set<number>;
+  /** True until a commit changes the file, even if only its attributes. */
   is_empty: boolean;
 }
 
@@ -36,7 +62,6 @@ const MTIME_TOLERANCE_MS = 0.01;
 const piece = Buffer.allocUnsafeSlow(PIECE_BYTES);
 const present = Buffer.allocUnsafeSlow(PATCH_BYTES);
 
-/** Brings the contents and attributes of a replica's files up to date with the store. */
 export class FileWriter {
   readonly #tree: Tree;
   readonly #store: Store;
@@ -60,6 +85,7 @@ export class FileWriter {
   changed(file: LocalFile, before: Inode, commit: Commit): void {
     this.#tree.dirty_files.add(file);
     this.#rounded.delete(file);
+    // A delta must cover every commit since the contents that the file has, so none is started after a gap.
     if (file.content !== contentOf(file.id, before) && !this.#deltas.has(file)) return;
     const delta = this.#deltas.get(file) ?? { from: Infinity, offsets: new Set<number>(), is_empty: false };
     delta.from = Math.min(delta.from, before.size, this.#store.table.get(file.id)?.size ?? 0);
@@ -88,19 +114,19 @@ export class FileWriter {
       this.#deltas.delete(file);
       this.#rounded.delete(file);
     }
-    if (file.content === undefined && !(yield* this.#compare(file, path, stats, inode))) return false;
-    // D9: a write would also change a hard link outside the directory.
+    if (file.content === undefined) {
+      const is_equal = yield* this.#compare(file, path, stats, inode);
+      if (!is_equal) return false;
+    }
+    // The additional hard link may be outside the directory, where a write would be visible too (D9).
     if (stats.nlink > file.links.length) return false;
     if (this.#deltas.has(file)) return yield* this.#write(file, path, constants.O_RDWR);
     if (!this.isCurrent(file)) return false;
-    return (
-      hasAttributes(stats, inode) ||
-      this.#rounded.has(file) ||
-      (yield* this.#write(file, path, constants.O_RDONLY))
-    );
+    if (hasAttributes(stats, inode) || this.#rounded.has(file)) return true;
+    return yield* this.#write(file, path, constants.O_RDONLY);
   }
 
-  /** D8: a file with an unknown history is reused only if it compares equal. */
+  /** A file with an unknown history may have unreplicated writes, so it is reused only if it compares equal (D8). */
   *#compare(file: LocalFile, path: string, stats: BigIntStats, inode: Inode): Work<boolean> {
     const content = contentOf(file.id, inode);
     try {
@@ -121,7 +147,8 @@ export class FileWriter {
     const fd = unlessDenied(() => openFile(path, flags));
     if (fd === undefined) return false;
     try {
-      return file.is(fstatSync(fd, { bigint: true })) && (yield* this.#writeOpen(file, fd));
+      if (!file.is(fstatSync(fd, { bigint: true }))) return false;
+      return yield* this.#writeOpen(file, fd);
     } finally {
       closeSync(fd);
     }
@@ -139,9 +166,14 @@ export class FileWriter {
       if (delta !== undefined) yield* this.#copy(file.id, fd, delta);
       const inode = this.#store.table.get(file.id);
       if (inode === undefined) return false;
-      if (next.is_empty) file.content = contentOf(file.id, inode);
-      is_written = !next.is_empty || unlessDenied(() => setAttributes(fd, inode)) === true;
-      if (next.is_empty && !hasAttributes(fstatSync(fd, { bigint: true }), inode)) this.#rounded.add(file);
+      if (next.is_empty) {
+        file.content = contentOf(file.id, inode);
+        is_written = unlessDenied(() => setAttributes(fd, inode)) === true;
+        if (!hasAttributes(fstatSync(fd, { bigint: true }), inode)) this.#rounded.add(file);
+      } else {
+        // The file stays MIXED until the next update has copied `next`.
+        is_written = true;
+      }
       return is_written;
     } finally {
       if (next.is_empty || !is_written) this.#deltas.delete(file);
@@ -178,7 +210,8 @@ export function* copyFromStore({ table, contents }: Store, id: number, fd: numbe
     yield;
   }
   ftruncateSync(fd, size);
-  // D10: damage in the store must not reach the directory.
+  // Damage in the store must not reach the directory (D10). The checksum covers the whole file with its staged
+  // bytes, so it applies only to a complete copy of a file that had none and has not changed meanwhile.
   const is_checkable = from === 0 && before.size === size && contents.get(id)?.version === before.version;
   if (is_checkable && before.is_unverified !== true && checksum !== before.checksum) {
     throw contents.damaged(id, 'its checksum is wrong');

@@ -1,3 +1,11 @@
+/**
+ * Schedules the checkout of a replica. A commit or an inotify event starts a timer, which runs one pass of the
+ * `Updater`. Passes repeat until the directory equals the store, and a failed one is retried after a second. A
+ * promotion calls `settle` instead of waiting for the timer.
+ *
+ * At most one pass runs at a time. The marker, which allows a later rollback to discard files, is extended to the
+ * whole directory only after a pass has checked every name, because until then a file may be the user's only copy.
+ */
 import { setImmediate as turn } from 'node:timers/promises';
 import { describeError, hasCode } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
@@ -21,7 +29,7 @@ export interface Updater {
   update(): Work;
   retryUnmovable(): void;
   audit(id: number): Work;
-  /** Prepares the files for the program. `modes` apply to the databases of changesets. */
+  /** Prepares the files for the program. For `modes`, see legacy/changeset-checkout.ts. */
   restrict(modes?: readonly number[]): void;
   close?(): void;
 }
@@ -33,7 +41,6 @@ export interface FollowerOptions extends Pick<CheckoutOptions, 'tree' | 'known'>
   readonly onDamaged: (error: DamagedReplicaError) => void;
 }
 
-/** Runs the checkout of a replica whenever the store or the directory has changed. */
 export class Follower {
   readonly #options: FollowerOptions;
   readonly checkout: Updater;
@@ -47,13 +54,15 @@ export class Follower {
   is_ready = false;
   /** Why the last pass failed. */
   problem: string | undefined;
-  /** Whether that is another process, which may be gone by the time of a failover. */
+  /** Whether the cause of `problem` is another process, which may be gone by the time of a failover. */
   is_conflict = false;
 
   constructor(options: FollowerOptions) {
     this.#options = options;
     this.checkout = options.checkout;
-    options.tree.onEvent = (is_relevant) => is_relevant && this.schedule();
+    options.tree.onEvent = (is_relevant) => {
+      if (is_relevant) this.schedule();
+    };
     this.schedule(0);
   }
 
@@ -85,7 +94,10 @@ export class Follower {
   }
 
   #runPass(): Promise<void> {
-    return (this.#pass ??= this.#update().finally(() => (this.#pass = undefined)));
+    this.#pass ??= this.#update().finally(() => {
+      this.#pass = undefined;
+    });
+    return this.#pass;
   }
 
   async #update(): Promise<void> {
@@ -108,7 +120,8 @@ export class Follower {
       throw error;
     }
     if (!this.checkout.has_all_names) return;
-    // Not earlier: after a failed write, a pass succeeds that only schedules the file's replacement.
+    // After a failed write, the next pass succeeds by merely scheduling the file's replacement. The problem is
+    // therefore cleared only when no such name is pending.
     this.problem = undefined;
     // The first pass causes an event for each file that it writes, so the next one examines them all again.
     this.is_ready ||= this.#was_complete || this.checkout.is_current;

@@ -25,8 +25,9 @@ export function interruptedJournals({ table, contents }: Store): Set<number> {
   const journals = new Set<number>();
   for (const entries of directories) {
     for (const [name, id] of entries) {
-      const size =
-        name.endsWith('-journal') && table.get(id)?.type === 'file' ? (table.get(id)?.size ?? 0) : 0;
+      const inode = name.endsWith('-journal') ? table.get(id) : undefined;
+      if (inode?.type !== 'file') continue;
+      const { size, mode } = inode;
       if (size <= TRAILER_BYTES || !entries.has(name.slice(0, -'-journal'.length))) continue;
       const length = Math.min(size, PATH_MAX + TRAILER_BYTES);
       const end = contents.read(id, Buffer.alloc(length), size - length);
@@ -34,8 +35,11 @@ export function interruptedJournals({ table, contents }: Store): Set<number> {
       const [super_journal, main] =
         SUPER_JOURNAL.exec(end.toString('latin1', 0, length - TRAILER_BYTES)) ?? [];
       // SQLite cannot roll back from a read-only journal.
-      if (super_journal === undefined || ((table.get(id)?.mode ?? 0) & constants.S_IWUSR) === 0) continue;
-      if (exists(super_journal) || !exists(main as string)) journals.add(id);
+      if (super_journal === undefined || (mode & constants.S_IWUSR) === 0) continue;
+      // SQLite commits by deleting the super-journal. Its absence proves that only if the main database, next to
+      // which it would be, is replicated.
+      const is_committed = !exists(super_journal) && exists(main as string);
+      if (!is_committed) journals.add(id);
     }
   }
   return journals;
@@ -46,7 +50,8 @@ export function dropSuperJournal(journal: string): void {
   const fd = openFile(journal, constants.O_RDWR);
   if (fd === undefined) return;
   try {
-    const [end, offset] = [Buffer.alloc(MAGIC.length), fstatSync(fd).size - MAGIC.length];
+    const end = Buffer.alloc(MAGIC.length);
+    const offset = fstatSync(fd).size - MAGIC.length;
     if (offset > 0) readFullySync(fd, end, offset);
     if (!end.equals(MAGIC)) return;
     writeFullySync(fd, end.fill(0), offset);

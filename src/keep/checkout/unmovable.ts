@@ -1,3 +1,12 @@
+/**
+ * Handles the entries of a replica's directory that the checkout can neither move aside nor delete, such as another
+ * user's directory, an immutable file or a mount point. A directory is renamed in place to an ignored name, if
+ * possible. Otherwise an entry whose name the store lacks may stay, with a warning. In all other cases an
+ * `UnmovableError` fails the pass, and the node is ineligible until the entry is repaired.
+ *
+ * An entry that stays is replicated after a promotion. It must therefore be readable, and must not be a file that the
+ * cluster has deleted or renamed.
+ */
 import { closeSync, renameSync, type BigIntStats } from 'node:fs';
 import { dirname } from 'node:path';
 import { errorCode } from '../../common/errors.js';
@@ -28,7 +37,6 @@ export class UnmovableError extends Error {
   }
 }
 
-/** Deals with the entries of a replica's directory that the checkout can neither move aside nor delete. */
 export class Unmovable {
   readonly #tree: Tree;
   readonly #log: Log;
@@ -47,7 +55,8 @@ export class Unmovable {
    * directory itself, but this does not. Returns false if it fails too.
    */
   rename(path: string, shown_path = path): boolean {
-    const [parent, tree] = [dirname(path), this.#tree];
+    const parent = dirname(path);
+    const tree = this.#tree;
     if (tree.ignore.protects(shown_path.slice(tree.path.length + 1))) return false;
     try {
       let number = 1;

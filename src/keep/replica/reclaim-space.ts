@@ -1,3 +1,11 @@
+/**
+ * Deletes discarded files when their volume is nearly full. A rollback retains them only as a precaution, because the
+ * log has all their acknowledged writes. They can be as large as the data itself, and must not keep the node from
+ * serving it.
+ *
+ * Only outdated versions of replicated files are deleted. A discarded file whose name the store lacks stays, because
+ * it may have been moved in from another volume. The files in `before-N` are never touched.
+ */
 import { statfsSync, unlinkSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { describeError } from '../../common/errors.js';
@@ -10,12 +18,7 @@ import { discardedPath, removeDatabase } from '../databases/set-aside.js';
 /** A volume that was full needs up to this much free space before its node is eligible again. */
 export const RECOVERED_BYTES = 64 * 2 ** 20;
 
-/**
- * Deletes the discarded versions of replicated files on each volume that is short of space, or on all if a write
- * `has_failed` for lack of it. A rollback retains them as a precaution: the log has all their acknowledged writes. They
- * can be as large as the data itself, and must not keep the node from serving it. A discarded file whose name the
- * store lacks stays, because it may have been moved in from another volume.
- */
+/** Acts on each volume that is short of space, or on all if a write `has_failed` for lack of it. */
 export function reclaimSpace(
   { state_path, databases }: { readonly state_path: string; readonly databases: readonly string[] },
   table: InodeTable,
