@@ -1,13 +1,30 @@
-import {
-  chmodSync,
-  closeSync,
-  lchownSync,
-  openSync,
-  rmSync,
-  statSync,
-  unlinkSync,
-  type BigIntStats,
-} from 'node:fs';
+/**
+ * Keeps the databases of `--keep FILE` on a replica equal to its store.
+ *
+ * `Checkout` treats each name on its own. That is not enough here: a database consists of a main file and its journals
+ * (`-wal` and `-journal`), and is useless or corrupt without them. The unit of this checkout is therefore the
+ * database. It never touches unrelated files next to it.
+ *
+ * Normally a commit has only appended frames to the WAL, and `FileWriter` copies them. In general, `#updateDatabase`
+ * takes these steps for a database that differs from the store:
+ *
+ * 1. Take SQLite's exclusive lock. If another process holds a lock on the database, the pass fails and is retried.
+ * 2. Compare the files whose history is unknown with the store. A file is *proven* if it is empty, or known to have
+ *    only replicated contents.
+ * 3. If a file is still unproven, remove the whole database from its path (`#displace`).
+ * 4. Update, create or delete each file, and admit readers again.
+ *
+ * Step 3 has three outcomes. A database with the same commits as the store is deleted. One whose unproven files
+ * changed while this node was watching has only unacknowledged commits beyond the log, and becomes
+ * `DATABASE.discarded`. Any other may be the user's only copy, and becomes `DATABASE.before-N`.
+ *
+ * Invariants:
+ *
+ * - An unproven file is never written to, and leaves its path only together with the rest of its database (D8).
+ * - Contents change only after `DatabaseLock.excludeOthers`, so no connection sees a file that is being written.
+ * - After a pass that fails or cannot finish a file, `is_current` is false, so another pass follows.
+ */
+import { closeSync, lchownSync, openSync, rmSync, statSync, unlinkSync, type BigIntStats } from 'node:fs';
 import { dirname } from 'node:path';
 import { isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
@@ -18,7 +35,6 @@ import { discardDatabase, removeDatabase, setAsideDatabase, setAsidePaths } from
 import { dropSuperJournal } from '../checkout/super-journals.js';
 import { haveEqualCommits } from '../sqlite/committed-state.js';
 import { inodeOfDatabase, nameOf, storedFiles, SUFFIXES, type Suffix } from '../store/database-layout.js';
-import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
 import { contentOf, MIXED, needsReplacement } from '../fs/compare.js';
 import type { DatabaseTree } from './database-tree.js';
@@ -29,6 +45,7 @@ import type { Updater } from '../checkout/follower.js';
 import { equalsIgnoringCtime, identityOf, shown, stampOf, toBytePath } from '../fs/paths.js';
 import type { KnownFiles, MarkerWriter } from '../fs/state-directory.js';
 import type { LocalFile } from '../fs/tree.js';
+import { prepareConversion, UNCONVERTED_CONTENT } from '../legacy/changeset-checkout.js';
 
 export interface DatabaseCheckoutOptions {
   readonly tree: DatabaseTree;
@@ -47,10 +64,6 @@ interface DatabaseFile {
   readonly local: { readonly file: LocalFile; readonly stats: BigIntStats } | undefined;
 }
 
-/**
- * Keeps the databases of `--keep FILE` on a replica equal to its store. A database is useless without its
- * journals, so if one of its files is not proven redundant, all are moved aside together (D8).
- */
 export class DatabaseCheckout implements Updater {
   readonly #options: DatabaseCheckoutOptions;
   readonly #tree: DatabaseTree;
@@ -77,13 +90,17 @@ export class DatabaseCheckout implements Updater {
     return dirty_names.size + dirty_files.size + unlisted.size === 0;
   }
 
-  /** Makes the next pass examine all files. */
   retryUnmovable(): void {
+    this.#markAll();
+  }
+
+  /** Requests another pass, which examines all files. */
+  #markAll(): void {
     this.#tree.unlisted.add(this.#tree.root);
   }
 
   onCommit(commit: Commit): void {
-    if (commit.names.length > 0) this.retryUnmovable();
+    if (commit.names.length > 0) this.#markAll();
     for (const [id, before] of commit.inodes) {
       const file = this.#tree.byId(id);
       if (file?.type === 'file' && before !== undefined) this.#writer.changed(file, before, commit);
@@ -95,31 +112,38 @@ export class DatabaseCheckout implements Updater {
     const replaced = tree.findReplaced();
     if (replaced !== undefined) throw new Error(`${shown(replaced)} was moved, deleted or replaced`);
     if (tree.unlisted.has(tree.root)) tree.list();
-    for (const marks of [tree.dirty_names, tree.dirty_files]) marks.clear();
+    tree.dirty_names.clear();
+    tree.dirty_files.clear();
     let is_done = false;
     try {
       for (const [number, lock] of this.#locks.entries()) yield* this.#updateDatabase(number, lock);
-      is_done = this.has_all_names = true;
+      this.has_all_names = true;
+      is_done = true;
       this.#options.marker.suspend(false);
     } catch (error) {
-      // The next session must not take the writes of another process for unacknowledged commits.
+      // Another process may be writing to a database. If the marker covered this time, the next session would
+      // take those writes for unacknowledged commits, and discard them.
       if (error instanceof KeepError) this.#options.marker.suspend(true);
       throw error;
     } finally {
-      if (!is_done) this.retryUnmovable();
+      if (!is_done) this.#markAll();
     }
   }
 
   *#updateDatabase(number: number, lock: DatabaseLock): Work {
-    const examineAll = (): DatabaseFile[] => SUFFIXES.map((suffix) => this.#examine(number, suffix));
     try {
-      if (examineAll().every((slot) => this.#isCurrent(slot))) {
-        for (const { local } of examineAll()) if (local !== undefined) yield* this.#update(local.file);
+      if (this.#examineAll(number).every((examined) => this.#isCurrent(examined))) {
+        // Only attributes can differ, and setting them needs no lock.
+        for (const { local } of this.#examineAll(number)) {
+          if (local !== undefined) yield* this.#update(local.file);
+        }
         return;
       }
       lock.excludeOthers();
-      for (const slot of examineAll()) yield* this.#compare(slot);
-      const unproven = examineAll().flatMap(({ local }) => (local && !isProven(local) ? local.stats : []));
+      for (const examined of this.#examineAll(number)) yield* this.#compare(examined);
+      const unproven = this.#examineAll(number).flatMap(({ local }) =>
+        local && !isProven(local) ? local.stats : [],
+      );
       if (unproven.length > 0) yield* this.#displace(number, unproven);
       for (const suffix of SUFFIXES) yield* this.#write(number, suffix, lock);
     } finally {
@@ -127,33 +151,40 @@ export class DatabaseCheckout implements Updater {
     }
   }
 
-  /** Brings the node of a name in line with the file at its path, and with the store's inode. */
+  /** The files and the store can change whenever a pass yields, so each step examines them again. */
+  #examineAll(number: number): DatabaseFile[] {
+    return SUFFIXES.map((suffix) => this.#examine(number, suffix));
+  }
+
+  /** Brings the tree's `LocalFile` for a name in line with the file at its path, and with the store's inode. */
   #examine(number: number, suffix: Suffix): DatabaseFile {
-    const [tree, name] = [this.#tree, nameOf(number, suffix)];
-    const [stats, id] = [tree.examine(name), inodeOfDatabase(this.#store, number, suffix)];
-    const slot = { suffix, path: (tree.databases[number] ?? '') + suffix, id };
+    const tree = this.#tree;
+    const name = nameOf(number, suffix);
+    const stats = tree.examine(name);
+    const id = inodeOfDatabase(this.#store, number, suffix);
+    const path = (tree.databases[number] ?? '') + suffix;
     const before = tree.root.entries?.get(name);
     const is_same = before?.is(stats) === true && stats !== undefined;
-    // A reader that runs as root gives the WAL the owner that it already has.
+    // When SQLite runs as root, even a reader calls `fchown` on the WAL. That advances its ctime, but is no write.
     if (is_same && suffix === '-wal' && equalsIgnoringCtime(stampOf(stats), before.stamp)) {
       before.stamp = stampOf(stats);
     }
     const is_unchanged = is_same && before.stamp === stampOf(stats);
-    if (is_unchanged && before.id === (id ?? 0)) return { ...slot, local: { file: before, stats } };
+    if (is_unchanged && before.id === (id ?? 0)) return { suffix, path, id, local: { file: before, stats } };
     for (const file of [before, stats && tree.byStats(stats)]) if (file !== undefined) tree.forget(file);
-    if (stats === undefined) return { ...slot, local: undefined };
+    if (stats === undefined) return { suffix, path, id, local: undefined };
     if (suffix === '') this.#found[number] ??= stats;
     const file = this.#add(name, id ?? 0, stats);
     file.content = is_unchanged ? before.content : this.#knownContent(stats);
     this.#uncompared.add(file);
-    return { ...slot, local: { file, stats } };
+    return { suffix, path, id, local: { file, stats } };
   }
 
+  /** Returns the contents that an earlier session has recorded for a file, if its stamp is unchanged since. */
   #knownContent(stats: BigIntStats): string | undefined {
     const [stamp, content] = this.#options.known.get(identityOf(stats))?.split(' ') ?? [];
     if (stamp !== stampOf(stats)) return undefined;
-    // The databases of changesets have no versions.
-    return this.#store.has_root ? content : MIXED;
+    return this.#store.has_root ? content : UNCONVERTED_CONTENT;
   }
 
   #add(name: string, id: number, stats: BigIntStats): LocalFile {
@@ -168,11 +199,13 @@ export class DatabaseCheckout implements Updater {
     return local === undefined ? id === undefined : this.#writer.isCurrent(local.file);
   }
 
-  /** D8: a file with an unknown history is reused only if it compares equal. */
-  *#compare(slot: DatabaseFile): Work {
-    const { id = 0, local } = slot;
+  /** A file with an unknown history may have unreplicated writes, so it is reused only if it compares equal (D8). */
+  *#compare(examined: DatabaseFile): Work {
+    const { id = 0, local } = examined;
     const inode = this.#store.table.get(id);
-    if (local === undefined || !this.#uncompared.delete(local.file) || this.#isCurrent(slot)) return;
+    if (local === undefined) return;
+    const was_uncompared = this.#uncompared.delete(local.file);
+    if (!was_uncompared || this.#isCurrent(examined)) return;
     if (inode?.size !== Number(local.stats.size)) return;
     const content = contentOf(id, inode);
     if (!(yield* needsReplacement(this.#tree.pathOf(local.file) ?? '', this.#store, id))) {
@@ -184,10 +217,14 @@ export class DatabaseCheckout implements Updater {
   *#displace(number: number, unproven: readonly BigIntStats[]): Work {
     const { displaced, marker, log } = this.#options;
     const path = this.#tree.databases[number] ?? '';
+    // A placeholder (legacy/placeholder.ts) holds no data.
     const is_placeholder = unproven.length === 1 && isPlaceholder(path);
-    if (is_placeholder || (yield* this.#hasCommitsOfStore(number))) removeDatabase(path);
-    else if (unproven.every((stats) => displaced.wasWatched(stats))) discardDatabase(path, log);
-    else {
+    const is_redundant = is_placeholder || (yield* this.#hasCommitsOfStore(number));
+    if (is_redundant) {
+      removeDatabase(path);
+    } else if (unproven.every((stats) => displaced.wasWatched(stats))) {
+      discardDatabase(path, log);
+    } else {
       marker.suspend(true);
       displaced.countSetAside(toBytePath(path), setAsidePaths(path).length);
       setAsideDatabase(path, log);
@@ -197,18 +234,23 @@ export class DatabaseCheckout implements Updater {
   /** Whether the database differs from the store only by a checkpoint, or by frames without a commit. */
   *#hasCommitsOfStore(number: number): Work<boolean> {
     const { table, contents } = this.#store;
-    const examineAll = (): DatabaseFile[] => SUFFIXES.map((suffix) => this.#examine(number, suffix));
-    const [main, wal, journal] = examineAll();
+    const [main, wal, journal] = this.#examineAll(number);
     const versions = (): string =>
       JSON.stringify(
-        examineAll().map(({ id = 0, local }) => [id, contents.get(id)?.version, local?.file.stamp]),
+        this.#examineAll(number).map(({ id = 0, local }) => [
+          id,
+          contents.get(id)?.version,
+          local?.file.stamp,
+        ]),
       );
     const has_staged = [main?.id, wal?.id].some(
       (id = 0) => contents.sizeOf(id) !== (table.get(id)?.size ?? 0),
     );
     const stored = storedFiles(this.#store, number);
     if (stored === undefined || main?.local === undefined || has_staged) return false;
-    if ((journal?.local?.stats.size ?? 0n) > 0n || contents.sizeOf(journal?.id ?? 0) > 0) return false;
+    // `haveEqualCommits` does not apply a rollback journal.
+    const has_journal = (journal?.local?.stats.size ?? 0n) > 0n || contents.sizeOf(journal?.id ?? 0) > 0;
+    if (has_journal) return false;
     const before = versions();
     try {
       return (yield* haveEqualCommits(main.path, stored)) && versions() === before;
@@ -218,23 +260,28 @@ export class DatabaseCheckout implements Updater {
     }
   }
 
+  /**
+   * Updates one file in place if possible. Otherwise deletes it if it is proven, and creates it if the store has it.
+   */
   *#write(number: number, suffix: Suffix, lock: DatabaseLock): Work {
     const { id, local } = this.#examine(number, suffix);
-    if (local?.file.content !== undefined && id !== undefined && (yield* this.#writer.update(local.file))) {
-      return;
+    if (local?.file.content !== undefined && id !== undefined) {
+      const is_updated = yield* this.#writer.update(local.file);
+      if (is_updated) return;
     }
     // The file may have changed during the update.
-    const slot = this.#examine(number, suffix);
-    if (slot.local !== undefined) {
-      if (!isProven(slot.local)) {
-        this.retryUnmovable();
+    const examined = this.#examine(number, suffix);
+    if (examined.local !== undefined) {
+      if (!isProven(examined.local)) {
+        this.#markAll();
         return;
       }
-      unlinkSync(slot.path);
-      this.#tree.forget(slot.local.file);
+      unlinkSync(examined.path);
+      this.#tree.forget(examined.local.file);
     }
-    if (slot.id === undefined) return;
-    const file = this.#create(number, slot, slot.id);
+    if (examined.id === undefined) return;
+    const file = this.#create(number, examined, examined.id);
+    // A lock belongs to a file, so a new main file must be locked again.
     lock.excludeOthers();
     yield* this.#update(file);
   }
@@ -243,7 +290,7 @@ export class DatabaseCheckout implements Updater {
   *#update(file: LocalFile): Work {
     if (yield* this.#writer.update(file)) return;
     file.content &&= MIXED;
-    this.retryUnmovable();
+    this.#markAll();
   }
 
   #create(number: number, { path, suffix }: DatabaseFile, id: number): LocalFile {
@@ -256,7 +303,10 @@ export class DatabaseCheckout implements Updater {
     return file;
   }
 
-  /** D10: compares one file with the store, whose contents were just verified, and replaces it if it differs. */
+  /**
+   * Compares one file with the store, whose contents the caller has just verified, and schedules its replacement if it
+   * differs. This finds damage that changes no timestamp (D10).
+   */
   *audit(id: number): Work {
     const file = this.#tree.byId(id);
     const path = file && this.#tree.pathOf(file);
@@ -270,23 +320,24 @@ export class DatabaseCheckout implements Updater {
       `${shown(path)} is unreadable or differs from the replica; replacing it`,
     );
     file.content = undefined;
-    this.retryUnmovable();
+    this.#markAll();
   }
 
-  /** Throws if another process has a database open, because its wal-index describes other files. */
+  /**
+   * Prepares the databases for the program. A leftover wal-index describes earlier files, so it is deleted. Throws if
+   * another process has a database open, because that process would continue to use it.
+   */
   restrict(modes: readonly number[] = []): void {
     const tree = this.#tree;
     for (const [number, path] of tree.databases.entries()) {
       this.#locks[number]?.excludeOthers();
       rmSync(`${path}-shm`, { force: true });
       dropSuperJournal(toBytePath(`${path}-journal`));
-      const file = tree.root.entries?.get(String(number));
-      if (this.#store.has_root || file === undefined) continue;
-      // The capture must find the databases of changesets, to give them their names and modes.
-      chmodSync(path, Number(this.#found[number]?.mode ?? modes[number] ?? 0o600) & PERMISSION_BITS);
-      tree.forget(file);
+      if (!this.#store.has_root) {
+        prepareConversion(tree, number, path, this.#found[number]?.mode ?? modes[number]);
+      }
     }
-    if (!this.#store.has_root) this.retryUnmovable();
+    if (!this.#store.has_root) this.#markAll();
   }
 
   close(): void {

@@ -1,3 +1,10 @@
+/**
+ * The part of the primary's capture that is specific to `--keep FILE`. It restricts the scan to the databases and
+ * their journals, and holds one `PinnedDatabase` for each.
+ *
+ * No cut is committed after a pinned database was replaced or overwritten, or has lost its WAL: `endCut` throws first,
+ * which ends the epoch and leaves the replicas with the acknowledged commits.
+ */
 import { KeepError } from '../common/errors.js';
 import { resolveLinks } from '../sqlite/paths.js';
 import type { DatabaseTree } from './database-tree.js';
@@ -13,9 +20,9 @@ import type { Scanner, ScannerOptions } from '../capture/scanner.js';
 export interface FilterSettings {
   /** The absolute paths of the databases as the user named them. */
   readonly configured_paths: readonly string[];
-  /** Whether members of release 0.4.0 may read the log. */
+  /** Whether the log must contain the fence of legacy/fence.ts. */
   readonly needs_fence: boolean;
-  /** The file modes on the last primary, which changesets do not contain. */
+  /** The file modes on the last primary. See legacy/changeset-checkout.ts. */
   readonly modes: readonly number[];
 }
 
@@ -30,7 +37,6 @@ export interface DatabaseState {
   readonly error?: Pick<KeepError, 'code' | 'message'> | undefined;
 }
 
-/** The part of a capture that is specific to `--keep FILE`: pins the databases, and detects their replacement. */
 export class DatabaseFilter implements CaptureFilter {
   readonly tree: DatabaseTree;
   readonly settings: FilterSettings;
@@ -63,7 +69,7 @@ export class DatabaseFilter implements CaptureFilter {
     return this.pins.map((pin, number) => {
       const attempt = wanted.includes(number) && !pin.is_pinned ? pin.attach() : undefined;
       if (attempt !== undefined) {
-        // The switch to WAL mode is no use by the program.
+        // Pinning causes events too, which must not count as a use by the program.
         tree.watches.drain();
         tree.used.delete(number);
       }
@@ -104,7 +110,10 @@ export class DatabaseFilter implements CaptureFilter {
   }
 }
 
-/** D14 for the databases. */
+/**
+ * Checks that the configured paths still lead to the watched databases, and that none is a mount point. Otherwise the
+ * program would write to files that the capture does not see (D14).
+ */
 class DatabaseLocation extends Location {
   readonly #filter: DatabaseFilter;
 

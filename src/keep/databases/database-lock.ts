@@ -1,3 +1,10 @@
+/**
+ * Holds SQLite's own locks on the database of a replica, because a user may open it while the checkout maintains it.
+ *
+ * During an update the lock is exclusive, which keeps connections out. Between updates it is shared, so a reader is
+ * never the last connection and does not checkpoint when it closes, which would look like a write. A lock belongs to a
+ * file and not to its path, so each call first reopens the path if the file was replaced.
+ */
 import { closeSync, constants, fstatSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import { tryLockRange, unlockRange } from '../../journal/native-lock.js';
@@ -6,10 +13,6 @@ import { KeepError } from '../common/errors.js';
 import { ALL_OF_DATABASE, BEFORE_SHARED, SHARED } from '../sqlite/locks.js';
 import { identityOf, lstat, openFile, toBytePath } from '../fs/paths.js';
 
-/**
- * SQLite's locks on the database of a replica. The shared one keeps a reader from checkpointing when it closes,
- * which would look like a write. The exclusive one keeps connections out during an update.
- */
 export class DatabaseLock {
   readonly #path: string;
   #file: { readonly fd: number; readonly identity: string } | undefined;

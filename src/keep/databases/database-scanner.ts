@@ -1,3 +1,7 @@
+/**
+ * The scanner of `--keep FILE`. It lists no directory, and examines only the marked names of the databases and their
+ * journals, so no other file is replicated. A name stays marked until it has been examined without an error.
+ */
 import { closeSync, constants } from 'node:fs';
 import type { Work } from '../common/work.js';
 import type { DatabaseTree } from './database-tree.js';
@@ -6,7 +10,6 @@ import { awaitRenames, Scanner, type ScannerOptions } from '../capture/scanner.j
 
 const ROOT_ATTRIBUTES = { type: 'directory', mode: 0o700, size: 0, mtime_ms: 0, target: '' } as const;
 
-/** The scanner of `--keep FILE`, which examines only the names of the databases and their journals. */
 export class DatabaseScanner extends Scanner {
   readonly #tree: DatabaseTree;
 

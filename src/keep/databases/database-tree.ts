@@ -1,3 +1,11 @@
+/**
+ * Presents the databases of `--keep FILE`, which may be in different directories, as one flat `Tree`, so that the
+ * capture and `FileWriter` can treat them like a replicated directory.
+ *
+ * The root has only the names of store/database-layout.ts, and maps each to a local path: `0-wal` may be
+ * `/srv/app.db-wal`. The state directory provides the root's identity, and the directories of the databases provide
+ * its events. Events for other names in those directories are dropped.
+ */
 import type { BigIntStats } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { KeepError } from '../common/errors.js';
@@ -9,15 +17,12 @@ import { LocalFile, Tree } from '../fs/tree.js';
 
 const USE_EVENTS = IN.modify | IN.close_write | IN.create;
 
-/**
- * The tree of `--keep FILE`. Its root has only the names of database-layout.ts, and maps each to a local path.
- * The state directory provides the root's identity, and the directories of the databases provide its events.
- */
 export class DatabaseTree extends Tree {
   /** The byte path of each name. */
   readonly paths: ReadonlyMap<string, string>;
   /** The directories of the databases by their byte paths. They are watched, but are not part of the tree. */
   readonly directories = new Map<string, LocalFile>();
+  /** For each watched directory, the name in the tree of each local name. */
   readonly #names = new Map<LocalFile, Map<string, string>>();
   /** The positions of the databases that a connection has opened or written. The caller clears it. */
   used = new Set<number>();
@@ -72,7 +77,7 @@ export class DatabaseTree extends Tree {
     return undefined;
   }
 
-  /** Lists the root. D3: the watches precede the examination of the names. */
+  /** Marks all names. The watches are added first, so that any change after the examination causes an event (D3). */
   list(): void {
     for (const [path, directory] of this.directories) this.watches.add(directory, path);
     for (const name of this.paths.keys()) this.markName(this.root, name);
@@ -99,7 +104,9 @@ export class DatabaseTree extends Tree {
     const names = file && this.#names.get(file);
     const name = names === undefined ? file?.links[0]?.name : names.get(local_name);
     // Every connection in WAL mode opens the WAL for writing. `paxosd copy` does that only with the main file.
-    if (name !== undefined && (mask & (name.includes('-') ? USE_EVENTS : IN.modify)) !== 0) {
+    const is_journal = name?.includes('-') === true;
+    const use_events = is_journal ? USE_EVENTS : IN.modify;
+    if (name !== undefined && (mask & use_events) !== 0) {
       this.used.add(Number.parseInt(name, 10));
     }
     if (names === undefined) return super.note(file, mask, local_name);

@@ -1,3 +1,10 @@
+/**
+ * Restores one database of `--keep FILE` from a store to a new file, with its WAL checkpointed. A rollback journal is
+ * written next to it, for SQLite to apply.
+ *
+ * Both are written under temporary names. The database gets its name last, when it and its journal are durable, so a
+ * crash cannot leave an incomplete one. An existing file is not replaced.
+ */
 import { randomUUID } from 'node:crypto';
 import { closeSync, fsyncSync, lstatSync, openSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -8,16 +15,15 @@ import type { Work } from '../common/work.js';
 import { committedBlocks } from '../sqlite/committed-state.js';
 import { tryLink } from '../store/copy.js';
 import { inodeOfDatabase, SUFFIXES } from '../store/database-layout.js';
-import { databaseInode } from '../store/inode-table.js';
 import type { Store } from '../store/store.js';
 import { extractFile, type ExtractOptions } from '../checkout/extract.js';
 import { toBytePath } from '../fs/paths.js';
 import { dropSuperJournal } from '../checkout/super-journals.js';
+import { verifiedChangesetDatabase } from '../legacy/changeset-inodes.js';
 
 /**
- * Writes a database of `--keep FILE` to the new file `target`, with its WAL checkpointed. A rollback journal is
- * written next to it, for SQLite to apply. `scratch` is a directory for temporary files. `target` appears
- * only when it and its journal are durable. Both names are added to `published`, for the caller to remove after a failure.
+ * `scratch` is a directory for temporary files. `target` and its journal are added to `published` when they appear,
+ * for the caller to remove after a failure.
  */
 export function* extractDatabase(
   store: Store,
@@ -32,15 +38,12 @@ export function* extractDatabase(
   const draft = join(dirname(target), `.paxosd-restore-${randomUUID()}`);
   const fd = openSync(draft, 'wx', 0o600);
   try {
-    // During an epoch for changesets, the table is empty.
-    const is_changeset = store.table.size === 0 && store.contents.sizeOf(databaseInode(number)) > 0;
-    if (is_changeset) yield* store.contents.verify(databaseInode(number));
+    const changeset_path = yield* verifiedChangesetDatabase(store, number);
     if (main !== undefined) closeSync(yield* extractFile(store, main, files.main, options));
     if (wal !== undefined) closeSync(yield* extractFile(store, wal, files.wal, options));
+    const source = changeset_path === undefined ? files : { main: changeset_path };
     let offset = 0;
-    for (const block of committedBlocks(
-      is_changeset ? { main: store.contents.path(databaseInode(number)) } : files,
-    )) {
+    for (const block of committedBlocks(source)) {
       writeFullySync(fd, block, offset);
       offset += block.length;
       yield;
@@ -61,7 +64,7 @@ export function* extractDatabase(
   }
 }
 
-/** A link never replaces a file, but some file systems have none. */
+/** Prefers a hard link, which never replaces a file, to a rename. Some file systems have no hard links. */
 function publish(draft: string, target: string, published: string[]): void {
   if (!tryLink(draft, target)) {
     requireAbsent(target);

@@ -1,3 +1,26 @@
+/**
+ * *Pins* a database of `--keep FILE` on the primary: keeps it in WAL mode, and open like an idle connection.
+ *
+ * The capture is cheap while a database has a WAL, because it then compares only new frames and checkpointed pages.
+ * But SQLite's last connection checkpoints and deletes the WAL when it closes. With a program that reconnects for each
+ * request, the whole file would be compared for each response. With the pin, no connection of the program is the last
+ * one, so the WAL stays.
+ *
+ * A database is unpinned until `attach` succeeds, and then pinned until `close`. Nothing is checked while it is
+ * unpinned.
+ *
+ * The pin has a cost: a WAL with commits remains next to a database that the program has closed. If a script then runs
+ * `cp backup.db app.db`, SQLite applies that WAL to unrelated contents. `--keep DIR` must replicate such changes, and
+ * therefore pins nothing. Here, `endCut` requires these invariants before a cut is committed:
+ *
+ * - The main file is still the one that was pinned.
+ * - The `-wal` and `-shm` files are still the open ones. If the WAL has commits, both have the same salts, which
+ *   identify one generation of the WAL.
+ * - The main file has changed only if a checkpoint has run since the previous cut began, because nothing else in
+ *   SQLite writes to it in WAL mode.
+ *
+ * A violation ends the epoch, so the change reaches no replica, and the buffered output reaches no client.
+ */
 import { closeSync, constants, fstatSync } from 'node:fs';
 import { readFullySync } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
@@ -17,13 +40,6 @@ export const LONG_WAL_BYTES = 32 * 2 ** 20;
 
 const RESTORE_ADVICE = 'To load a backup, use ".restore" in the sqlite3 shell';
 
-/**
- * Keeps a database of `--keep FILE` in WAL mode, and open like an idle connection. Otherwise a program that
- * reconnects for each request would checkpoint each time, and the whole file would be compared.
- *
- * The pin leaves a WAL next to a database that the program has closed, so replacing that file is no longer safe.
- * `endCut` refuses such a change. `--keep DIR` must replicate it, and therefore pins nothing.
- */
 export class PinnedDatabase {
   readonly #path: string;
   #files: (Attached & { readonly identity: string }) | undefined;
@@ -57,7 +73,8 @@ export class PinnedDatabase {
 
   /** Called every second. The pin prevents the checkpoint at a close, so only the program can limit the WAL. */
   checkGrowth(log: Log): void {
-    const [index, before] = [this.#files?.index, this.#backlog_bytes];
+    const index = this.#files?.index;
+    const before = this.#backlog_bytes;
     try {
       if (this.#has_warned || index?.refresh() !== true) return;
     } catch (error) {
@@ -84,7 +101,8 @@ export class PinnedDatabase {
 
   /** See `DatabaseFilter.endCut`. `identity` and `is_changed` describe the main file in the cut. */
   endCut(identity: string | undefined, is_changed: boolean): void {
-    const [files, before] = [this.#files, this.#before_last_cut];
+    const files = this.#files;
+    const before = this.#before_last_cut;
     this.#before_last_cut = this.#before_cut;
     if (files === undefined) return;
     if (identity !== files.identity) {
@@ -94,9 +112,10 @@ export class PinnedDatabase {
       );
     }
     this.verifyWal();
+    if (!is_changed) return;
     const hasCheckpointed = (): boolean => before === undefined || before !== this.#checkpoints;
-    // A checkpoint may end between the first two tests.
-    if (!is_changed || hasCheckpointed() || isCheckpointRunning(files.shm) || hasCheckpointed()) return;
+    // A checkpoint may end between the first two tests, which both miss it, so the first is repeated.
+    if (hasCheckpointed() || isCheckpointRunning(files.shm) || hasCheckpointed()) return;
     throw new KeepError(
       'bypassed',
       `cannot replicate ${this.#path}: the file was overwritten directly instead of through its WAL. ` +
@@ -119,19 +138,23 @@ export class PinnedDatabase {
 
   #hasIntactWal({ shm, index }: Attached): boolean {
     const salts = index.refresh() && index.frames > 0 ? index.salts : undefined;
-    const wal = (this.#wal ??= openToUse(`${this.#path}-wal`, constants.O_RDONLY));
-    if (!isAt(`${this.#path}-shm`, shm) || (wal !== undefined && !isAt(`${this.#path}-wal`, wal))) {
-      return false;
-    }
-    if (salts === undefined || (wal !== undefined && saltsOf(wal) === salts)) return true;
-    // A reset changes the salts in the wal-index before it changes the WAL.
+    this.#wal ??= openToUse(`${this.#path}-wal`, constants.O_RDONLY);
+    const wal = this.#wal;
+    if (!isAt(`${this.#path}-shm`, shm)) return false;
+    if (wal !== undefined && !isAt(`${this.#path}-wal`, wal)) return false;
+    // Without committed frames, the WAL has nothing to lose.
+    if (salts === undefined) return true;
+    if (wal !== undefined && saltsOf(wal) === salts) return true;
+    // The salts also differ if SQLite has just reset the WAL. A reset changes the wal-index first, so in that case
+    // a second reading shows new salts there too.
     return index.refresh() && index.salts !== salts;
   }
 
   close(): void {
     if (this.#files !== undefined) detach(this.#path, this.#files);
     if (this.#wal !== undefined) closeSync(this.#wal);
-    this.#files = this.#wal = undefined;
+    this.#wal = undefined;
+    this.#files = undefined;
   }
 }
 

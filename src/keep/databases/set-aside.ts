@@ -1,3 +1,10 @@
+/**
+ * Moves a database away from its `--keep` path, always together with its journals, which may hold commits.
+ *
+ * A database that may hold the user's data becomes `DATABASE.before-N`, which paxosd never overwrites or deletes. One
+ * that has only unacknowledged commits beyond the log becomes `DATABASE.discarded`, and replaces the previous one.
+ * database-checkout.ts chooses between them.
+ */
 import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { pathExists } from '../../common/file-io.js';
@@ -5,8 +12,6 @@ import type { Log } from '../../common/logging.js';
 import { sizeOf } from '../sqlite/paths.js';
 import { tryLink } from '../store/copy.js';
 import { JOURNALS } from '../store/database-layout.js';
-
-/** Names and moves the databases that are displaced from a `--keep` path. */
 
 /** Further `DATABASE.before-N` files go into `DATABASE.paxosd`. None is ever deleted. */
 export const MAX_SET_ASIDE = 10;

@@ -1,3 +1,11 @@
+/**
+ * Applies the changesets with which releases up to 0.4.0 replicate `--keep FILE`. They occur in old logs and backups,
+ * and while such a release is the primary during a rolling upgrade.
+ *
+ * The initial changeset has the entire databases, and is written as it arrives. Any later one is spooled, and is
+ * written only after its last chunk was checked against all databases, so it changes all of them or none. A new epoch
+ * drops an incomplete changeset of either kind.
+ */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ChangesetError } from '../common/errors.js';
@@ -30,10 +38,6 @@ export function replicaBytes(replica_dir: string): number {
   return sizes.reduce((sum, bytes) => sum + bytes, 0);
 }
 
-/**
- * Applies the changesets with which releases up to 0.4.0 replicate `--keep FILE`. They occur in old logs and
- * backups, and while such a release is the primary during a rolling upgrade.
- */
 export class ChangesetReplica {
   readonly #replica_dir: string;
   readonly #contents: Contents;
@@ -73,9 +77,14 @@ export class ChangesetReplica {
 
   /** Checks a chunk against all databases before any is modified. May return a function that writes it. */
   take(chunk: FileChunk, is_last: boolean, { has_files }: Epochs): (() => undefined) | undefined {
-    if (!has_files) this.#arrive(chunk, is_last);
-    else if (!is_last) this.#parts.keep(chunk);
-    if (!has_files || !is_last) return undefined;
+    if (!has_files) {
+      this.#arrive(chunk, is_last);
+      return undefined;
+    }
+    if (!is_last) {
+      this.#parts.keep(chunk);
+      return undefined;
+    }
     const checked = this.#parts.check(chunk);
     return () => {
       for (const [number, change] of checked) {
@@ -87,11 +96,8 @@ export class ChangesetReplica {
 
   /** Writes a chunk of the initial changeset, which contains the entire databases. */
   #arrive({ file, content }: FileChunk, is_last: boolean): void {
-    const database = (this.#arriving[file] ??= new InitialDatabaseWriter(
-      this.#database(file),
-      this.#target(file),
-    ));
-    database.take(Buffer.from(content, 'base64url'));
+    this.#arriving[file] ??= new InitialDatabaseWriter(this.#database(file), this.#target(file));
+    this.#arriving[file].take(Buffer.from(content, 'base64url'));
     if (!is_last) return;
     for (const one of this.#arriving) one?.end();
     this.#arriving = [];

@@ -1,10 +1,16 @@
+/**
+ * Decodes the changesets of releases up to 0.4.0. Each has the changed byte ranges of a database's pages, in ascending
+ * order of pages, and a checksum of the resulting pages.
+ *
+ * Ranges are meaningful only for the database from which they were captured. `ChangesetCheck` therefore computes the
+ * result without writing, and `writeChangeset` runs only if the checksum matches. Only the initial changeset, which
+ * has no earlier contents to destroy, is written before it is checked.
+ */
 import { fstatSync } from 'node:fs';
 import { crc32, inflateRawSync } from 'node:zlib';
 import { hasCode } from '../../common/errors.js';
 import { ChangesetError } from '../common/errors.js';
 import { PageWriter, readPage } from './pages.js';
-
-/** Decodes the changesets of releases up to 0.4.0. Each has the changed byte ranges of a database's pages. */
 
 /**
  * The chunk header: format, last-chunk flag, chunk index from 0, page size and, in the last chunk only, the
@@ -66,7 +72,8 @@ export class ChangesetCheck {
     this.#fd = fd;
     this.#reader = new ChunkReader(fd, (number, page) => {
       this.#sum = addToSum(this.#sum, number, page);
-      if (++this.#count <= MAX_REMEMBERED_PAGES) this.#pages.set(number, Buffer.from(page));
+      this.#count++;
+      if (this.#count <= MAX_REMEMBERED_PAGES) this.#pages.set(number, Buffer.from(page));
     });
   }
 
@@ -90,7 +97,8 @@ export class ChangesetCheck {
   end(parts: Iterable<Buffer>): CheckedChangeset {
     if (this.#refusal !== undefined) throw this.#refusal;
     const { page_size, size, sum } = this.#reader.end();
-    const [bytes, old_bytes] = [size * page_size, fstatSync(this.#fd).size];
+    const bytes = size * page_size;
+    const old_bytes = fstatSync(this.#fd).size;
     if (bytes > old_bytes + this.#count * page_size) throw refusal('it omits pages at the end');
     if (sum !== this.#sum) throw refusal(OTHER_SUM);
     const pages = this.#count === this.#pages.size ? this.#pages : undefined;
@@ -140,10 +148,10 @@ export interface ChunkProgress {
   readonly outcome?: Outcome | undefined;
 }
 
-/** Decodes chunks and passes each resulting page to `show`. */
+/** Decodes chunks and passes each resulting page to `onPage`. */
 class ChunkReader {
   readonly #fd: number;
-  readonly #show: (number: number, page: Buffer) => void;
+  readonly #onPage: (number: number, page: Buffer) => void;
   #parts: number;
   #last_page: number;
   #page: Buffer | undefined;
@@ -151,11 +159,11 @@ class ChunkReader {
 
   constructor(
     fd: number,
-    show: (number: number, page: Buffer) => void,
+    onPage: (number: number, page: Buffer) => void,
     { parts, last_page, outcome }: ChunkProgress = { parts: 0, last_page: 0 },
   ) {
     this.#fd = fd;
-    this.#show = show;
+    this.#onPage = onPage;
     this.#parts = parts;
     this.#last_page = last_page;
     this.#outcome = outcome;
@@ -170,11 +178,14 @@ class ChunkReader {
     if (part.length < CHUNK_HEADER_BYTES || part[PART.format] !== FORMAT) {
       throw refusal('its format is invalid or from a later release');
     }
-    if (part.readUInt32LE(PART.number) !== this.#parts++) throw refusal(`chunk ${this.#parts} is missing`);
+    const expected = this.#parts;
+    this.#parts++;
+    if (part.readUInt32LE(PART.number) !== expected) throw refusal(`chunk ${this.#parts} is missing`);
     const page_size = part.readUInt32LE(PART.page_size);
-    const page = (this.#page ??= Buffer.alloc(requirePageSize(page_size)));
+    this.#page ??= Buffer.alloc(requirePageSize(page_size));
+    const page = this.#page;
     if (page.length !== page_size) throw refusal('its chunks have different page sizes');
-    this.#last_page = readPages(this.#fd, inflate(part), page, this.#last_page, this.#show);
+    this.#last_page = readPages(this.#fd, inflate(part), page, this.#last_page, this.#onPage);
     if (part[PART.is_last] !== 0) {
       this.#outcome = { page_size, size: part.readUInt32LE(PART.size), sum: part.readUInt32LE(PART.sum) };
     }
@@ -263,7 +274,7 @@ function readPages(
   bytes: Buffer,
   page: Buffer,
   before: number,
-  show: (number: number, page: Buffer) => void,
+  onPage: (number: number, page: Buffer) => void,
 ): number {
   let last = before;
   let at = 0;
@@ -290,7 +301,7 @@ function readPages(
       if (offset + at - from > page.length) throw refusal('it writes beyond the end of a page');
       bytes.copy(page, offset, from, at);
     }
-    show(number, page);
+    onPage(number, page);
   }
   return last;
 }

@@ -1,12 +1,15 @@
+/**
+ * Stores the chunks of an incomplete changeset (changeset.ts) on a replica. They can be as large as the database, so
+ * they are spooled to a file, one per line. The content is prefixed with the database index unless that is 0.
+ *
+ * The checks in memory are only a cache of that file, and are rebuilt from it after a snapshot was loaded or a
+ * changeset was rejected. Nothing here writes to a database.
+ */
 import { rmSync, writeFileSync } from 'node:fs';
 import { ChangesetCheck, type CheckedChangeset } from './changeset.js';
 import type { FileChunk } from '../common/log-entries.js';
 import { linesOf } from '../common/lines.js';
 
-/**
- * Stores the chunks of an incomplete changeset on a replica. They can be as large as the database, so they
- * are spooled to a file, one per line. The content is prefixed with the database index unless that is 0.
- */
 export class ChunkSpool {
   readonly #path: string;
   readonly #database: (number: number) => number;
@@ -60,7 +63,8 @@ export class ChunkSpool {
   #take({ file, content }: FileChunk): ReadonlyMap<number, ChangesetCheck> {
     let checks = this.#checks;
     if (checks === undefined) {
-      checks = this.#checks = new Map<number, ChangesetCheck>();
+      checks = new Map<number, ChangesetCheck>();
+      this.#checks = checks;
       for (const part of this.#kept()) this.#take(part);
     }
     const check = checks.get(file) ?? new ChangesetCheck(this.#database(file));

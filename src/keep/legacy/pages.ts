@@ -1,3 +1,7 @@
+/**
+ * Reads and writes the database pages of a changeset (changeset.ts). Pages are numbered from 1. Writes retain their
+ * order, but are complete only after `PageWriter.flush`.
+ */
 import { readFullySync } from '../../common/file-io.js';
 
 /** Batched page writes take a quarter of the time of single ones. Larger batches gain nothing. */

@@ -1,12 +1,6 @@
-import { closeSync, createReadStream, createWriteStream, openSync, rmSync, writeFileSync } from 'node:fs';
-import { pipeline } from 'node:stream/promises';
-import { readFullySync } from '../../common/file-io.js';
-import type { InitialProgress } from './changeset.js';
-import { loadEpochs, saveEpochs, type Epochs } from '../common/log-entries.js';
-import { sizeOf } from '../sqlite/paths.js';
-
 /**
- * The header of a replica snapshot. A snapshot consists of:
+ * Saves and loads a replica's snapshot in an epoch of changesets. Releases up to 0.4.0 read and write the same format,
+ * so it must not change. Unlike a manifest, it is a single file, which consists of:
  *
  * 1. The length of everything between this field and the databases.
  * 2. A line with the epoch state.
@@ -14,6 +8,13 @@ import { sizeOf } from '../sqlite/paths.js';
  * 4. The spooled chunks, one per line, without a final newline.
  * 5. The databases.
  */
+import { closeSync, createReadStream, createWriteStream, openSync, rmSync, writeFileSync } from 'node:fs';
+import { pipeline } from 'node:stream/promises';
+import { readFullySync } from '../../common/file-io.js';
+import type { InitialProgress } from './changeset.js';
+import { loadEpochs, saveEpochs, type Epochs } from '../common/log-entries.js';
+import { sizeOf } from '../sqlite/paths.js';
+
 export interface SnapshotHeader {
   readonly epochs: Epochs;
   /** The progress of each database during the initial changeset; undefined if that is complete or spooled. */

@@ -1,3 +1,10 @@
+/**
+ * Encodes and decodes chunks that may be attachments. A chunk is normally base64 text inside a log entry. In format 5,
+ * the body of a large chunk is a separate file, and the entry has only its name.
+ *
+ * Both forms decode to the same records in the same order. If an attachment cannot be written, the records are encoded
+ * as text, so none is lost.
+ */
 import { isAttachmentName, readAttachmentSync, writeDraft } from '../../snapshots/attachments.js';
 import {
   decodeBody,
@@ -20,12 +27,14 @@ export function* encodeAttached(
   data_dir: string,
   max_bytes: number,
 ): Generator<string> {
-  let [first, bytes] = [0, 0];
+  let first = 0;
+  let bytes = 0;
   for (const [i, record] of records.entries()) {
     const length = encodedBytes(record);
     if (bytes + length > max_bytes) {
       yield* encodeGroup(records.slice(first, i), bytes, data_dir);
-      [first, bytes] = [i, 0];
+      first = i;
+      bytes = 0;
     }
     bytes += length;
   }
@@ -39,7 +48,8 @@ function encodeGroup(records: readonly ChangeRecord[], bytes: number, data_dir: 
   if (bytes < MIN_ATTACHED_BYTES) return encodeRecords(records);
   let body = scratch?.deref();
   if (body === undefined || body.length < bytes) {
-    scratch = new WeakRef((body = Buffer.allocUnsafeSlow(bytes)));
+    body = Buffer.allocUnsafeSlow(bytes);
+    scratch = new WeakRef(body);
   }
   let end = 0;
   for (const record of records) end = writeRecord(body, end, record);

@@ -1,3 +1,26 @@
+/**
+ * The bytes of the store's files. Each inode has one file, which is named by its number, so no name from the log ever
+ * becomes a path here (D9). Nothing is flushed, because a restart rebuilds the store from a snapshot and the log.
+ *
+ * Checksums. A disk can damage a file silently, but hashing a whole file after each write would be too slow. Its
+ * checksum is therefore the XOR of the hashes of its 4 KiB blocks. To overwrite a block, `write` reads it, removes its
+ * hash from the checksum, and adds the hash of the new block. If the old block was damaged, the wrong hash is removed,
+ * so `verify` still detects the damage after the overwrite (D10).
+ *
+ * Sharing. A snapshot copies no file, but takes a hard link to it (manifest.ts). A file is in one of three states:
+ *
+ * - Private: `shared_bytes` is 0, and writes happen in place.
+ * - Shared: its first `shared_bytes` belong to a snapshot. A write first calls `unshare`, except that with
+ *   `may_extend_objects` it can append in place.
+ * - Being copied: `unshare` has put a `LazyCopy` in its place. Reads take each piece from the file that has it, and
+ *   writes first copy the pieces that they touch. The rest is copied in the background, and the file is then private.
+ *
+ * Invariants:
+ *
+ * - No byte that belongs to a snapshot ever changes.
+ * - Every write and truncation updates the checksum, and the cursor of each verification that has passed the place.
+ * - A file that is missing, too short or unreadable causes a DamagedReplicaError. It never reads as zeros.
+ */
 import { closeSync, fstatSync, ftruncateSync, mkdirSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { BLOCK_BYTES, checksumOfBlocks } from '../../common/block-checksum.js';
@@ -7,6 +30,7 @@ import { changedRuns, nextData, nextRead } from '../../common/holes.js';
 import type { Work } from '../common/work.js';
 import { databaseInode, FIRST_FREE_INODE } from './inode-table.js';
 import { LazyCopy, readExactly, TruncatedFileError } from './lazy-copy.js';
+import { changesetFileName } from '../legacy/store-names.js';
 
 /** The local copy of the replicated data differs from what the log produced. */
 export class DamagedReplicaError extends Error {
@@ -37,18 +61,12 @@ const MAX_OPEN_FILES = 64;
 /** Each lazy copy holds two descriptors. */
 const MAX_COPIES = 32;
 
-/** Returns the file with an inode's contents. The databases of `--keep FILE` keep the names of 0.3.0. */
+/** Returns the file with an inode's contents. */
 export function contentPath(directory: string, id: number): string {
   if (id >= FIRST_FREE_INODE) return `${directory}/store/${id}`;
-  const file = id - databaseInode(0);
-  return join(directory, file === 0 ? 'data.db' : `data-${file + 1}.db`);
+  return join(directory, changesetFileName(id - databaseInode(0)));
 }
 
-/**
- * The contents of the replicated files: one file per inode, named by its number (D9), with a checksum that
- * every write updates (D10). The update uses the old blocks as they are on disk, so damage remains visible
- * even after the damaged block was overwritten. Nothing is flushed: the log and snapshots are durable.
- */
 export class Contents {
   readonly #directory: string;
   readonly #contents = new Map<number, Content>();
@@ -70,10 +88,14 @@ export class Contents {
     mkdirSync(join(directory, 'store'), { recursive: true, mode: 0o700 });
   }
 
-  /** Completes the file's lazy copy, if it has one. */
+  /** Returns the path of a file that the caller can read directly, because any lazy copy is completed first. */
   path(id: number): string {
-    while (this.#copies.has(id)) this.#advance(id);
+    this.#finishCopy(id);
     return contentPath(this.#directory, id);
+  }
+
+  #finishCopy(id: number): void {
+    while (this.#copies.has(id)) this.#advance(id);
   }
 
   get(id: number): Content | undefined {
@@ -94,9 +116,9 @@ export class Contents {
     if (file_bytes > content.size) this.unshare(id);
   }
 
-  /** Returns a descriptor, creating the file if necessary. Only those of databases stay open indefinitely. */
+  /** Returns a descriptor, creating the file if necessary. Only those of reserved inodes stay open indefinitely. */
   descriptor(id: number): number {
-    this.path(id);
+    this.#finishCopy(id);
     return this.#descriptor(id);
   }
 
@@ -175,11 +197,13 @@ export class Contents {
 
   write(id: number, offset: number, bytes: Buffer): void {
     for (let done = 0; done < bytes.length; done += PIECE_BYTES) {
-      const [at, piece] = [offset + done, bytes.subarray(done, done + PIECE_BYTES)];
+      const at = offset + done;
+      const piece = bytes.subarray(done, done + PIECE_BYTES);
       const start = at - (at % BLOCK_BYTES);
       const length = Math.ceil((at + piece.length - start) / BLOCK_BYTES) * BLOCK_BYTES;
       const blocks = this.read(id, this.#piece.subarray(0, length), start);
-      // An append may repeat the last bytes of the file, because the capture compares words.
+      // An append may repeat the last bytes of the file, because the capture compares words. Shared bytes
+      // that stay the same need no copy of the file.
       const shared = piece.subarray(0, Math.max(0, (this.get(id)?.shared_bytes ?? 0) - at));
       const is_repeated = shared.equals(blocks.subarray(at - start, at - start + shared.length));
       const content = this.#writable(id, is_repeated ? at + shared.length : at);
@@ -204,6 +228,7 @@ export class Contents {
       content.checksum = 0n;
       for (const cursor of this.#cursors) if (cursor.id === id) cursor.checksum = 0n;
     }
+    // Remove the blocks that are cut off from the checksum, and add the remainder of the first one again.
     const start = size - (size % BLOCK_BYTES);
     for (let at = start; size > 0 && size < content.size && at < content.size;) {
       const blocks = this.read(id, this.#piece.subarray(0, Math.min(PIECE_BYTES, content.size - at)), at);
@@ -242,7 +267,7 @@ export class Contents {
     const content = this.#contents.get(id) as Content;
     this.beforeUnlink?.(id);
     const [oldest] = this.#copies.keys();
-    if (oldest !== undefined && this.#copies.size >= MAX_COPIES) this.path(oldest);
+    if (oldest !== undefined && this.#copies.size >= MAX_COPIES) this.#finishCopy(oldest);
     this.#close(id);
     try {
       const copy = LazyCopy.start(this.path(id), kept_bytes);
@@ -287,13 +312,19 @@ export class Contents {
         this.#advance(id);
         this.#copyInBackground();
       } catch {
-        // A piece counts as copied only after its write, so the next snapshot can repeat the step, and reports the error.
+        // A piece counts as copied only after its write, so the next snapshot can repeat the step, and reports
+        // the error.
       }
     });
   }
 
   *finishCopies(): Work {
-    for (const id of this.#copies.keys()) for (; this.#copies.has(id); yield) this.#advance(id);
+    for (const id of this.#copies.keys()) {
+      while (this.#copies.has(id)) {
+        this.#advance(id);
+        yield;
+      }
+    }
   }
 
   remove(id: number): void {
@@ -318,7 +349,7 @@ export class Contents {
     }
   }
 
-  /** Throws a DamagedReplicaError if a file lacks its checksum. The file may be written meanwhile. */
+  /** Throws a DamagedReplicaError if a file does not match its checksum. The file may be written meanwhile. */
   *verify(id: number): Work {
     const content = this.#contents.get(id);
     if (content === undefined) return;
@@ -338,7 +369,8 @@ export class Contents {
       this.#cursors.delete(cursor);
     }
     if (content.is_unverified === true) {
-      Object.assign(content, { checksum: cursor.checksum, is_unverified: false });
+      content.checksum = cursor.checksum;
+      content.is_unverified = false;
     }
     const { size, nlink } = fstatSync(this.#descriptor(id));
     if (nlink === 0) throw this.damaged(id, 'it was deleted or replaced');

@@ -1,3 +1,7 @@
+/**
+ * Copies files without filling their holes, so that the copy of a sparse file needs no more space than the original.
+ * `copyFile` fills holes unless the file system has reflinks, so without those a sparse file is copied run by run.
+ */
 import {
   closeSync,
   constants,
@@ -12,8 +16,6 @@ import { copyFile } from 'node:fs/promises';
 import { readFullySync, writeFullySync } from '../../common/file-io.js';
 import { allocatedBytes, changedRuns, nextData, nextRead } from '../../common/holes.js';
 import { runSliced, type Work } from '../common/work.js';
-
-/** Copies of files that preserve holes. `copyFile` fills them unless the file system has reflinks. */
 
 const READ_BYTES = 256 * 1024;
 

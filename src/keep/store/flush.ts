@@ -1,3 +1,7 @@
+/**
+ * Makes many files durable at once. The kernel reports a failed writeback only once, and a second `fsync` can succeed
+ * without writing the data. A failed `fsync` is therefore never retried here, and takes precedence over other errors.
+ */
 import { closeSync, fsyncSync, openSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { hasCode } from '../../common/errors.js';
@@ -19,7 +23,10 @@ export async function flushFiles<T>(
   pathOf: (file: T) => string | Buffer,
   is_redundant = false,
 ): Promise<void> {
-  if (files.length > MAX_SINGLE_FLUSHES && (await flushFileSystem(directory)) && is_redundant) return;
+  if (files.length > MAX_SINGLE_FLUSHES) {
+    const is_flushed = await flushFileSystem(directory);
+    if (is_flushed && is_redundant) return;
+  }
   await flushEach(files, pathOf, 'ENOENT');
 }
 
@@ -29,7 +36,8 @@ export async function flushEach<T>(
   pathOf: (file: T) => string | Buffer,
   skipped_code: string | undefined,
 ): Promise<void> {
-  const [queue, errors] = [files.values(), [] as NodeJS.ErrnoException[]];
+  const queue = files.values();
+  const errors: NodeJS.ErrnoException[] = [];
   const work = async (): Promise<void> => {
     for (const file of queue) {
       await flushFile(pathOf(file)).catch((error: unknown) => {

@@ -1,9 +1,17 @@
+/**
+ * The committed names and attributes of a replicated directory, in memory. As in a file system, a directory maps names
+ * to inode numbers, so a rename or a hard link moves no contents.
+ *
+ * The checkout builds paths from this table, so it must always be a tree: a directory has at most one name and is not
+ * its own ancestor (D9). Files may have several names. `commit` checks a whole transaction before it changes anything,
+ * and then deletes the inodes that have no name.
+ */
 import { MAX_FILES } from '../common/log-entries.js';
 import { invalid, type Attributes, type InodeRecord, type NameRecord } from './records.js';
 
 export const ROOT = 1;
 
-/** The databases of `--keep FILE` have the inodes that follow the root. */
+/** The inodes that follow the root are reserved for the databases of legacy/changeset-inodes.ts. */
 export function databaseInode(file: number): number {
   return ROOT + 1 + file;
 }
@@ -20,10 +28,6 @@ export interface Inode extends Attributes {
   parent: number;
 }
 
-/**
- * The names and attributes of a replicated directory. It is always a tree: a directory has at most one name
- * and is not its own ancestor (D9). Files may have several names.
- */
 export class InodeTable {
   readonly #inodes = new Map<number, Inode>();
   /** Inode numbers are never reused. */
@@ -63,8 +67,12 @@ export class InodeTable {
   link({ parent, name, id }: Omit<NameRecord, 'kind'>): number {
     const entries = this.#inodes.get(parent)?.entries;
     const before = entries?.get(name) ?? 0;
-    const [old, next] = [this.#inodes.get(before), this.#inodes.get(id)];
-    if (old !== undefined && --old.links === 0) old.parent = 0;
+    const old = this.#inodes.get(before);
+    const next = this.#inodes.get(id);
+    if (old !== undefined) {
+      old.links--;
+      if (old.links === 0) old.parent = 0;
+    }
     if (next === undefined) entries?.delete(name);
     else {
       entries?.set(name, id);
@@ -99,7 +107,9 @@ export class InodeTable {
     const seen = new Set<string>();
     for (const { parent, name } of names) {
       if (typeOf(parent) !== 'directory') throw invalid('a parent is not a directory');
-      if (seen.size === seen.add(`${parent}/${name}`).size) throw invalid('a name is set twice');
+      const key = `${parent}/${name}`;
+      if (seen.has(key)) throw invalid('a name is set twice');
+      seen.add(key);
       const before = this.child(parent, name) ?? 0;
       if (typeOf(before) === 'directory') parents.set(before, 0);
     }
@@ -113,9 +123,10 @@ export class InodeTable {
     requireNoCycle(parents.keys(), parentOf);
   }
 
+  /** Deletes the candidates that have no name, and the descendants that thereby lose their last. Returns them all. */
   #collect(candidates: number[]): number[] {
     const removed: number[] = [];
-    for (let id; (id = candidates.pop()) !== undefined;) {
+    for (let id = candidates.pop(); id !== undefined; id = candidates.pop()) {
       const inode = this.#inodes.get(id);
       if (inode === undefined || inode.links > 0 || id === ROOT) continue;
       for (const name of inode.entries?.keys() ?? []) candidates.push(this.link({ parent: id, name, id: 0 }));

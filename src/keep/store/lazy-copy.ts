@@ -1,3 +1,11 @@
+/**
+ * Copy-on-write for a file that the store shares with a snapshot. Copying a large file at once would delay the write
+ * that needs the copy. The path therefore gets a sparse file of the right size, which is filled piece by piece from
+ * the open original. Holes are preserved.
+ *
+ * The original is never written to, and no piece is copied twice. The caller must call `fill` before it writes to a
+ * range, because a later copy of that piece would undo the write.
+ */
 import {
   closeSync,
   constants,
@@ -21,10 +29,6 @@ export function readExactly(fd: number, buffer: Buffer, offset: number): void {
   if (readFullySync(fd, buffer, offset) < buffer.length) throw new TruncatedFileError();
 }
 
-/**
- * Replaces a file with a copy of its first bytes, which is filled piece by piece. The caller calls `fill` before
- * it writes to a range, so that the time of a write does not depend on the size of the file. Holes are preserved.
- */
 export class LazyCopy {
   readonly #source: number;
   readonly #target: number;

@@ -1,3 +1,28 @@
+/**
+ * Saves and loads the snapshots of a store.
+ *
+ * Copying all files for each snapshot would take time and space in proportion to the data. A snapshot is therefore a
+ * small *manifest*, and one *object* for each file that is not empty. An object is normally a hard link to the store's
+ * file, and is named by inode, version, size and checksum. If one of 10,000 files has changed since the last snapshot,
+ * only one object is added.
+ *
+ * The manifest has these lines: a magic line, the object names, an empty line, the epoch state, the next inode number,
+ * the table as chunks of records, an empty line, and the spooled chunks of the open transaction.
+ *
+ * Saving has two phases:
+ *
+ * 1. While no entry is applied, `saveManifest` copies the table and the spool, and marks the files as shared. From
+ *    then on, `Contents` replaces a file with a copy instead of overwriting it.
+ * 2. While entries are applied again, the files are linked into a work directory, flushed, and given their object
+ *    names. The manifest is written last.
+ *
+ * Invariants:
+ *
+ * - A snapshot has the store as it was at one log entry. A file that the store is about to replace or remove during
+ *   phase 2 is therefore linked first.
+ * - An object gets its name only when it is durable, because later snapshots reuse it without writing it again.
+ * - Replicas with the same state save the same manifest, byte for byte.
+ */
 import { closeSync, openSync, readdirSync, rmdirSync, rmSync, statSync, unlinkSync } from 'node:fs';
 import { mkdir, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -18,16 +43,10 @@ import { runSliced, type Work } from '../common/work.js';
 import { DamagedReplicaError } from './contents.js';
 import { copyWithHoles, copyWithHolesSync, tryLink } from './copy.js';
 import { flushFile, flushFiles } from './flush.js';
-import { FIRST_FREE_INODE } from './inode-table.js';
 import { decodeRecords, encodeRecords, type Attributes, type ChangeRecord } from './records.js';
 import type { Spool } from './spool.js';
 import type { Store } from './store.js';
-
-/**
- * Saves and loads the snapshot of a directory. The contents are snapshot objects, so only changed files are
- * written. After the object list, the snapshot has these lines: the epoch state, the next inode number, the
- * table as chunks of records, an empty line, and the spooled chunks.
- */
+import { isShareable } from '../legacy/changeset-inodes.js';
 
 /** Other events run after this many files. */
 const FILES_PER_TURN = 200;
@@ -90,18 +109,14 @@ export async function saveManifest(path: string, store: Store, epochs: Epochs): 
     });
     for (const [i, object] of added.entries()) {
       if (i % FILES_PER_TURN === 0) await turn();
-      const [from, to] = [`${work}/${object.id}`, `${directory}/${objectName(object)}`];
+      const from = `${work}/${object.id}`;
+      const to = `${directory}/${objectName(object)}`;
       if (!tryLink(from, to)) await copyObject(from, to, object.size);
     }
     await flushFile(directory);
     await writeFile(path, piecesOf(manifestLines(frozen, spool)), { mode: 0o600 });
   };
   return { written: write().finally(() => runSliced(removeWork(work))) };
-}
-
-/** Until a directory is committed, the descriptors of the databases of `--keep FILE` must stay valid. */
-function isShareable(id: number, has_root: boolean): boolean {
-  return has_root || id >= FIRST_FREE_INODE;
 }
 
 /**
@@ -120,7 +135,8 @@ async function linkObjects(
     const object = pending.get(id);
     pending.delete(id);
     if (object === undefined || pathExists(`${directory}/${objectName(object)}`)) return;
-    const [from, to] = [contents.path(id), `${work}/${id}`];
+    const from = contents.path(id);
+    const to = `${work}/${id}`;
     if (isShareable(id, has_root) && !tryLink(from, to)) copyWithHolesSync(from, to);
     added.push(object);
   };
@@ -183,15 +199,17 @@ export async function loadManifest(path: string, store: Store): Promise<Epochs> 
     return line.value;
   };
   try {
+    // Skip the magic line.
     next();
     let count = 0;
-    for (let name; (name = next()) !== '';) {
+    for (let name = next(); name !== ''; name = next()) {
       await loadObject(store, join(objectsDirectory(path), name), name);
-      if (++count % FILES_PER_TURN === 0) await turn();
+      count++;
+      if (count % FILES_PER_TURN === 0) await turn();
     }
     const epochs = loadEpochs(next());
     store.table.next_id = Number(next());
-    for (let chunk; (chunk = next()) !== '';) {
+    for (let chunk = next(); chunk !== ''; chunk = next()) {
       for (const record of decodeRecords(chunk)) restore(store, record);
     }
     for (const chunk of lines) store.spool.append(chunk);
@@ -225,7 +243,7 @@ async function loadObject({ contents }: Store, from: string, name: string): Prom
     is_linked = tryLink(from, to);
     if (!is_linked) await copyWithHoles(from, to);
   }
-  // The file may belong to a backup, so it is not extended either.
+  // A linked file may belong to a backup, which even an append must not change, so all offsets count as shared.
   contents.adopt(
     id,
     { size, checksum, version, shared_bytes: is_linked ? Infinity : 0 },

@@ -1,12 +1,16 @@
+/**
+ * The records that describe changes to a directory, and their encoding as chunks (docs/design/replication.md). A chunk
+ * has one byte for its encoding, and a body that may be deflated. Each record in the body has a kind, fixed fields,
+ * and a payload with its length. Names and link targets are byte strings in `latin1`, because Linux does not require
+ * them to be UTF-8.
+ *
+ * This is a stored format. Whether a chunk is well-formed depends only on its bytes, so all replicas reject the same
+ * chunks.
+ */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { hasCode } from '../../common/errors.js';
 import { ChangesetError } from '../common/errors.js';
 
-/**
- * The records that describe changes to a directory, and their encoding as chunks
- * (docs/design/replication.md). Names and link targets are byte strings in `latin1`, because
- * Linux does not require them to be UTF-8.
- */
 export type ChangeRecord = DataRecord | DeltaRecord | InodeRecord | NameRecord | SettingsRecord;
 
 export interface DataRecord {
@@ -195,7 +199,7 @@ function readRecord(reader: FieldReader): ChangeRecord {
   return { kind, id, offset, bytes };
 }
 
-/** D9: a name is one path component. */
+/** The checkout joins names into paths, so a name must be one component that cannot leave its directory (D9). */
 function isName(name: string): boolean {
   return (
     name.length <= MAX_NAME_BYTES && !/^\.{0,2}$/.test(name) && !name.includes('/') && !name.includes('\0')
@@ -211,12 +215,8 @@ function readAttributes(reader: FieldReader): Attributes {
   const is_target_valid =
     (type === 'symlink') === (target !== '') && target.length <= MAX_TARGET_BYTES && !target.includes('\0');
   const is_in_range = mode <= PERMISSION_BITS && mtime_ms >= 0 && mtime_ms <= MAX_MTIME_MS;
-  if (
-    type === undefined ||
-    !is_target_valid ||
-    !is_in_range ||
-    size > (type === 'file' ? MAX_FILE_BYTES : 0)
-  ) {
+  const max_size = type === 'file' ? MAX_FILE_BYTES : 0;
+  if (type === undefined || !is_target_valid || !is_in_range || size > max_size) {
     throw invalid('an inode has invalid attributes');
   }
   return { type, mode, size, mtime_ms, target };
@@ -236,7 +236,9 @@ class FieldReader {
 
   take(length: number): Buffer {
     if (this.#at + length > this.#bytes.length) throw invalid('a record is truncated');
-    return this.#bytes.subarray(this.#at, (this.#at += length));
+    const start = this.#at;
+    this.#at += length;
+    return this.#bytes.subarray(start, this.#at);
   }
 
   number(length: number): number {

@@ -1,3 +1,10 @@
+/**
+ * Holds the chunks that wait for the commit of their transaction. They may not fit into memory, so they are in a file,
+ * one per line.
+ *
+ * `chunks` yields exactly the appended chunks, or throws. Their checksums stay in memory for that purpose. Without
+ * them, a damaged chunk would enter the store under a valid checksum, where no scrub could find it.
+ */
 import { appendFileSync, rmSync } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
@@ -5,10 +12,6 @@ import { isDiskError } from '../../common/errors.js';
 import { linesOf } from '../common/lines.js';
 import { DamagedReplicaError } from './contents.js';
 
-/**
- * The chunks that wait for the commit of their transaction, in a file with one per line. Their checksums stay in
- * memory. Without them, a damaged chunk would enter the store under a valid checksum, where no scrub could find it.
- */
 export class Spool {
   readonly path: string;
   #checksums: number[] = [];

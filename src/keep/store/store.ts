@@ -1,10 +1,36 @@
+/**
+ * A node's copy of the replicated files, built only from the log and its snapshots. The program never opens it. The
+ * primary compares the program's directory with it to find changes, and a replica copies from it to its directory.
+ * `table` has the names and attributes, and `contents` has the bytes.
+ *
+ * A transaction can be far larger than a log entry, and its primary can fail before it is complete. It therefore
+ * arrives as any number of chunks for `stage` and a final one for `commit`, and must take effect entirely or not at
+ * all. For example, a transaction overwrites the first page of an 8 KiB file and appends 1 GiB:
+ *
+ * 1. `stage` writes the appended bytes to the file on arrival, so that they are written only once. These *early*
+ *    records are invisible, because the table still has the size 8 KiB.
+ * 2. The first page would destroy committed bytes, so it waits in the spool, as do new sizes and names. These are the
+ *    *late* records.
+ * 3. `commit` updates the table, and then writes the spooled page.
+ *
+ * If a new epoch starts before step 3, `begin` truncates the file to 8 KiB and drops the spool.
+ *
+ * `stage` and `commit` validate their chunk and return a function that does the writing, so that the replica can
+ * respond first. The caller must run that function before it uses the store again.
+ *
+ * Invariants:
+ *
+ * - Staging changes neither the table nor a byte below a file's committed size (D5).
+ * - An invalid chunk causes a ChangesetError on every replica, before any file or the table has changed.
+ * - After a commit nothing is staged, each file has the size of its inode, and each inode but the root has a name.
+ */
 import { dirname, join } from 'node:path';
 import { assertInvariant } from '../../core/state/invariants.js';
 import { isAttachmentName } from '../../snapshots/attachments.js';
 import { decodeChunk } from './attached-chunks.js';
 import { Contents } from './contents.js';
 import { expandDelta } from './delta.js';
-import { databaseInode, FIRST_FREE_INODE, InodeTable, ROOT, type Inode } from './inode-table.js';
+import { FIRST_FREE_INODE, InodeTable, ROOT, type Inode } from './inode-table.js';
 import {
   decodeRecords,
   encodeRecords,
@@ -15,6 +41,7 @@ import {
   type NameRecord,
 } from './records.js';
 import { Spool } from './spool.js';
+import { addUnconvertedInodes } from '../legacy/changeset-inodes.js';
 
 /** What a commit has changed. */
 export interface Commit {
@@ -26,11 +53,6 @@ export interface Commit {
   readonly has_settings: boolean;
 }
 
-/**
- * A node's copy of the replicated data. A transaction consists of any number of staged chunks and a final
- * one. Bytes beyond a file's committed size are written on arrival, because nothing reads them yet. All other
- * records are spooled, and take effect with the final chunk (D5).
- */
 export class Store {
   readonly table = new InodeTable();
   readonly contents: Contents;
@@ -78,8 +100,8 @@ export class Store {
   }
 
   /**
-   * Starts an epoch, which drops the open transaction. Before the first commit, the first `databases`
-   * databases of `--keep FILE` become inodes that the transaction can name.
+   * Starts an epoch, which drops the open transaction. `databases` is the number of databases that the first commit
+   * may convert (legacy/changeset-inodes.ts).
    */
   begin(databases: number): void {
     this.#dropStaged();
@@ -87,16 +109,7 @@ export class Store {
     if (this.has_root) return;
     this.contents.sweep();
     this.table.clear();
-    this.bytes = 0;
-    for (let file = 0; file < databases; file++) {
-      const id = databaseInode(file);
-      const content = this.contents.get(id);
-      const size = content?.size ?? 0;
-      // The snapshots of `--keep FILE` have no versions, so until now they differ between replicas.
-      if (content !== undefined) content.version = this.contents.entry;
-      this.table.set(id, { type: 'file', mode: 0o600, size, mtime_ms: 0, target: '' });
-      this.bytes += size;
-    }
+    this.bytes = addUnconvertedInodes(this, databases);
   }
 
   #dropStaged(): void {
@@ -116,7 +129,7 @@ export class Store {
   }
 
   #decode(chunk: string): ChangeRecord[] {
-    // Only a log of format 5 has attachments.
+    // Only a log of format 5 has attachments, so the first one shows that this format is in use.
     this.contents.may_extend_objects ||= isAttachmentName(chunk);
     return decodeChunk(chunk, this.data_dir);
   }
@@ -168,6 +181,7 @@ export class Store {
     };
   }
 
+  /** Gives a file that the commit has changed its final size and version, and updates the total size. */
   #settle(id: number, before: Inode | undefined): void {
     const inode = this.table.get(id);
     this.#fit(id);
@@ -204,7 +218,8 @@ export class Store {
 
   /** Separates the data beyond the committed sizes from the records that must wait for the commit. */
   #split(records: readonly ChangeRecord[]): { early: DataRecord[]; late: ChangeRecord[] } {
-    const [early, late]: [DataRecord[], ChangeRecord[]] = [[], []];
+    const early: DataRecord[] = [];
+    const late: ChangeRecord[] = [];
     for (const encoded of records) {
       const record = encoded.kind === 'delta' ? expandDelta(encoded, this) : encoded;
       const is_reserved = record.kind !== 'settings' && record.id > ROOT && record.id < FIRST_FREE_INODE;
