@@ -1,3 +1,11 @@
+/**
+ * Opens a database like an idle SQLite connection in WAL mode, without the SQLite library, by taking the same locks.
+ * While it is attached, no other connection is the last one, so none deletes the WAL or leaves WAL mode. Reads, writes
+ * and checkpoints continue.
+ *
+ * SQLite trusts a wal-index (the `-shm` file) that another process has open. If `attach` is the first to open it, it
+ * must therefore rebuild it from the WAL before it admits others.
+ */
 import {
   closeSync,
   constants,
@@ -63,7 +71,8 @@ export function attach(path: string): Attached {
     // The header of an encrypted database does not show its journal mode.
     if (mode === undefined && !pathExists(`${path}-wal`)) throw foreign(path);
     shm = openIndex(path, db);
-    if (tryLockRange(shm, OPEN, 'exclusive')) makeIndex(path, shm);
+    const is_first_connection = tryLockRange(shm, OPEN, 'exclusive');
+    if (is_first_connection) makeIndex(path, shm);
     const index = new WalIndex(shm);
     if (!tryLockRange(shm, OPEN, 'shared') || !index.refresh()) {
       throw new KeepError(

@@ -1,3 +1,10 @@
+/**
+ * Checkpoints a database and deletes its WAL, as SQLite's last connection does. While paxosd has a database open, the
+ * program's connections leave that work undone, and the main file alone lacks the latest commits.
+ *
+ * It writes only under the exclusive lock. The WAL is flushed before the main file changes, and deleted only after the
+ * main file is flushed, so an interruption loses no commit.
+ */
 import { closeSync, constants, fdatasyncSync, fstatSync, ftruncateSync, rmSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
 import { writeFullySync } from '../../common/file-io.js';
@@ -9,10 +16,7 @@ import { ALL_OF_DATABASE } from './locks.js';
 import { isAt } from './paths.js';
 import { scanWal } from './wal-index-recovery.js';
 
-/**
- * Checkpoints a database and deletes its WAL, as SQLite's last connection does. Does nothing if a process has it
- * open. After an interruption, the WAL is still valid.
- */
+/** Does nothing if the database is missing, or if a process has it open. */
 export async function checkpointIfClosed(path: string): Promise<void> {
   const db = openToUse(path, constants.O_RDWR);
   if (db === undefined) return;
@@ -35,7 +39,11 @@ export async function checkpointIfLast(path: string, db: number, mayWrite: () =>
   if (wal === undefined) return;
   try {
     const work = checkpoint(path, wal, db);
-    while (mayContinue() && runSlice(work).done !== true) await turn();
+    while (mayContinue()) {
+      const { done } = runSlice(work);
+      if (done === true) break;
+      await turn();
+    }
   } finally {
     closeSync(wal);
   }
@@ -55,7 +63,8 @@ function* copyFrames(wal: number, db: number): Work<boolean> {
   const page = Buffer.alloc(page_size);
   fdatasyncSync(wal);
   yield;
-  for (const [number, frame] of new Map(pages.map((one, i) => [one, i + 1]))) {
+  const latest_frames = new Map(pages.map((one, i) => [one, i + 1]));
+  for (const [number, frame] of latest_frames) {
     readFramePage(wal, frame, page);
     if (number <= size) writeFullySync(db, page, (number - 1) * page_size);
     yield;

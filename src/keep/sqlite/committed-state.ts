@@ -1,3 +1,10 @@
+/**
+ * Reads and compares the committed state of databases. That state is the main file, with each page replaced by its
+ * latest committed frame in the WAL, so it is the same before and after a checkpoint.
+ *
+ * Nothing here takes a lock, changes a file or applies a rollback journal. The caller must keep the files from
+ * changing, or detect that they have.
+ */
 import { constants, fstatSync } from 'node:fs';
 import { readFullySync } from '../../common/file-io.js';
 import { KeepError } from '../common/errors.js';
@@ -5,11 +12,6 @@ import type { Work } from '../common/work.js';
 import { closeBoth, openToUse } from './database-file.js';
 import { FRAME_HEADER_BYTES, frameOffset } from './wal-frames.js';
 import { scanWal, type CommittedFrames } from './wal-index-recovery.js';
-
-/**
- * Reads the committed state of a database without taking locks or changing its files. The state is the main
- * file overlaid with the committed frames of its WAL.
- */
 
 /** Bytes read in one step. A multiple of every page size. */
 const BLOCK_BYTES = 1 << 20;
@@ -19,7 +21,7 @@ export interface DatabaseFiles {
   readonly wal?: string | undefined;
 }
 
-/** The frames that count. */
+/** The committed frames of a WAL, which take precedence over the main file. */
 export type Overlay = Pick<CommittedFrames, 'page_size' | 'size' | 'pages'>;
 
 export function filesAt(path: string): DatabaseFiles {
@@ -86,10 +88,12 @@ export function* haveEqualCommits(path: string, other: DatabaseFiles, is_lenient
 }
 
 function* areEqual(one: DatabaseFiles, other: DatabaseFiles): Work<boolean> {
-  const [a, b] = [committedBlocks(one), committedBlocks(other)];
+  const a = committedBlocks(one);
+  const b = committedBlocks(other);
   try {
     for (;;) {
-      const [x, y] = [yield* nextBlock(a), yield* nextBlock(b)];
+      const x = yield* nextBlock(a);
+      const y = yield* nextBlock(b);
       if (x === undefined || y === undefined) return x === y;
       if (!x.equals(y)) return false;
     }

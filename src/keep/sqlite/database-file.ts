@@ -1,3 +1,9 @@
+/**
+ * Opens and locks the main file of a SQLite database, and reads or switches the journal mode in its header.
+ *
+ * The only write is the switch to WAL mode. It requires the exclusive lock and the absence of a hot journal, so it
+ * never affects a running or interrupted transaction.
+ */
 import { closeSync, constants, fdatasyncSync, fstatSync, openSync } from 'node:fs';
 import { describeError, hasCode } from '../../common/errors.js';
 import { readFullySync, writeFullySync } from '../../common/file-io.js';

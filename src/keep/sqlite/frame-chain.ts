@@ -1,3 +1,10 @@
+/**
+ * Verifies the checksums of a little-endian WAL as SQLite's recovery does, from consecutive pieces of the file.
+ *
+ * The capture reads a WAL without locks, so SQLite may overwrite it meanwhile. Each frame's checksum continues from
+ * the previous one. If the chain is unbroken and ends in the checksum that the wal-index has published, the bytes that
+ * were read are exactly the committed frames. A gap, a wrong salt or a wrong checksum makes `endsIn` false.
+ */
 import { FRAME, FRAME_HEADER_BYTES, frameOffset, WAL_HEADER_BYTES } from './wal-frames.js';
 import type { Sums } from './wal-index.js';
 
@@ -18,7 +25,6 @@ export interface FrameChainOptions {
   readonly onFrame: (page: number, size: number) => void;
 }
 
-/** Verifies the cumulative checksums of a little-endian WAL as SQLite's recovery does, from pieces of the file. */
 export class FrameChain {
   readonly #options: FrameChainOptions;
   readonly start: number;
@@ -32,7 +38,8 @@ export class FrameChain {
   constructor(options: FrameChainOptions) {
     const { page_size, first, last, sums } = options;
     this.#options = options;
-    this.start = this.#offset = first === 0 ? 0 : frameOffset(first + 1, page_size);
+    this.start = first === 0 ? 0 : frameOffset(first + 1, page_size);
+    this.#offset = this.start;
     this.#end = frameOffset(last + 1, page_size);
     [this.#sum1, this.#sum2] = first === 0 ? [0, 0] : sums;
   }
@@ -78,11 +85,13 @@ export class FrameChain {
   }
 
   #sum(words: Int32Array, at: number, length: number): void {
-    let [sum1, sum2] = [this.#sum1, this.#sum2];
+    let sum1 = this.#sum1;
+    let sum2 = this.#sum2;
     for (let i = at >>> 2, end = (at + length) >>> 2; i < end; i += 2) {
       sum1 = (sum1 + (words[i] as number) + sum2) | 0;
       sum2 = (sum2 + (words[i + 1] as number) + sum1) | 0;
     }
-    [this.#sum1, this.#sum2] = [sum1, sum2];
+    this.#sum1 = sum1;
+    this.#sum2 = sum2;
   }
 }

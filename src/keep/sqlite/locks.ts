@@ -1,3 +1,7 @@
+/**
+ * The byte ranges that SQLite locks on Unix. paxosd coordinates with the program's connections by locking the same
+ * ranges, so these numbers must equal SQLite's.
+ */
 import { tryLockRange, unlockRange, type ByteRange } from '../../journal/native-lock.js';
 
 /**

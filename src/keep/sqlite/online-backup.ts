@@ -1,3 +1,25 @@
+/**
+ * Copies a SQLite database to a new, self-contained file while its program is running (`paxosd copy`).
+ *
+ * A plain `cp` misses the commits in the WAL, and can mix pages from before and after a write. This copy takes
+ * SQLite's own locks instead, so that the pages that it reads cannot change. In WAL mode, the normal case, it:
+ *
+ * 1. Takes the shared lock, which fixes the journal mode, and attaches like a connection.
+ * 2. Takes the read lock that keeps checkpoints from writing to the main file, and notes which frames are committed
+ *    (`holdCommits`). The program continues to commit, but only appends frames after those.
+ * 3. Writes the main file, overlaid with the noted frames, to `TARGET.part`, and flushes it.
+ * 4. Awaits the caller's confirmation, and gives the file its final name.
+ *
+ * With a rollback journal, the shared lock alone keeps writers out of the main file, so they cannot commit until the
+ * copy ends. A journal that a crash has left causes an error, because the main file may then be partly written.
+ *
+ * Invariants:
+ *
+ * - The copy has exactly the transactions that were committed at one instant during the call.
+ * - `TARGET` appears only when it is complete, durable and confirmed. An existing file is not replaced.
+ * - Only one backup at a time writes to `TARGET.part`.
+ * - The committed state and the journal mode of the source do not change.
+ */
 import {
   closeSync,
   constants,
@@ -202,7 +224,8 @@ function readPageNumbers(
   page_size: number,
   salts: bigint,
 ): number[] | undefined {
-  const [wal, header] = [openSync(path, 'r'), Buffer.alloc(FRAME_HEADER_BYTES)];
+  const wal = openSync(path, 'r');
+  const header = Buffer.alloc(FRAME_HEADER_BYTES);
   try {
     const pages: number[] = [];
     for (let frame = 1; frame <= frames; frame++) {

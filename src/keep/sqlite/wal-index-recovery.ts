@@ -1,3 +1,11 @@
+/**
+ * Finds the committed frames of a WAL, and builds a wal-index for them as SQLite's first connection would
+ * (walformat.html, "Recovery"). SQLite skips that step if another process has the index open, so paxosd must do it
+ * when it opens the index first.
+ *
+ * The scan ends at the first frame with a wrong salt or checksum. Only the frames up to the last commit before that
+ * count, so a torn or unfinished transaction is never included.
+ */
 import { readFullySync } from '../../common/file-io.js';
 import { FRAME, FRAME_HEADER_BYTES, frameOffset, WAL_HEADER_BYTES } from './wal-frames.js';
 import {
@@ -9,11 +17,6 @@ import {
   type IndexContents,
   type Sums,
 } from './wal-index.js';
-
-/**
- * Builds the wal-index of a database that no process has open, as its first connection would (walformat.html,
- * "Recovery"). SQLite does that only if no other process has the index open.
- */
 
 /** Offsets in the WAL header (fileformat2.html, "WAL File Format"). */
 const HEADER = { magic: 0, version: 4, page_size: 8, salts: 16, sums: 24 } as const;

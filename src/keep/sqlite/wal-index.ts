@@ -1,3 +1,11 @@
+/**
+ * Reads and builds the header of the wal-index (the `-shm` file), in which SQLite's connections publish how many
+ * frames of the WAL are committed and checkpointed.
+ *
+ * The header is read without a lock, while a writer may be changing it. SQLite stores its commit fields twice, and
+ * only a copy with a valid checksum is used. The getters return the state at the last `refresh`, and are meaningful
+ * only if that returned true.
+ */
 import { readFullySync } from '../../common/file-io.js';
 import { KeepError } from '../common/errors.js';
 
@@ -41,7 +49,6 @@ const ATTEMPTED = 128;
 /** A writer updates both copies within a microsecond. If it is preempted, one of them is still valid. */
 const MAX_READS = 10_000;
 
-/** Reads the wal-index header, through which SQLite connections publish their commits. */
 export class WalIndex {
   readonly #fd: number;
   readonly #bytes = Buffer.alloc(INDEX_HEADER_BYTES);
