@@ -1,3 +1,8 @@
+/**
+ * Counters and latencies of the managed program, for status output and metrics. The time that output waits in the
+ * output gate is recorded twice: since the node started, and in two rotating windows for the recent quantiles.
+ * `problem` is the last logged reason why the program is not running, and each start clears it.
+ */
 import { Durations } from '../common/durations.js';
 import type { Log } from '../common/logging.js';
 import type { HeldBack, ProgramReport } from '../cluster/members/program-status.js';
@@ -13,7 +18,6 @@ const P99 = 0.99;
 /** The log codes that explain why the program is not running. */
 const PROBLEMS = new Set(['keep-waits', 'keep-sends', 'keep-ended', 'keep-failed', 'keep-lost']);
 
-/** Counters and latencies of the managed program, for status output. */
 export class Stats {
   /** Writes to the node's log, and updates `problem`. */
   readonly log: Log;
@@ -55,7 +59,8 @@ export class Stats {
     this.#rotate();
     const recent = new Durations();
     for (const window of this.#windows) recent.add(window);
-    const [p50_ms, p99_ms] = [recent.quantile_ms(P50), recent.quantile_ms(P99)];
+    const p50_ms = recent.quantile_ms(P50);
+    const p99_ms = recent.quantile_ms(P99);
     return p50_ms === null || p99_ms === null ? null : { p50_ms: rounded(p50_ms), p99_ms: rounded(p99_ms) };
   }
 

@@ -1,4 +1,9 @@
 /**
+ * The errors of replication that callers must distinguish. They decide on the class and on `code`, never on the
+ * message, which is written for the operator.
+ */
+
+/**
  * The reason why a database cannot be read or backed up.
  *
  * - `missing`: the file does not exist.

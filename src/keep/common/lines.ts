@@ -1,3 +1,8 @@
+/**
+ * Reads and writes files of lines in pieces, so that memory use does not grow with the file. Only ENOENT means that
+ * a file has no lines, and any other error is thrown. A last line without a line break is incomplete, and is
+ * omitted.
+ */
 import { closeSync, openSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import { readFullySync } from '../../common/file-io.js';
@@ -17,7 +22,9 @@ export function* linesOf(path: string): Generator<string> {
   try {
     const piece = Buffer.allocUnsafe(PIECE_BYTES);
     let rest = '';
-    for (let length; (length = readFullySync(file, piece, null)) > 0;) {
+    for (;;) {
+      const length = readFullySync(file, piece, null);
+      if (length === 0) break;
       const lines = (rest + piece.toString('latin1', 0, length)).split('\n');
       rest = lines.pop() ?? '';
       yield* lines;

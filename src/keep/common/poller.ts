@@ -1,3 +1,9 @@
+/**
+ * Polls frequently while something is happening and rarely otherwise, so that an idle node uses little CPU. A
+ * started poller has exactly one timer. The next one is set before `poll` runs, so `poll` may call `stop`, and
+ * `wake` never restarts a stopped poller.
+ */
+
 /** After this long without activity, polling slows down. */
 const QUIET_MS = 1_000;
 
@@ -10,7 +16,6 @@ export interface PollerOptions {
   readonly after: (ms: number, callback: () => void) => () => void;
 }
 
-/** Polls frequently while something is happening and rarely otherwise, so that an idle node uses little CPU. */
 export class Poller {
   readonly #options: PollerOptions;
   /** Undefined while stopped. */

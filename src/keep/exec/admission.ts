@@ -1,12 +1,15 @@
+/**
+ * Decides whether a command of `paxosd exec` may use the program's files now. Only the primary's writes are
+ * replicated, so a command starts only there, once the files are in place, and neither during a switchover nor
+ * alongside the pre-start command. The program itself need not work, because the command may be the migration that
+ * it lacks.
+ */
 import { formatAddress } from '../../core/types/address.js';
 import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
 import type { Admission } from './session.js';
 import type { ProgramState } from '../primary/state.js';
 
-/**
- * Decides whether a command may use the working files now. The program itself need not work, because the
- * command may be the migration that it lacks.
- */
+/** The result can be outdated after the next `await`. */
 export function admission(
   { primary }: Pick<ProgramState, 'primary'>,
   peers: Pick<ReplicationPeers, 'members' | 'self'> | undefined,
@@ -23,6 +26,6 @@ export function admission(
   }
   if (primary.target !== undefined) return wait('a switchover is in progress');
   if (is_pre_start) return wait('the pre-start command is running');
-  const has_files = ['running', 'restarting', 'resting'].includes(primary.stage);
-  return has_files ? { type: 'ready' } : wait('this node is still becoming the primary');
+  const are_files_ready = ['running', 'restarting', 'resting'].includes(primary.stage);
+  return are_files_ready ? { type: 'ready' } : wait('this node is still becoming the primary');
 }

@@ -1,11 +1,11 @@
+/**
+ * The protocol between `paxosd exec` and the node on the same machine: JSON lines on a Unix socket, with data in
+ * base64. Each connection runs one command. Normally the client sends `run`, and receives `started`, the output and
+ * `exit`. Only `exit` confirms that all writes of the command are replicated.
+ */
 import { closeSync, constants, openSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
-
-/**
- * The protocol between `paxosd exec` and the node on the same machine: JSON lines on a Unix socket, with
- * data in base64. Each connection runs one command.
- */
 
 export type ExecRequest =
   | { readonly type: 'run'; readonly words: readonly string[] }

@@ -1,3 +1,8 @@
+/**
+ * Accepts `paxosd exec` on a Unix socket in the data directory, with one `ExecSession` for each connection. This is
+ * the only way in which a command reaches a running node: none is ever taken from the log or the network. The mode
+ * of the socket's directory is the only access control, so it is set before the socket is created.
+ */
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
@@ -9,10 +14,6 @@ const MAX_COMMANDS = 16;
 
 const OWNER_ONLY = 0o700;
 
-/**
- * Accepts `paxosd exec` on a Unix socket in the data directory. This is the only way in which a command
- * reaches a running node: none is ever taken from the log or the network.
- */
 export class ExecServer {
   readonly #host: ExecHost;
   readonly #sessions = new Map<Socket, ExecSession>();
@@ -42,10 +43,8 @@ export class ExecServer {
   #accept(socket: Socket): void {
     if (this.#sessions.size >= MAX_COMMANDS) {
       const text = `${MAX_COMMANDS} commands are already running on this node. Wait for one to finish`;
-      send(
-        socket.on('error', () => undefined),
-        { type: 'refused', text },
-      );
+      socket.on('error', () => undefined);
+      send(socket, { type: 'refused', text });
       socket.resume().end();
       return;
     }

@@ -1,3 +1,11 @@
+/**
+ * Runs the command of one `paxosd exec`: waits for its admission, starts it, and relays its standard streams. The
+ * node itself starts the command, so that it can pause and kill it together with the program.
+ *
+ * The command's output and exit code pass through the output gate like a response of the program, so they reveal no
+ * write that a failover could undo. If the epoch ends first, the command is killed and the client receives
+ * `aborted`. If the client disconnects, the command is terminated.
+ */
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
 import type { Readable } from 'node:stream';
@@ -40,10 +48,6 @@ export interface ExecHost {
   readonly log: Log;
 }
 
-/**
- * Runs the command of one `paxosd exec`. Its output and its exit code pass through the output gate like a
- * response of the program, so they reveal no write that a failover could undo.
- */
 export class ExecSession {
   readonly #socket: Socket;
   readonly #host: ExecHost;
@@ -115,13 +119,10 @@ export class ExecSession {
     }
     const pipes = await AppPipes.open(log, { take: (stream, type) => this.#forward(stream, type) });
     const until_ms = performance.now() + ADMISSION_TIMEOUT_MS;
-    let admitted: Admission;
-    while (
-      (admitted = admission()).type === 'wait' &&
-      performance.now() < until_ms &&
-      this.#socket.writable
-    ) {
+    let admitted = admission();
+    while (admitted.type === 'wait' && performance.now() < until_ms && this.#socket.writable) {
       await pause(ADMISSION_POLL_MS);
+      admitted = admission();
     }
     if (admitted.type !== 'ready' || !this.#socket.writable) {
       pipes.drop();
@@ -131,12 +132,13 @@ export class ExecSession {
     }
     const endCommand = this.#host.beginCommand();
     // No `await` separates the admission from the start, so the epoch cannot end between them.
-    const command = (this.#command = program.startCommand({
+    const command = program.startCommand({
       file: found[0] ?? name,
       args,
       pipes,
       has_input: true,
-    }));
+    });
+    this.#command = command;
     this.#pipes = pipes;
     // The arguments are not logged, because they may contain a password.
     this.#name = `the command ${printable(name)}`;

@@ -1,3 +1,8 @@
+/**
+ * Tracks the progress of a long copy for the status: an adoption (the first replication of existing files) or a
+ * checkout (from the store to the directory). The progress of any other large change is logged, at most every
+ * `PROGRESS_MS`. The monitor only observes the reports of the replica process.
+ */
 import type { Log } from '../../common/logging.js';
 import { TimeEstimate } from '../../common/time-estimate.js';
 import type { CopyProgress } from '../../cluster/members/program-status.js';
@@ -8,7 +13,6 @@ const PROGRESS_MS = 5_000;
 /** Less is copied too quickly to report its progress. */
 const MIN_REPORTED_BYTES = 16 * MIB;
 
-/** Tracks the progress of an adoption or a checkout, and logs that of a large cut. */
 export class CopyMonitor {
   readonly #name: string;
   readonly #log: Log;

@@ -1,3 +1,8 @@
+/**
+ * Monitors the free space for one replicated database or directory, so that the program can move to another node
+ * before its writes fail. A volume needs more space to recover than to become full, so that the node's eligibility
+ * does not flap. A failed measurement leaves the state unchanged.
+ */
 import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { describeError } from '../../common/errors.js';
@@ -27,7 +32,6 @@ async function volumeBytes(file: string): Promise<number> {
   return blocks * bsize;
 }
 
-/** Monitors the free space for one database. */
 export class DiskSpace {
   readonly #file: string;
   readonly #log: Log;

@@ -1,3 +1,11 @@
+/**
+ * Observes whether one run of the program accepts connections and passes its health check. It polls the program's
+ * local ports, quickly during the start and then every second. A port counts only if its listener belongs to the
+ * program, because the writes of another process would not be replicated.
+ *
+ * This class only reports. Its callers admit clients while `is_listening`, end the run on `takeFailure`, and treat
+ * the start as failed when `is_overdue`. A pause that this node imposes is not held against the program.
+ */
 import type { Log } from '../../common/logging.js';
 import type { ProgramCondition } from '../../cluster/members/program-status.js';
 import { describeProcesses, isStopped, processesWithOpen } from '../../process/processes.js';
@@ -17,6 +25,9 @@ const WARN_MS = 10_000;
 /** A daemon's exit cannot be observed, so it counts as exited once it has not listened for this long. */
 const DAEMON_GONE_MS = 3_000;
 
+/** The program counts as stopped by a signal after this many consecutive checks, so a brief stop is ignored. */
+const STOPPED_CHECKS = 2;
+
 export interface ProgramHealthOptions {
   readonly program: Program;
   readonly run: string;
@@ -31,10 +42,10 @@ interface Port {
   readonly owner: PortOwner;
   /** The address at which the program was seen to accept a connection. */
   host: LoopbackHost | undefined;
+  /** Whether a process outside the program listens on the port. */
   is_foreign: boolean;
 }
 
-/** Observes whether one run of the program accepts connections and passes its health check. */
 export class ProgramHealth {
   readonly #options: ProgramHealthOptions;
   readonly #ports: readonly Port[];
@@ -42,6 +53,7 @@ export class ProgramHealth {
   #stopped_checks = 0;
   /** When the program last started, listened or wrote to its database. */
   #progress_ms = performance.now();
+  /** When there was last no problem to report. A warning follows `WARN_MS` later. */
   #complete_ms = performance.now();
   #logged: string | undefined;
   /** Begins when the program first listens. */
@@ -68,7 +80,7 @@ export class ProgramHealth {
     const passes =
       this.#options.program.supervision.health === undefined ||
       (check?.has_passed === true && !check.has_failed);
-    return passes && this.#stopped_checks < 2 && this.#host !== undefined;
+    return passes && this.#stopped_checks < STOPPED_CHECKS && this.#host !== undefined;
   }
 
   get #host(): LoopbackHost | undefined {
@@ -115,7 +127,9 @@ export class ProgramHealth {
     if (check?.has_failed === true || check?.has_passed === false) {
       return `the health check ${check.error === undefined ? 'has not passed yet' : `fails: ${check.error}`}`;
     }
-    if (this.#stopped_checks >= 2) return `${run} was stopped by a signal. Send it SIGCONT, or kill it`;
+    if (this.#stopped_checks >= STOPPED_CHECKS) {
+      return `${run} was stopped by a signal. Send it SIGCONT, or kill it`;
+    }
     const { port, is_foreign } = this.#ports.find(({ host }) => host === undefined) ?? {};
     if (port === undefined) return undefined;
     return is_foreign === true
@@ -131,9 +145,13 @@ export class ProgramHealth {
     return this.#ports[front]?.host;
   }
 
-  /** R7: whether the listener behind a front still belongs to the program. */
+  /**
+   * Whether the listener behind a front still belongs to the program. If the program has exited, another process may
+   * have taken its port, and must get no clients (R7).
+   */
   ownsPort(front: number): boolean {
-    const [{ pid }, port] = [this.#options.program, this.#ports[front]];
+    const { pid } = this.#options.program;
+    const port = this.#ports[front];
     return pid !== undefined && port?.host !== undefined && port.owner.isProgram(port.host) === true;
   }
 
@@ -176,13 +194,14 @@ export class ProgramHealth {
 
   async #check(pid: number): Promise<void> {
     const { program, log, onChange } = this.#options;
-    this.#stopped_checks =
-      isStopped(this.listener ?? pid) && !program.is_frozen ? this.#stopped_checks + 1 : 0;
+    const is_stopped_externally = isStopped(this.listener ?? pid) && !program.is_frozen;
+    this.#stopped_checks = is_stopped_externally ? this.#stopped_checks + 1 : 0;
     for (const port of this.#ports) {
       if (port.host !== undefined && port.owner.isProgram(port.host) === false) port.host = undefined;
       if (port.host === undefined) await probe(port);
     }
-    const [host, settings] = [this.#host, program.supervision.health];
+    const host = this.#host;
+    const settings = program.supervision.health;
     if (host !== undefined && settings !== undefined && !this.#hasEnded()) {
       this.#user_check ??= new HealthCheck({ settings, program, host, log, onChange });
     }

@@ -1,6 +1,9 @@
 /**
- * The syntax of `--keep-ignore`. A backslash makes the next character literal. It is removed before the
- * pattern is logged, because `IgnoreRules` has no special characters other than `*`, `?` and `/`.
+ * The syntax of `--keep-ignore`. A pattern in an unsupported syntax, such as negation or `{a,b}`, would silently
+ * match other files than the user meant, so it is rejected with a remedy.
+ *
+ * A backslash makes the next character literal. It is removed before the pattern enters the replicated log, because
+ * `IgnoreRules` has no special characters other than `*`, `?` and `/`.
  */
 
 interface Mistake {
@@ -56,13 +59,13 @@ const MISTAKES: readonly Mistake[] = [
 
 /**
  * Returns why one of `values` was evidently not meant as paxosd would read it, or undefined. Unless
- * `is_directory` is certain, the values may still turn out to be paths.
+ * `--keep` is known to name a directory (`are_patterns`), the values may still turn out to be paths.
  */
-export function whyInvalidPatterns(values: readonly string[], is_directory: boolean): string | undefined {
+export function whyInvalidPatterns(values: readonly string[], are_patterns: boolean): string | undefined {
   for (const value of values) {
     const bare = value.replace(ESCAPED, '_');
     const mistake = MISTAKES.find(
-      ({ syntax, may_be_path }) => (is_directory || may_be_path !== true) && syntax.test(bare),
+      ({ syntax, may_be_path }) => (are_patterns || may_be_path !== true) && syntax.test(bare),
     );
     if (mistake !== undefined) {
       return `--keep-ignore: "${value.replace(/\p{Cc}/gu, (one) => JSON.stringify(one).slice(1, -1))}" ${mistake.text}`;

@@ -1,3 +1,8 @@
+/**
+ * Classifies and validates the `--keep` arguments. There is at most one directory, and if there is one, every named
+ * database is inside it. Changes are found with inotify, so the directory must be on a local file system and contain
+ * no mount point that is not ignored. Nothing here changes a file.
+ */
 import { statfsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { isAccessible } from '../../common/path-errors.js';

@@ -1,3 +1,9 @@
+/**
+ * Helpers that find the files which the program writes outside the replicated paths, mostly through `/proc`. They
+ * serve heuristics such as `UnreplicatedFiles` and `StrayDatabases`. Processes and descriptors can vanish at any
+ * time, so an inaccessible file is treated like a missing one. Never use them to decide that a replicated file is
+ * absent.
+ */
 import { statSync, type Stats } from 'node:fs';
 import { lstat, readdir, readlink } from 'node:fs/promises';
 import { homedir } from 'node:os';
@@ -30,9 +36,10 @@ export async function filesOpenForWriting(pids: readonly number[], kind: FileKin
   let count = 0;
   for (const pid of pids) {
     for (const name of await readdir(`/proc/${pid}/fd`).catch((): string[] => [])) {
-      if (++count > MAX_DESCRIPTORS) return files;
-      const file =
-        Number(name) >= FIRST_OWN_DESCRIPTOR && (await writtenFile(`/proc/${pid}/fd/${name}`, kind));
+      count++;
+      if (count > MAX_DESCRIPTORS) return files;
+      if (Number(name) < FIRST_OWN_DESCRIPTOR) continue;
+      const file = await writtenFile(`/proc/${pid}/fd/${name}`, kind);
       if (file) files.add(file);
     }
   }

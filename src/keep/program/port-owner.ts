@@ -1,3 +1,11 @@
+/**
+ * Checks whether the program, or a process that it started, listens on a local port. Any other listener, such as a
+ * copy of the program that was started by hand, could acknowledge writes that are not replicated, so the proxy must
+ * not connect clients to it (R7 in docs/design/replication.md).
+ *
+ * The listening sockets come from `/proc/net/tcp` and `tcp6`, and are matched with the descriptors of the program's
+ * processes. Several sockets can share a port, and the program must have all of them.
+ */
 import { linesOf } from '../common/lines.js';
 import { isTagged } from '../../process/process-tags.js';
 import { openFilesOf, processesWithOpen } from '../../process/processes.js';
@@ -32,7 +40,6 @@ const SOCKET = { local: 1, state: 3, inode: 9 } as const;
 /** Results are cached for this long. While one process listens on a port, no other can. */
 const CACHE_MS = 500;
 
-/** Checks whether the program, or a process that it started, listens on a local port (R7). */
 export class PortOwner {
   readonly #port: number;
   readonly #cache_ms: number;
@@ -87,7 +94,8 @@ function ownerOf(sockets: readonly string[], pids: readonly number[]): number | 
     for (const file of files ?? []) if (left.delete(file)) owner ??= pid;
     if (left.size === 0) return owner;
   }
-  // A process that has switched users hides its descriptors. The port was free when the program started.
+  // A process that has switched users hides its descriptors. The port was free when the program started, so such
+  // a process of the program is assumed to be the listener.
   return hidden;
 }
 

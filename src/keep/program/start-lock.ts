@@ -1,3 +1,10 @@
+/**
+ * Obtains exclusive use of the program's files and ports on this machine before a start. A process from an earlier
+ * run, which can outlive a crash of its node, could otherwise still write the files or receive clients.
+ *
+ * `becomesFree` succeeds only when this node holds the file lock, no leftover process remains, and the ports have no
+ * listener. The lock then passes to the program (`take`), or is released (`leave`).
+ */
 import { closeSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isListening } from '../proxy/dial.js';
@@ -26,7 +33,6 @@ export interface StartLockOptions {
   readonly ports: readonly number[];
 }
 
-/** Obtains exclusive use of the program's files and ports on this machine. */
 export class StartLock {
   readonly #options: StartLockOptions;
   #lock: number | undefined;
@@ -46,7 +52,10 @@ export class StartLock {
     while (isWanted()) {
       this.#lock ??= files().lock();
       const has_lock = this.#lock !== undefined;
-      is_clear ||= program.clear(has_lock) && has_lock;
+      if (!is_clear) {
+        const has_no_leftovers = program.clear(has_lock);
+        is_clear = has_no_leftovers && has_lock;
+      }
       const taken = await firstTaken(ports);
       if (is_clear && taken === undefined) return isWanted();
       await pause(FREE_MS);

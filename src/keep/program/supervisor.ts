@@ -1,3 +1,30 @@
+/**
+ * Runs the managed program, and the commands that work on its data: the pre-start command, the health check and
+ * those of `paxosd exec`.
+ *
+ * Replication must control every process that can write the program's files. The capture sometimes needs all writers
+ * paused to read a consistent state. A primary that cannot confirm its epoch pauses them too, because another node
+ * may already run the program. When the epoch ends, no writer may remain. `Program` executes these decisions, and
+ * never restarts a process by itself.
+ *
+ * A normal run, for example with `--pre-start ./migrate --run ./server`, has these stages:
+ *
+ * - Pre-start: `start` runs ./migrate and waits for its exit.
+ * - Running: ./server runs. `startCommand` can add commands, which outlast a restart within the epoch.
+ * - Ending: `stop` sends SIGTERM, and SIGKILL after a timeout. `kill` and `endEpoch` do not wait.
+ * - Ended: `onEnded` receives the reason, and `start` may be called again.
+ *
+ * In any stage the processes can be paused (`freeze`), for several reasons at once.
+ *
+ * Invariants:
+ *
+ * - Each `start` calls `onEnded` exactly once, even if no process could be started.
+ * - The program starts only if the pre-start command has exited with 0, and no stop was requested since `start`.
+ * - A pause covers all processes, including those started during it, and lasts until its last reason is removed. The
+ *   exception is `stop`, which resumes the program so that it can handle SIGTERM.
+ * - `endEpoch` kills the program and all commands.
+ * - Leftover processes are killed only while this node holds the start lock (`start-lock.ts`).
+ */
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { checkCommand, inheritedEnvironment, type CommandOptions } from '../../process/app-command.js';
@@ -34,10 +61,6 @@ export function commandOptions(command: string, flag: string): CommandOptions {
   return { command, flag, ownCommands: {}, env: process.env };
 }
 
-/**
- * Runs the managed program, and the commands that work on its data: the pre-start command, the health check
- * and those of `paxosd exec`. All of them are paused together, and killed at the end of an epoch.
- */
 export class Program {
   readonly #run: CommandOptions;
   readonly #pre_start: CommandOptions | undefined;
@@ -147,7 +170,8 @@ export class Program {
   async #startOne(command: CommandOptions, inherited: number): Promise<SupervisedProcess | string> {
     const [checked, pipes] = await Promise.all([checkCommand(command), AppPipes.open(this.#log)]);
     if (checked.ok && !this.#is_ending) {
-      return (this.#current = this.#launch({ ...checked, pipes, inherited }));
+      this.#current = this.#launch({ ...checked, pipes, inherited });
+      return this.#current;
     }
     pipes.drop();
     return checked.ok ? 'was stopped before it started' : checked.text;
@@ -220,6 +244,7 @@ export class Program {
     if (!this.is_frozen) for (const one of this.#all) one.resume();
   }
 
+  /** A program that is stopping while the epoch is unconfirmed cannot finish its work, so it is killed early. */
   #abortIfStuck(): void {
     clearTimeout(this.#abortTimer);
     const current = this.#current;
@@ -263,7 +288,9 @@ export class Program {
       const tagged = taggedFor(this.#database);
       const live = new Set([...this.#commands].flatMap((one) => (one.is_killed ? [] : one.pids())));
       const roots = tagged.filter((pid) => !live.has(pid));
-      return roots.length === 0 || !new ProcessTree({ roots }).kill();
+      if (roots.length === 0) return true;
+      const has_killed = new ProcessTree({ roots }).kill();
+      return !has_killed;
     } catch {
       // The node has no free descriptor to read /proc.
       return false;

@@ -1,3 +1,11 @@
+/**
+ * Warns about data of the running program that is not replicated: other files below the databases' directories and
+ * open databases elsewhere, or files outside the directory of `--keep DIR`. A file counts only if it was written
+ * since the program started.
+ *
+ * The search is advisory, and never withholds a response or changes a file. One scan runs at a time, its size is
+ * bounded, and a slow scan postpones the next. A warning that is still listed is not logged again.
+ */
 import { type Dirent } from 'node:fs';
 import { lstat, readdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -58,10 +66,6 @@ interface Database {
   readonly name: string;
 }
 
-/**
- * Warns about data of the running program that is not replicated: other files below the databases'
- * directories and open databases elsewhere, or files outside the directory of `--keep DIR`.
- */
 export class UnreplicatedFiles {
   readonly #options: UnreplicatedFilesOptions;
   #databases: readonly Database[] = [];
@@ -149,7 +153,10 @@ export class UnreplicatedFiles {
 
   #warnFile(subject: string, path: string, name: string): void {
     if (this.#warnings.has(subject) || this.#outputs.has(path)) return;
-    if (isRedirectedOutput(path)) return void this.#outputs.add(path);
+    if (isRedirectedOutput(path)) {
+      this.#outputs.add(path);
+      return;
+    }
     const remedy = this.#directory ? `. Move it into ${this.#directory}, or add it to --keep-ignore` : '';
     this.#warn(subject, `${name} is not replicated: after a failover it is missing or outdated${remedy}`);
   }
@@ -198,15 +205,20 @@ export class UnreplicatedFiles {
           this.#warn('more', 'further files may be unreplicated; only the first ones are listed');
           return;
         }
-        if (++count > MAX_ENTRIES) {
+        count++;
+        if (count > MAX_ENTRIES) {
           this.#warn(
             root,
             `${named} has more than ${MAX_ENTRIES} files, so the list of unreplicated files may be incomplete`,
           );
           return;
         }
-        if (entry.isDirectory()) directories.push(path);
-        else if (((await lstat(path).catch(() => undefined))?.mtimeMs ?? 0) > this.#started_ms) {
+        if (entry.isDirectory()) {
+          directories.push(path);
+          continue;
+        }
+        const stats = await lstat(path).catch(() => undefined);
+        if ((stats?.mtimeMs ?? 0) > this.#started_ms) {
           this.#warnFile(subject, path, join(named, relative(root, path)));
         }
       }

@@ -1,3 +1,11 @@
+/**
+ * Detects a full or broken volume on the primary and on replicas, by creating, flushing and deleting a small file.
+ * While there is a `problem`, the program runs on another node if one is eligible. The problem clears by itself when
+ * the checks pass again.
+ *
+ * A stalled volume blocks system calls indefinitely, and the node must still vote. All calls are therefore
+ * asynchronous and made one at a time, so stalled volumes occupy only one thread of libuv's pool.
+ */
 import { constants } from 'node:fs';
 import { open, rm, statfs, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -63,10 +71,6 @@ async function createUnnamed(directory: string): Promise<FileHandle> {
   return file;
 }
 
-/**
- * Detects a full or broken volume on the primary and on replicas, by creating, flushing and deleting a small
- * file. All calls are asynchronous and made one at a time, so stalled volumes occupy one thread of libuv's pool.
- */
 export class VolumeMonitor {
   readonly #options: VolumeMonitorOptions;
   readonly #spaces = new Map<string, DiskSpace>();
@@ -99,7 +103,8 @@ export class VolumeMonitor {
   /** Called every second. Resolves when the checks that this call has started are complete. */
   async poll(): Promise<void> {
     if (this.#pending === undefined) return this.#checkAll().finally(() => (this.#pending = undefined));
-    if (++this.#pending.polls !== DEADLINE_POLLS) return;
+    this.#pending.polls++;
+    if (this.#pending.polls !== DEADLINE_POLLS) return;
     const { name } = this.#pending;
     const text = `the volume of ${name} has not completed a write within ${DEADLINE_POLLS} s: it is frozen, stalled or overloaded. ${CHECK_DEVICE}`;
     this.#report({ name, text });
@@ -115,7 +120,12 @@ export class VolumeMonitor {
       full ??= space.problem;
     }
     this.#full = full;
-    if (full !== undefined || (this.#broken === undefined && --this.#polls_to_probe > 0)) return;
+    if (full !== undefined) return;
+    // A broken volume is probed at every poll, so that its recovery is noticed at once.
+    if (this.#broken === undefined) {
+      this.#polls_to_probe--;
+      if (this.#polls_to_probe > 0) return;
+    }
     this.#polls_to_probe = POLLS_PER_PROBE;
     const flushed = new Set<number>();
     for (const { name, directory } of volumes) {
@@ -169,7 +179,8 @@ export class VolumeMonitor {
   }
 
   #report(broken: { readonly name: string; readonly text: string } | undefined): void {
-    const [{ log }, before] = [this.#options, this.#broken];
+    const { log } = this.#options;
+    const before = this.#broken;
     this.#broken = broken;
     if (broken?.text === before?.text) return;
     if (broken === undefined) {

@@ -1,3 +1,9 @@
+/**
+ * Reuses the memory for large reads from the program, so that a long response does not allocate for each read. A
+ * chunk is the filled part of a block. The block returns to the pool at most once, and only after the chunk's last
+ * write has completed. Otherwise a later read could overwrite one client's response with another's.
+ */
+
 /** The size of one read from the program, and of those within a long response. */
 export const BLOCK_BYTES = 64 * 1024;
 export const MAX_BLOCK_BYTES = 4 * BLOCK_BYTES;

@@ -1,3 +1,12 @@
+/**
+ * One side of a proxied connection: a TCP socket (`SocketChannel`) or a stream in a tunnel (`TunnelStream`).
+ *
+ * A program may reject an upload with a response and then reset the connection. A Node.js stream discards its
+ * buffered input when it fails, and would lose that response. A channel queues data, the end and a reset, and
+ * delivers them strictly in the order of their arrival. It is broken as soon as a reset has arrived. It is closed
+ * once a reset was delivered or sent, or both directions have ended, and then accepts no more input or output.
+ */
+
 export interface ChannelListener {
   readonly onData: (chunk: Buffer) => void;
   /** The remote side has half-closed. It may still be reading. */
@@ -10,10 +19,6 @@ export interface ChannelListener {
 
 export type ChannelInput = Buffer | 'end' | 'reset';
 
-/**
- * One side of a proxied connection. A Node.js stream discards its buffered input when it fails. A channel
- * delivers a reset in order, after the data that preceded it, so an early response is not lost.
- */
 export abstract class Channel {
   #listener: ChannelListener | undefined;
   #queue: ChannelInput[] = [];
@@ -90,7 +95,8 @@ export abstract class Channel {
     if (this.#is_closed || this.#is_broken) return;
     this.#queue.push(input);
     if (input === 'reset') {
-      // A client that reads only after it has finished writing would otherwise wait forever.
+      // Writes are discarded from now on, so a blocked writer is released. A client that reads only after it has
+      // finished writing would otherwise wait forever.
       this.#is_broken = true;
       this.drained();
     }
@@ -105,7 +111,10 @@ export abstract class Channel {
     const listener = this.#listener;
     if (listener === undefined || this.#is_delivering) return;
     this.#is_delivering = true;
-    for (let input; (input = this.#queue[0]) !== undefined;) {
+    for (;;) {
+      const input = this.#queue[0];
+      if (input === undefined) break;
+      // A pause delays only data. An end or a reset is delivered as soon as no data precedes it.
       if (this.#is_paused && typeof input !== 'string') break;
       this.#queue.shift();
       if (input === 'end') {

@@ -1,4 +1,9 @@
-/** Counts the HTTP requests in progress on one path to the program, so that a switchover can wait for them. */
+/**
+ * Counts the HTTP requests in progress on one path to the program, the local one or a tunnel, so that a switchover
+ * can wait for them. Each request is subtracted only once. `enter` does not refuse a request: callers check
+ * `is_active` before they start one.
+ */
+
 export class Drain {
   /** While this is set, new requests must wait. */
   #is_active = false;
@@ -31,7 +36,8 @@ export class Drain {
     return () => {
       if (has_ended) return;
       has_ended = true;
-      if (--this.#requests === 0 && this.#is_active) this.onDone();
+      this.#requests--;
+      if (this.#requests === 0 && this.#is_active) this.onDone();
     };
   }
 }

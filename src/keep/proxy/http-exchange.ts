@@ -1,3 +1,31 @@
+/**
+ * Forwards one HTTP request and its response, and retries the request if that is safe.
+ *
+ * When the connection to the program is lost, as in a failover, the proxy cannot know whether the program has
+ * executed the request. It hides the failure where HTTP allows a repetition, and otherwise reports the uncertainty.
+ *
+ * Normally there is one attempt: `start` obtains a connection to the program (the upstream), `#send` writes the
+ * request, and the upstream calls `onHead`, `onBody` and `onComplete`. If the primary crashes before it responds, a
+ * GET waits for the next primary and is sent again, while a POST receives status 502.
+ *
+ * The reaction to a failure depends on how far the exchange has come:
+ *
+ * - The request was never sent: status 503, or 400 for an invalid head, with `Paxosd-Outcome: not-executed`.
+ * - It was sent, and the client has no part of the final response: a retry if possible, and otherwise status 502
+ *   with `Paxosd-Outcome: unknown`. An invalid response is not retried.
+ * - The client has part of the response: its connection is ended. To make this rare, a small response of known
+ *   length to a retryable request is retained until it is complete.
+ *
+ * Invariants:
+ *
+ * - A request is repeated only if its method is idempotent and all of its body so far is in `#retained`.
+ * - `not-executed` is reported only if no attempt has sent the request.
+ * - A truncated response never looks complete: without a length or chunks, the client's connection is reset.
+ * - At most one attempt is in progress. It counts in the upstream's `Drain`, so a switchover waits for it, until it
+ *   ends or turns into an event stream or an upgrade.
+ *
+ * The response has already passed the primary's output gate, so nothing here waits for replication.
+ */
 import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import type { Log } from '../../common/logging.js';
@@ -60,7 +88,6 @@ export interface ExchangeContext {
   readonly upgrade: (upstream: ChannelStream, head: Buffer) => void;
 }
 
-/** Forwards one HTTP request and its response, and retries it if that is safe. */
 export class HttpExchange implements UpstreamListener {
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
@@ -72,7 +99,9 @@ export class HttpExchange implements UpstreamListener {
   /** The epochs in which the request was sent, and the number of new connections that it has used. */
   readonly #epochs: number[] = [];
   #attempts = 0;
+  /** Whether the client has received "100 Continue", which a retry must not repeat. */
   #has_continued = false;
+  /** Whether the request counts in `requests_active`, for which a stopping node waits. */
   #is_active = true;
   #is_closed = false;
 
@@ -121,7 +150,9 @@ export class HttpExchange implements UpstreamListener {
     const onConnected = (upstream: HttpUpstream | undefined): void => {
       if (upstream === undefined) return this.#fail(epochs.length === 0 ? 'unavailable' : 'lost');
       const failovers = new Set([...epochs, upstream.epoch]).size - 1;
-      if (this.#is_closed || this.#attempts++ >= MAX_ATTEMPTS + Math.min(MAX_FAILOVERS, failovers)) {
+      const max_attempts = MAX_ATTEMPTS + Math.min(MAX_FAILOVERS, failovers);
+      if (!this.#is_closed) this.#attempts++;
+      if (this.#is_closed || this.#attempts > max_attempts) {
         upstream.close();
         return this.#fail('lost');
       }
@@ -151,7 +182,8 @@ export class HttpExchange implements UpstreamListener {
     const write = (chunk: Buffer): void => {
       if (chunk.length === 0) return;
       const size = is_chunked ? Buffer.from(`${chunk.length.toString(16)}\r\n`) : undefined;
-      if (!channel.write(size === undefined ? chunk : Buffer.concat([size, chunk, CRLF]))) request.pause();
+      const framed = size === undefined ? chunk : Buffer.concat([size, chunk, CRLF]);
+      if (!channel.write(framed)) request.pause();
       left_bytes -= chunk.length;
       if (left_bytes === 0) onEnd();
     };
@@ -177,7 +209,9 @@ export class HttpExchange implements UpstreamListener {
     const upstream = this.#upstream;
     this.#stopBody?.();
     this.#leaveDrain?.();
-    this.#upstream = this.#stopBody = this.#leaveDrain = undefined;
+    this.#upstream = undefined;
+    this.#stopBody = undefined;
+    this.#leaveDrain = undefined;
     return upstream;
   }
 
@@ -242,9 +276,12 @@ export class HttpExchange implements UpstreamListener {
         ),
       );
     }
-    if (this.#stopBody !== undefined) this.#endAttempt()?.close();
+    const is_request_sent = this.#stopBody === undefined;
+    const upstream = this.#endAttempt();
     // A program that has ignored the body would parse it as further requests, and respond to them.
-    else this.#endAttempt()?.release(!WITHOUT_BODY.has(request.method ?? '') || !hasBody(request));
+    const has_unexpected_body = WITHOUT_BODY.has(request.method ?? '') && hasBody(request);
+    if (is_request_sent) upstream?.release(!has_unexpected_body);
+    else upstream?.close();
     this.#end(chunks.length > 1 ? Buffer.concat(chunks) : chunks[0]);
   }
 
@@ -263,7 +300,8 @@ export class HttpExchange implements UpstreamListener {
 
   #write(chunk: Buffer): void {
     const response = this.#response;
-    if (this.#flushHead()) response.on('drain', () => this.#upstream?.channel.resume());
+    const is_first_write = this.#flushHead();
+    if (is_first_write) response.on('drain', () => this.#upstream?.channel.resume());
     // A `ChannelStream` still uses the chunk after its write callback, and frees the chunk itself.
     const free = response.socket instanceof Socket ? freeAfterWrite(chunk) : undefined;
     if (!response.write(chunk, free)) this.#upstream?.channel.pause();
@@ -287,13 +325,18 @@ export class HttpExchange implements UpstreamListener {
     this.#response.writeHead(status, reason, headers);
   }
 
-  /** Many clients read the response only after they have sent the whole request. */
+  /**
+   * Ends the response, and discards the rest of the request body for up to `DISCARD_MS`. Many clients read the
+   * response only after they have sent the whole request.
+   */
   #end(body: Buffer | undefined): void {
     const request = this.#request;
     this.#response.end(body);
     request.resume();
     if (request.complete) return;
-    const timer = setTimeout(() => request.complete || this.#context.abort(), DISCARD_MS).unref();
+    const timer = setTimeout(() => {
+      if (!request.complete) this.#context.abort();
+    }, DISCARD_MS).unref();
     request.once('close', () => clearTimeout(timer));
   }
 
@@ -318,5 +361,6 @@ export class HttpExchange implements UpstreamListener {
 }
 
 function retain(chunks: Buffer[], chunk: Buffer): void {
-  if (chunks.push(chunk) >= MAX_RETAINED_CHUNKS) chunks.push(Buffer.concat(chunks.splice(0)));
+  chunks.push(chunk);
+  if (chunks.length >= MAX_RETAINED_CHUNKS) chunks.push(Buffer.concat(chunks.splice(0)));
 }

@@ -1,3 +1,11 @@
+/**
+ * Rewrites the heads of requests and responses in HTTP mode. Headers that apply to a single connection are removed,
+ * and the client's address is added.
+ *
+ * The program trusts the proxy, so two things must hold. A client cannot forge its address or scheme: forwarding
+ * headers count only if the peer is a trusted load balancer. And the program finds the end of a request where the
+ * proxy does, or a client could hide a second request, with forged headers, in the body of the first.
+ */
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { formatAddress } from '../../core/types/address.js';
@@ -59,27 +67,15 @@ export function requestHead(
   peer: Endpoints,
   trusted: TrustedHosts | undefined,
 ): Buffer | undefined {
-  const { headers, rawHeaders: fields, method = '', url = '' } = request;
+  const { headers, method = '', url = '' } = request;
   const { 'content-length': length, 'transfer-encoding': coding } = headers;
   if (!TOKEN.test(method) || !TARGET.test(url)) return undefined;
-  if (coding !== undefined && (length !== undefined || !/^([\w-]+ *, *)*chunked$/i.test(coding))) {
-    return undefined;
-  }
-  const connection = headers.connection?.toLowerCase() ?? '';
-  let head = `${method} ${url} HTTP/1.1\r\n`;
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = fields[i] ?? '';
-    const value = fields[i + 1] ?? '';
-    const lower = name.toLowerCase();
-    if (!TOKEN.test(name) || !VALUE.test(value)) return undefined;
-    if (lower === 'transfer-encoding' || isHopByHop(lower, connection)) continue;
-    if (!FORWARDING.test(lower) || (trusted && TRUSTED.test(lower))) head += `${name}: ${value}\r\n`;
-  }
-  const address = trusted
-    ? clientIn(listIn(headers['x-forwarded-for']), peer.address, trusted)
-    : peer.address;
-  const scheme = (trusted && listIn(headers['x-forwarded-proto']).at(-1)) ?? 'http';
-  head += `X-Forwarded-For: ${address}\r\nX-Real-IP: ${address}\r\nX-Forwarded-Proto: ${scheme}\r\n`;
+  const is_end_ambiguous =
+    coding !== undefined && (length !== undefined || !/^([\w-]+ *, *)*chunked$/i.test(coding));
+  if (is_end_ambiguous) return undefined;
+  const copied = copiedHeaderLines(request, trusted !== undefined);
+  if (copied === undefined) return undefined;
+  let head = `${method} ${url} HTTP/1.1\r\n${copied}${forwardingHeaderLines(request, peer, trusted)}`;
   if (headers.host === undefined) {
     head += `Host: ${formatAddress({ address: peer.local_address, port: String(peer.local_port) })}\r\n`;
   }
@@ -88,6 +84,37 @@ export function requestHead(
   if (request.httpVersion !== '1.0' && listIn(headers['te']).includes('trailers')) head += 'TE: trailers\r\n';
   const mode = isUpgrade(request) ? `Upgrade\r\nUpgrade: ${headers.upgrade}` : 'keep-alive';
   return Buffer.from(`${head}Connection: ${mode}\r\n\r\n`, 'latin1');
+}
+
+/** Returns the client's headers that the program receives unchanged, or undefined if any header is invalid. */
+function copiedHeaderLines(
+  { headers, rawHeaders: fields }: IncomingMessage,
+  is_trusted: boolean,
+): string | undefined {
+  const connection = headers.connection?.toLowerCase() ?? '';
+  let lines = '';
+  for (let i = 0; i < fields.length; i += 2) {
+    const name = fields[i] ?? '';
+    const value = fields[i + 1] ?? '';
+    const lower = name.toLowerCase();
+    if (!TOKEN.test(name) || !VALUE.test(value)) return undefined;
+    if (lower === 'transfer-encoding' || isHopByHop(lower, connection)) continue;
+    if (!FORWARDING.test(lower) || (is_trusted && TRUSTED.test(lower))) lines += `${name}: ${value}\r\n`;
+  }
+  return lines;
+}
+
+/** Returns the headers with the client's address and scheme. Only a trusted peer can influence them. */
+function forwardingHeaderLines(
+  { headers }: IncomingMessage,
+  peer: Endpoints,
+  trusted: TrustedHosts | undefined,
+): string {
+  const address = trusted
+    ? clientIn(listIn(headers['x-forwarded-for']), peer.address, trusted)
+    : peer.address;
+  const scheme = (trusted && listIn(headers['x-forwarded-proto']).at(-1)) ?? 'http';
+  return `X-Forwarded-For: ${address}\r\nX-Real-IP: ${address}\r\nX-Forwarded-Proto: ${scheme}\r\n`;
 }
 
 function listIn(value: string | string[] | undefined): string[] {
@@ -127,9 +154,8 @@ export function responseHeaders(
     const name = fields[i] ?? '';
     const lower = name.toLowerCase();
     const is_framing = lower === 'content-length' || lower === 'transfer-encoding';
-    if (lower === 'trailer' ? is_chunked : !is_framing && !isHopByHop(lower, connection)) {
-      kept.push(name, fields[i + 1] ?? '');
-    }
+    const is_passed = lower === 'trailer' ? is_chunked : !is_framing && !isHopByHop(lower, connection);
+    if (is_passed) kept.push(name, fields[i + 1] ?? '');
   }
   // Node.js re-encodes a Content-Disposition that follows Content-Length, which damages UTF-8 file names.
   if (content_length !== undefined) kept.push('Content-Length', content_length);

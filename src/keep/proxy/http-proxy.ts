@@ -1,3 +1,11 @@
+/**
+ * The client side of the ports in HTTP mode. `ProgramProxy` passes each connection to a Node.js HTTP server that
+ * only parses it, and each request becomes an `HttpExchange`. After an upgrade, as to WebSocket, bytes are relayed.
+ *
+ * A client connection has at most one connection to the program, which it shares with no other client. Pipelined
+ * requests are forwarded one at a time and in order. Where a normal end or an error status could be mistaken for the
+ * outcome of a request in progress, the connection is reset instead.
+ */
 import { createServer, IncomingMessage, ServerResponse, STATUS_CODES, type Server } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -43,7 +51,10 @@ export interface HttpProxyOptions {
   readonly onRequest: (request: IncomingMessage, peer: Endpoints) => void;
 }
 
-/** Node.js hands over the socket for every request with `upgrade` set, and does not parse its body. */
+/**
+ * Node.js hands over the socket for every request with `upgrade` set, and does not parse its body. This class hides
+ * the flag for an upgrade that the proxy ignores, so that such a request is parsed like any other.
+ */
 class ProxiedRequest extends IncomingMessage {
   declare wants_upgrade: boolean | null;
 
@@ -56,7 +67,6 @@ class ProxiedRequest extends IncomingMessage {
   }
 }
 
-/** Parses the client connections of the ports in HTTP mode. */
 export class HttpProxy {
   readonly #options: HttpProxyOptions;
   readonly #server: Server;
@@ -128,7 +138,8 @@ class HttpClient {
       connect: async () => {
         this.#upstream?.close();
         const connection = await router.connect(front, peer, () => stream.writable);
-        return (this.#upstream = connection && new HttpUpstream(connection));
+        this.#upstream = connection && new HttpUpstream(connection);
+        return this.#upstream;
       },
       abort: () => this.#abort(),
       cutOff: (is_reset) => this.#cutOff(is_reset),
@@ -148,7 +159,8 @@ class HttpClient {
     const size = (sum: number, text: string): number => sum + text.length + FIELD_OVERHEAD_BYTES;
     const bytes = request.rawHeaders.reduce(size, request.url?.length ?? 0);
     this.#queued_bytes += bytes;
-    if (++this.#queued >= MAX_PIPELINED || this.#queued_bytes > MAX_PIPELINED_BYTES) return this.#abort();
+    this.#queued++;
+    if (this.#queued >= MAX_PIPELINED || this.#queued_bytes > MAX_PIPELINED_BYTES) return this.#abort();
     const forward = (): void => {
       this.#queued--;
       this.#queued_bytes -= bytes;
@@ -206,7 +218,10 @@ class HttpClient {
     upstream.on('end', () => this.#cutOff(upstream.was_reset)).pipe(client, { end: false });
   }
 
-  /** A client that receives no byte of a response on a reused connection repeats the request, even a POST. */
+  /**
+   * Ends the connection after the output written so far. A reset must not overtake that output: a client that
+   * receives no byte of a response on a reused connection repeats the request, even a POST.
+   */
   #cutOff(is_reset: boolean): void {
     const stream = this.#stream;
     if (!is_reset) this.#end();

@@ -1,3 +1,13 @@
+/**
+ * Parses the program's response to one request (RFC 9112), from input that may be split anywhere. The public
+ * alternatives cost much more CPU time (docs/design/replication.md). Requests come from untrusted clients, and are
+ * parsed by Node.js.
+ *
+ * After the head, the body is delimited by a length (stage `body`), by chunks (`chunk-size` to `trailers`), or by
+ * the end of the connection (`until-end`). `onComplete` is called at most once, and only for a whole body. The
+ * connection may be reused only if no remainder of this response could be mistaken for the next one.
+ */
+
 /** The limit on the head of a request or response, and on the trailers or one chunk header of a response. */
 export const MAX_HEAD_BYTES = 64 * 1024;
 
@@ -33,11 +43,6 @@ export interface ResponseListener {
 
 type Stage = 'head' | 'body' | 'until-end' | 'chunk-size' | 'chunk' | 'chunk-end' | 'trailers' | 'done';
 
-/**
- * Parses the program's response to one request (RFC 9112). The public alternatives cost much more CPU time
- * (docs/design/replication.md). Requests come from untrusted clients, and are parsed
- * by Node.js.
- */
 export class ResponseParser {
   /** Once the response is complete: whether the next input can only be the response to another request. */
   allows_reuse = false;
@@ -115,19 +120,23 @@ export class ResponseParser {
   #onHead(text: string, bytes: Buffer, end: number): void {
     const line = matchAt(STATUS_LINE, text, 0);
     const head = newHead(Number(line[2]), line[3] ?? '', parseFields(text, line[0].length));
-    const { status, connection = '', content_length } = head;
+    const { status, connection = '' } = head;
     if (status === 101) {
       check(head.upgrade !== undefined && hasToken(connection, 'upgrade'));
       this.stop();
       this.#listener.onUpgrade(bytes.subarray(end - text.length));
     } else if (status < 200) this.#listener.onInterim(head);
-    if (status < 200) return;
+    else this.#onFinalHead(head, line[1] === '1', end === bytes.length);
+  }
+
+  /** Determines how the body is delimited. `is_last_input`: no input follows the head yet. */
+  #onFinalHead(head: ResponseHead, is_http_1_1: boolean, is_last_input: boolean): void {
+    const { status, connection = '', content_length } = head;
     const is_chunked = head.coding !== undefined && isChunked(head.coding);
     check(!is_chunked || content_length === undefined);
     check(content_length === undefined || /^\d{1,15}$/.test(content_length));
-    this.allows_reuse =
-      !hasToken(connection, 'close') &&
-      (line[1] === '1' || (hasToken(connection, 'keep-alive') && !is_chunked));
+    const is_persistent = is_http_1_1 || (hasToken(connection, 'keep-alive') && !is_chunked);
+    this.allows_reuse = is_persistent && !hasToken(connection, 'close');
     this.#left_bytes = Number(content_length ?? Infinity);
     if (isBodiless(this.#method, status)) {
       // Some programs send the body anyway. It could arrive late, and pass for the next response.
@@ -139,7 +148,7 @@ export class ResponseParser {
     if (this.#left_bytes < Infinity) this.#stage = 'body';
     else this.#stage = is_chunked ? 'chunk-size' : 'until-end';
     this.#listener.onHead(head);
-    if (this.#stage === 'body' && this.#left_bytes === 0) this.#complete(end === bytes.length);
+    if (this.#stage === 'body' && this.#left_bytes === 0) this.#complete(is_last_input);
   }
 
   /** Surplus input after a complete response does not invalidate it. */
@@ -196,7 +205,8 @@ function parseFields(text: string, start: number): string[] {
 
 /** `trim` would also remove the byte 0xA0, which may end a character in UTF-8. */
 function trimSpaces(text: string): string {
-  let [start, end] = [0, text.length];
+  let start = 0;
+  let end = text.length;
   while (start < end && text.charCodeAt(start) <= 0x20) start++;
   while (start < end && text.charCodeAt(end - 1) <= 0x20) end--;
   return text.slice(start, end);

@@ -1,3 +1,10 @@
+/**
+ * One HTTP connection to the program, directly or through a tunnel. It serves a single client connection, one
+ * request at a time: `send` makes it busy, and `release` idle again, until `close` or `upgrade`.
+ *
+ * Input is only ever attributed to the request in progress. Input on an idle connection closes it, and a reset never
+ * completes a response.
+ */
 import { ChannelStream } from './channel-stream.js';
 import type { Channel } from './channel.js';
 import type { Drain } from './drain.js';
@@ -14,7 +21,6 @@ export interface UpstreamListener extends ResponseListener {
   onDrain(): void;
 }
 
-/** One HTTP connection to the program. It serves a single client connection, one request at a time. */
 export class HttpUpstream {
   readonly channel: Channel;
   readonly epoch: number;
@@ -52,11 +58,16 @@ export class HttpUpstream {
   release(allows_reuse: boolean): void {
     this.#listener = undefined;
     if (!allows_reuse || this.#parser?.allows_reuse !== true) this.#end();
-    if (!this.channel.is_closed) {
-      this.#timer =
-        this.#timer?.refresh() ?? setTimeout(() => this.#listener ?? this.close(), IDLE_MS).unref();
-    }
+    if (!this.channel.is_closed) this.#restartIdleTimer();
     this.channel.resume();
+  }
+
+  /** A new request does not cancel the timer, so the timer checks that the connection is still idle. */
+  #restartIdleTimer(): void {
+    this.#timer?.refresh();
+    this.#timer ??= setTimeout(() => {
+      if (this.#listener === undefined) this.close();
+    }, IDLE_MS).unref();
   }
 
   /** Returns the connection as a stream, after a 101 response. */
@@ -64,12 +75,16 @@ export class HttpUpstream {
     clearTimeout(this.#timer);
     this.#listener = undefined;
     this.#is_open = false;
-    return (this.#stream = new ChannelStream(this.channel));
+    this.#stream = new ChannelStream(this.channel);
+    return this.#stream;
   }
 
   /** Closes the connection, with a reset unless it is idle. */
   close(): void {
-    if (this.#stream !== undefined) return void this.#stream.destroy();
+    if (this.#stream !== undefined) {
+      this.#stream.destroy();
+      return;
+    }
     clearTimeout(this.#timer);
     if (this.#listener === undefined) this.#end();
     this.#listener = undefined;

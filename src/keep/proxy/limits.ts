@@ -1,4 +1,10 @@
 /**
+ * Bounds the connections and the buffered output of all proxy ports of one node. The program's output stays in
+ * memory while it waits for replication or for a slow client. At a limit the proxy stops reading from the program,
+ * and discards nothing. A connection beyond `max_connections` is refused.
+ */
+
+/**
  * A connection may always buffer this much of the program's output, so stalled clients cannot block the
  * others.
  */
@@ -24,7 +30,6 @@ export interface ProxyCounts {
   refused_total: number;
 }
 
-/** The connections and the buffered output of all proxy ports of one node. */
 export class ProxyLimits {
   readonly counts: ProxyCounts = {
     connections: 0,

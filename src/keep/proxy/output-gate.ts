@@ -1,10 +1,18 @@
+/**
+ * Buffers the program's output until the commits that preceded it are replicated, so that a client never sees a
+ * write that a failover could undo (R4 in docs/design/replication.md).
+ *
+ * The gate is only a numbered queue: `primary/state-machine.ts` decides up to which number it is released. Output
+ * leaves in order and at most once. Numbers are never reused, even after `drop`, so a late release cannot apply to
+ * newer output.
+ */
+
 interface BufferedOutput {
   readonly no: number;
   readonly at_ms: number;
   readonly send: () => void;
 }
 
-/** Buffers the program's output, in order, until the preceding commits are replicated (R4). */
 export class OutputGate {
   readonly #onReleased: (waited_ms: number) => void;
   #buffered: BufferedOutput[] = [];
@@ -25,6 +33,7 @@ export class OutputGate {
     return no;
   }
 
+  /** Sends the output with sequence numbers up to and including `upto`. */
   release(upto: number): void {
     const first = this.#buffered.findIndex(({ no }) => no > upto);
     const now_ms = performance.now();

@@ -1,3 +1,9 @@
+/**
+ * HAProxy's PROXY protocol, in which a header at the start of a connection carries the client's address. The proxy
+ * writes it to the program (`--front-mode proxy-v1` or `proxy-v2`), and reads it from a load balancer
+ * (`--front-accept-proxy`). Reading is bounded in size and time, and consumes no byte after the header. The caller
+ * must check that the sender is trusted.
+ */
 import { isIP, isIPv4, SocketAddress, type Socket } from 'node:net';
 import { addressBytes } from '../../common/address-bytes.js';
 import { plainHost } from '../../net/common/hosts.js';
@@ -92,7 +98,8 @@ function parseV1(bytes: Buffer): ParsedHeader {
 
 function parseV2(bytes: Buffer): ParsedHeader {
   if (bytes.length < V2_FIXED_BYTES) return 'incomplete';
-  const [command, family] = [bytes[12], bytes[13]];
+  const command = bytes[12];
+  const family = bytes[13];
   const length = V2_FIXED_BYTES + bytes.readUInt16BE(14);
   if ((command !== V2.local && command !== V2.proxy) || length > V2_MAX_BYTES) return 'invalid';
   if (bytes.length < length) return 'incomplete';

@@ -1,3 +1,32 @@
+/**
+ * The proxy ports (`--front`) of one node (docs/proxy.md).
+ *
+ * The program runs only on the primary, and responds as soon as it has written to its local files. A client that
+ * received that response directly could see a write that a failover then undoes. Clients therefore connect to the
+ * proxy on any node, and the primary buffers the program's output until the earlier writes are replicated.
+ *
+ * For example, a client reaches node B on a port in HTTP mode, while node A is the primary:
+ *
+ *     request:   client -> B: HttpProxy -> Router -> tunnel -> A: `#onStream` -> SocketChannel -> program
+ *     response:  program -> A: SocketChannel -> output gate -> tunnel -> B: HttpProxy -> client
+ *
+ * B parses HTTP, and holds and retries requests, because it survives a crash of A. A only relays bytes. A client of
+ * A itself needs no tunnel, and in the other modes `relay` takes the place of `HttpProxy`.
+ *
+ * States:
+ *
+ * - Serving, after `open`. While there is no primary, new clients wait for up to `wait_ms`.
+ * - Draining, during `drain`, before the primary stops its program. New clients wait on all nodes, and the HTTP
+ *   requests in progress get `drain_ms` to finish. Drains can overlap, and the last one to end admits clients again.
+ * - Closing, when this node stops. `beginClosing` makes the node not ready, `finish` waits for its HTTP requests,
+ *   and `close` drops the remaining connections.
+ *
+ * Invariants:
+ *
+ * - Every connection to the program comes from `Router`, which attaches the output gate. No mode bypasses it.
+ * - Each accepted socket and tunnel stream occupies one slot of `ProxyLimits` until it closes.
+ * - A PROXY header is read only from a trusted host, so a client cannot forge its address.
+ */
 import type { IncomingMessage } from 'node:http';
 import { createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -61,10 +90,6 @@ export interface ProxyOptions
   readonly log: Log;
 }
 
-/**
- * The proxy ports of one node (docs/proxy.md). The node that a client reaches parses HTTP, holds
- * and retries requests. The primary passes all output of the program through the output gate.
- */
 export class ProgramProxy {
   readonly limits: ProxyLimits;
   readonly #options: ProxyOptions;
@@ -78,6 +103,7 @@ export class ProgramProxy {
   readonly #tunnels = new Set<TunnelServer>();
   /** The number of `drain` calls in progress. */
   #drains = 0;
+  /** The number of those calls that are still waiting for requests. */
   #awaited_drains = 0;
   #is_closing = false;
   #has_warned_untrusted = false;
@@ -200,7 +226,8 @@ export class ProgramProxy {
    */
   async drain(action: () => Promise<void>): Promise<void> {
     const { local_drain } = this.#router;
-    if (this.#drains++ === 0) {
+    this.#drains++;
+    if (this.#drains === 1) {
       local_drain.begin();
       for (const tunnel of this.#tunnels) tunnel.drain();
     }
@@ -208,7 +235,8 @@ export class ProgramProxy {
       if (!this.#isDrained()) await this.#awaitDrained();
       await action();
     } finally {
-      if (--this.#drains === 0) {
+      this.#drains--;
+      if (this.#drains === 0) {
         local_drain.end();
         for (const tunnel of this.#tunnels) tunnel.resume();
       }
@@ -302,7 +330,8 @@ export class ProgramProxy {
     const release = is_primary ? this.limits.admit() : undefined;
     if (release === undefined) return stream.reset();
     stream.onClosed(release);
-    // While the mode is being changed node by node, the program still gets no forged header.
+    // While `--front-mode` is being changed node by node, the forwarding node may relay a client's raw bytes. The
+    // primary then parses them itself, so that the program still gets no forged header.
     if (modes[front] === 'http' && !is_http) {
       stream.accept();
       return this.#http?.serve(new ChannelStream(stream), front, client);

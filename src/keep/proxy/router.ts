@@ -1,8 +1,36 @@
+/**
+ * Connects clients to the program, wherever it runs, and holds them while it runs nowhere.
+ *
+ * The program moves with each failover. An epoch is the period in which one node is the primary, and
+ * `options.upstream` returns the destination that this node currently knows, with its epoch:
+ *
+ * - `here`: this node is the primary. The router connects to the program's local port.
+ * - `tunnel`: another node is. The router opens a stream in its one tunnel to that node (`tunnel.ts`), whose router
+ *   then runs `connectLocal`.
+ * - `there`: another node is, and does not support tunnels. The router connects to its proxy port.
+ * - Undefined: no primary accepts connections.
+ *
+ * Normally the first attempt of `connect` succeeds. If the primary of epoch 4 has crashed, `connect` repeats the
+ * attempt every `RETRY_MS`, for up to `wait_ms`. Once epoch 5 has an upstream, the router drops the old tunnel,
+ * opens a new one and connects the waiting clients. Repeating is safe, because no byte of a client is sent before
+ * `connect` has returned.
+ *
+ * Invariants:
+ *
+ * - Every connection to the local program has the output gate, which delays the program's output until the earlier
+ *   writes are replicated (R4). Other connections have none, because the primary has applied its own.
+ * - A local connection is used only if, after it was established, the epoch is the same and the listener belongs to
+ *   the program. The writes of any other process on that port would not be replicated (R7).
+ * - `#epoch` never decreases, and the remote connections of an earlier epoch are dropped. The caller ends the local
+ *   ones with `resetConnections`.
+ * - `connect` returns no connection on a path that is being drained.
+ */
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Log } from '../../common/logging.js';
-import { formatAddress, type Address } from '../../core/types/address.js';
+import type { Address } from '../../core/types/address.js';
 import { isRunning } from '../../process/processes.js';
+import { warnOfPlaintextForwarding } from '../legacy/direct-forwarding.js';
 import type { Channel } from './channel.js';
 import { DIAL_TIMEOUT_MS } from './dial.js';
 import { Drain } from './drain.js';
@@ -27,7 +55,7 @@ export type ProxyMode = (typeof PROXY_MODES)[number];
 
 /**
  * The destination of new connections: the local program (`here`), the node port of the primary (`tunnel`), or
- * the proxy port of a primary that does not support tunnels (`there`).
+ * the proxy port of a primary that does not support tunnels (`there`, see `legacy/direct-forwarding.ts`).
  */
 export interface Upstream {
   readonly type: 'here' | 'tunnel' | 'there';
@@ -51,7 +79,7 @@ export interface RouterOptions extends Gate {
   readonly fronts: readonly { readonly mode: ProxyMode }[];
   /** Undefined while no primary accepts connections. */
   readonly upstream: (front: number) => Upstream | undefined;
-  /** Whether the local listener belongs to the program (R7). */
+  /** Whether the process that listens on the local port belongs to the program. */
   readonly isProgram: (front: number) => boolean;
   /** The pid of the process that listens there. */
   readonly listenerOf: (front: number) => number | undefined;
@@ -71,7 +99,6 @@ interface DialState {
   timeout_ms: number;
 }
 
-/** Connects clients to the program, wherever it runs, and holds them while it runs nowhere. */
 export class Router {
   /** The requests that this node has sent to its own program. */
   readonly local_drain = new Drain();
@@ -191,23 +218,27 @@ export class Router {
     return channel && { channel, epoch, drain: type === 'here' ? this.local_drain : new Drain() };
   }
 
-  /** The primary of an earlier epoch may be off, so its connections are dropped without waiting for it. */
+  /**
+   * Returns the current upstream, and advances `#epoch` to it. The primary of an earlier epoch may be off, so its
+   * connections are dropped without waiting for it.
+   */
   #upstream(front: number): Upstream | undefined {
     const upstream = this.#is_closed ? undefined : this.#options.upstream(front);
     if (upstream === undefined || upstream.epoch < this.#epoch) return undefined;
     if (upstream.epoch === this.#epoch) return upstream;
     this.#epoch = upstream.epoch;
     this.#dropRemote();
-    if (upstream.type === 'there' && this.#options.peers()?.has_key === true) {
-      const text = `the primary at ${formatAddress(upstream.address)} runs an earlier release, so client traffic to it is not encrypted. Upgrade that node`;
-      this.#options.log('warn', 'keep-proxy-plaintext', text);
+    if (upstream.type === 'there') {
+      warnOfPlaintextForwarding(upstream.address, this.#options.peers()?.has_key === true, this.#options.log);
     }
     return upstream;
   }
 
   #dropRemote(): void {
     const tunnel = this.#tunnel;
-    [this.#tunnel, this.#tunnel_ms, this.#has_tunnel_failed] = [undefined, -Infinity, false];
+    this.#tunnel = undefined;
+    this.#tunnel_ms = -Infinity;
+    this.#has_tunnel_failed = false;
     this.tunnel_open_ms = -Infinity;
     this.#dials.length = 0;
     tunnel?.close();
@@ -236,15 +267,17 @@ export class Router {
    */
   async #dial(front: number, upstream: Upstream): Promise<Channel | undefined> {
     const { type, epoch, address } = upstream;
-    const state = (this.#dials[front] ??= {
+    this.#dials[front] ??= {
       epoch,
       is_reachable: false,
       next_ms: 0,
       timeout_ms: DIAL_TIMEOUT_MS,
-    });
+    };
+    const state = this.#dials[front];
     if (!state.is_reachable && performance.now() < state.next_ms) return undefined;
     state.next_ms = Infinity;
-    // A slow client may reach the end of its response only after another run of the program has started.
+    // This checks the process that accepted the connection, and not the current one: a slow client may reach the
+    // end of its response only after another run of the program has started.
     const isServing = (): boolean => pid !== undefined && isRunning(pid) && this.#isCurrent(front, upstream);
     const gate = type === 'here' ? this.#gateFor(front, isServing, () => channel.abort()) : undefined;
     let pid: number | undefined = undefined;
@@ -275,7 +308,8 @@ export class Router {
   }
 
   /**
-   * The program may have exited during the connection attempt, and another process may have taken its port.
+   * Whether an upstream is still valid. The program may have exited during the connection attempt, and another
+   * process may have taken its port.
    */
   #isCurrent(front: number, { type, epoch }: Upstream): boolean {
     const now = this.#options.upstream(front);

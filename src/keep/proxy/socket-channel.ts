@@ -1,3 +1,12 @@
+/**
+ * A `Channel` over a TCP socket, and the place where the program's output enters the output gate. The channel's
+ * input is whatever it reads from the socket, so on a connection to the program it is the program's output.
+ *
+ * A client must not learn of a write before it is replicated, and even a closed connection can signal success. With
+ * a gate, data, the end of the stream and resets therefore all go through `#pass`, in order (R4). The socket is
+ * private, so there is no other way to read from the program. Everything sent to the program is first reported to
+ * `Gate.onInput`, because the primary must confirm its epoch after a request before it releases the response.
+ */
 import { connect, type OnReadOpts, type Socket } from 'node:net';
 import type { Address } from '../../core/types/address.js';
 import { BLOCK_BYTES, copyChunk, freeAfterWrite, MAX_BLOCK_BYTES } from './buffer-pool.js';
@@ -26,14 +35,10 @@ export interface Gate {
   readonly onInput: (has_bytes: boolean) => void;
   /** Called for each read, and with 0 bytes for the end or a reset. `send` passes it on. */
   readonly onOutput: (bytes: number, send: () => void) => void;
-  /** How much a client may send to the program per round of replication; undefined if that is not limited. */
+  /** How much a client may send to the program per replication cycle; undefined if that is not limited. */
   readonly pacedBytes?: () => number | undefined;
 }
 
-/**
- * A channel over a TCP socket. With a gate, all input passes through it: data, the end of the stream and
- * resets (R4). The socket is private, so this is the only way to read from the program.
- */
 export class SocketChannel extends Channel {
   readonly #socket: Socket;
   readonly #gate: Gate | undefined;
@@ -66,7 +71,9 @@ export class SocketChannel extends Channel {
     });
     socket.on('error', () => this.#onReset());
     socket.on('end', () => this.#onEnd());
-    socket.on('drain', () => this.#is_pacing || this.drained());
+    socket.on('drain', () => {
+      if (!this.#is_pacing) this.drained();
+    });
     this.onClosed(() => this.#account(-this.#buffered_bytes));
   }
 
@@ -116,11 +123,14 @@ export class SocketChannel extends Channel {
     }
     this.#gate?.onInput(true);
     this.#pace(chunk.length);
-    return (socket.write(chunk, freeAfterWrite(chunk)) || socket.writableLength === 0) && !this.#is_pacing;
+    const has_capacity = socket.write(chunk, freeAfterWrite(chunk));
+    return (has_capacity || socket.writableLength === 0) && !this.#is_pacing;
   }
 
+  /** Slows an upload to the speed of replication: queues a marker in the gate, and blocks until its release. */
   #pace(bytes: number): void {
-    if ((this.#paced_bytes += bytes) < PACED_BYTES || this.#is_pacing) return;
+    this.#paced_bytes += bytes;
+    if (this.#paced_bytes < PACED_BYTES || this.#is_pacing) return;
     if (this.#gate === undefined || this.#paced_bytes < (this.#gate.pacedBytes?.() ?? Infinity)) return;
     this.#paced_bytes = 0;
     this.#is_pacing = true;
@@ -148,8 +158,12 @@ export class SocketChannel extends Channel {
     if (this.is_closed) return;
     this.#account(chunk.length + READ_OVERHEAD_BYTES);
     this.#pass(chunk, chunk.length);
-    const is_full = this.#gate?.limits.isFull(this.#buffered_bytes) ?? this.#buffered_bytes > 0;
-    if (is_full) this.#socket.pause();
+    if (this.#isFull()) this.#socket.pause();
+  }
+
+  /** Without a gate there is no reason to read ahead of the listener. */
+  #isFull(): boolean {
+    return this.#gate?.limits.isFull(this.#buffered_bytes) ?? this.#buffered_bytes > 0;
   }
 
   #account(bytes: number): void {
@@ -157,14 +171,18 @@ export class SocketChannel extends Channel {
     this.#buffered_bytes += bytes;
     if (limits !== undefined) limits.buffered_bytes += bytes;
     if (bytes > 0 || !this.#socket.isPaused()) return;
-    if (!(limits?.isFull(this.#buffered_bytes) ?? this.#buffered_bytes > 0)) this.#socket.resume();
+    if (!this.#isFull()) this.#socket.resume();
   }
 
-  /** A write consumes the socket's pending error. It is EPIPE if the stream had ended before the reset. */
+  /**
+   * Distinguishes a normal end from a reset. `wasReset` reads the socket's pending error, unless a failed write has
+   * consumed it. The error of that write is EPIPE if the stream had ended before the reset.
+   */
   #onEnd(): void {
     const error = this.#write_error;
     if (this.#input !== 'open') return;
-    if (error === undefined ? wasReset(this.#socket) : error !== 'EPIPE') return this.#onReset();
+    const was_reset = error === undefined ? wasReset(this.#socket) : error !== 'EPIPE';
+    if (was_reset) return this.#onReset();
     this.#input = 'end';
     this.#pass('end', 0);
     if (error !== undefined) this.#onReset();

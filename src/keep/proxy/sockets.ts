@@ -1,3 +1,9 @@
+/**
+ * Works around the handling of TCP resets in Node.js and the kernel. The proxy must preserve how a connection ended:
+ * a reset must not appear as a normal end, which would make a truncated response look complete, and should not
+ * discard a response that preceded it.
+ */
+
 // oxlint-disable-next-line no-restricted-imports -- it probes a socket
 import { readSync } from 'node:fs';
 import type { Socket } from 'node:net';
@@ -26,7 +32,8 @@ export function surviveWriteErrors(socket: Socket, onError: (code: string) => vo
       if (error) onError(errorCode(error));
       callback();
     };
-  const [write, writev] = [socket._write.bind(socket), socket._writev?.bind(socket)];
+  const write = socket._write.bind(socket);
+  const writev = socket._writev?.bind(socket);
   socket._write = (chunk, encoding, callback) => write(chunk, encoding, report(callback));
   if (writev !== undefined) socket._writev = (chunks, callback) => writev(chunks, report(callback));
 }
@@ -56,7 +63,10 @@ export function resetAfterOutput(socket: Socket, written_ms: number): void {
   const is_flushed = socket.writableLength === 0;
   if (is_flushed && performance.now() - written_ms > LINGER_MS) return resetNow(socket);
   if (is_flushed) return linger(socket);
-  if (socket.writableEnded) return void socket.once('finish', () => linger(socket));
+  if (socket.writableEnded) {
+    socket.once('finish', () => linger(socket));
+    return;
+  }
   const timer = setTimeout(resetNow, MAX_LINGER_MS, socket).unref();
   socket.write(EMPTY, () => {
     clearTimeout(timer);

@@ -1,3 +1,7 @@
+/**
+ * The load balancers that may report a client's address (`--front-trust`), in forwarding headers or a PROXY header.
+ * No host is trusted unless it is listed, including localhost.
+ */
 import { BlockList, isIP } from 'node:net';
 
 export interface Subnet {
@@ -13,7 +17,6 @@ export function parseSubnet(text: string): Subnet | undefined {
   return { address, prefix: Number(prefix ?? bits) };
 }
 
-/** The load balancers that may report a client's address (`--front-trust`). */
 export class TrustedHosts {
   readonly #list = new BlockList();
   readonly #is_empty: boolean;

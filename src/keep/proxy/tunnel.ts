@@ -1,3 +1,31 @@
+/**
+ * Multiplexes client connections over one connection from a forwarding node to the primary (spec.md, "Proxy
+ * tunnels").
+ *
+ * With a cluster key, traffic between nodes is encrypted, and a connection for each client would cost a TLS
+ * handshake. A tunnel instead carries each client as a numbered stream of frames:
+ *
+ *     TunnelClient (forwarding node)      TunnelServer (primary)
+ *                                    <--  Hello
+ *     Open 1 {front, epoch, client}  -->  connects to the program
+ *                                    <--  Accept 1, or Reset 1
+ *     Data 1, End 1                  -->
+ *                                    <--  Data 1, End 1
+ *
+ * A tunnel is open from Hello until its socket closes. Before a switchover the primary sends Drain. The forwarding
+ * node then starts no HTTP request, and sends Drained when none is in progress. Resume ends the drain. A retired
+ * tunnel is drained and then closed, and never resumed.
+ *
+ * Invariants:
+ *
+ * - A stream ends normally only with an End frame, and the loss of the tunnel resets all its streams. The kernel
+ *   closes the sockets of a killed node normally, which must not make a truncated response look complete.
+ * - No data is sent before Accept, so a refused stream can be retried without executing a request twice.
+ * - Stream numbers increase, so a late frame for a closed stream cannot reach another client.
+ * - The shared socket is never paused, or one stalled client would block all others. Each stream has a window
+ *   instead: the sender stops when its credit is used up, and the receiver returns Credit for the bytes that it has
+ *   consumed. A stream that exceeds its window by more than `WINDOW_SLACK_BYTES` is reset.
+ */
 import { isIP, type Socket } from 'node:net';
 import { freeAfterWrite } from './buffer-pool.js';
 import { Channel, type ChannelInput } from './channel.js';
@@ -58,7 +86,9 @@ interface StreamTransport {
 export class TunnelStream extends Channel {
   readonly #transport: StreamTransport;
   readonly #id: number;
+  /** The bytes that this side may still send. The last write can make it negative. */
   #credit_bytes = MIN_WINDOW_BYTES;
+  /** The window that this side grants, and the received bytes that its listener has not taken yet. */
   #window_bytes = MIN_WINDOW_BYTES;
   #queued_bytes = 0;
   /** Consumed, and not yet returned to the sender as credit. */
@@ -125,10 +155,7 @@ export class TunnelStream extends Channel {
   }
 }
 
-/**
- * Multiplexes client connections over one connection between two nodes, so that a client costs no TLS
- * handshake. A stream ends normally only with an End frame: the loss of the tunnel resets all its streams.
- */
+/** The framing and the table of streams, which are the same on both sides. */
 abstract class Tunnel {
   readonly #socket: Socket;
   readonly #streams = new Map<number, TunnelStream>();
@@ -140,6 +167,7 @@ abstract class Tunnel {
   #partial: Buffer | undefined;
   /** The Data frame whose payload is arriving. */
   #data = { id: 0, left_bytes: 0 };
+  /** Counts the reads from the socket, to detect a tunnel that has become silent. */
   protected reads = 0;
 
   constructor(socket: Socket) {
@@ -238,7 +266,8 @@ export class TunnelClient extends Tunnel {
   /** Resolves to undefined if the primary does not accept the stream. The program has then received nothing. */
   open(request: StreamRequest): Promise<TunnelStream | undefined> {
     if (!this.is_open) return Promise.resolve(undefined);
-    const [id, reads] = [++this.#last_id, this.reads];
+    const id = ++this.#last_id;
+    const reads = this.reads;
     const stream = this.addStream(id);
     this.send(Frame.Open, id, Buffer.from(JSON.stringify(request)));
     return new Promise((resolve) => {
@@ -248,11 +277,13 @@ export class TunnelClient extends Tunnel {
         if (!is_accepted) stream.reset();
         resolve(is_accepted ? stream : undefined);
       };
-      // After a partition, a new connection succeeds long before TCP retransmits on the old one.
-      const timer = setTimeout(
-        () => (reads === this.reads ? this.close() : settle(false)),
-        RESPONSE_TIMEOUT_MS,
-      );
+      // A tunnel that has received nothing at all is closed, so that the router replaces it. After a partition, a
+      // new connection succeeds long before TCP retransmits on the old one.
+      const timer = setTimeout(() => {
+        const is_silent = reads === this.reads;
+        if (is_silent) this.close();
+        else settle(false);
+      }, RESPONSE_TIMEOUT_MS);
       this.#opening.set(id, settle);
     });
   }

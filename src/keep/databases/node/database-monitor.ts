@@ -1,5 +1,31 @@
+/**
+ * The checks of `--keep FILE` that precede each cut, which is the capture of the files at one instant. The primary
+ * has one monitor for each epoch. While `check` returns `Blocked`, no cut is taken, and so no output is released.
+ *
+ * The first check pins new databases: the replica process switches each to WAL mode and holds it open, so that the
+ * capture need read only new WAL frames. The second detects a wrong `--keep` path. If the program writes to another
+ * database (a stray), every cut succeeds, but none of the program's data is replicated.
+ *
+ * For example, with `--keep app.db` the program starts, creates app.db, migrates it and listens. Once its writes
+ * pause, `check` requests the pin. It also finds app.db among the program's open files, and calls `onAllOpened`.
+ * From then on there is nothing left to check.
+ *
+ * States of a database:
+ *
+ * - `unpinned`: it is missing or empty, or has not been pinned yet.
+ * - `pinned`: the replica process holds it open.
+ * - `foreign`: it is not recognizable as a database, and is replicated as an ordinary file. The pin is retried.
+ *
+ * Invariants:
+ *
+ * - No cut is allowed while a database exists and is `unpinned`.
+ * - Only use by the program sets `is_opened`. A migration command may use the right path while the program does not.
+ * - Until the program has opened every database, waiting output first causes a search for a stray. A stray blocks
+ *   the cut while the right database is missing, and ends the epoch if that exists.
+ */
 import { openFilesOf } from '../../../process/processes.js';
 import { KeepError } from '../../common/errors.js';
+import type { DatabaseState } from '../database-filter.js';
 import { QUIET_MS } from '../pinned-database.js';
 import { statOf } from '../../program/outside-files.js';
 import type { Stray } from './stray-database.js';
@@ -41,19 +67,22 @@ export interface DatabaseMonitorOptions {
 interface Database {
   readonly path: string;
   readonly is_new: boolean;
-  /** `foreign`: it is not recognizable as a database in WAL mode, and is replicated as an ordinary file. */
   state: 'unpinned' | 'pinned' | 'foreign';
+  /** Whether the program itself has been seen to use the database in this epoch. */
   is_opened: boolean;
-  /** `lastWrite_ms` after the switch to WAL mode. */
+  /** `lastWrite_ms` after the switch to WAL mode, whose write must not count as one of the program. */
   switched_ms?: number;
 }
 
-/** The checks of `--keep FILE` that precede each cut: pins new databases, and detects a wrong path. */
 export class DatabaseMonitor {
   readonly #options: DatabaseMonitorOptions;
   readonly #databases: readonly Database[];
-  /** The number of running commands, whose use of a database proves nothing. The time before the first start is one. */
-  #commands = 1;
+  /**
+   * A wrong `--keep` path is ruled out once the program has used the database. File events do not name a process, so
+   * they count only while no command (`--pre-start`, `paxosd exec`) is running. Starts at 1, so that events before
+   * the program's first start are ignored too: `PrimaryEpoch.beforeProgram` makes the matching `endCommand` call.
+   */
+  #running_commands = 1;
   #inspected_ms = -Infinity;
   #is_blocked = false;
 
@@ -85,13 +114,14 @@ export class DatabaseMonitor {
   }
 
   beginCommand(): void {
-    this.#commands++;
+    this.#running_commands++;
   }
 
+  /** Consumes the command's file events first, so that they are not attributed to the program afterwards. */
   async endCommand(): Promise<void> {
     // A failure ends the epoch at the next cut.
     await this.#inspect([]).catch(() => undefined);
-    this.#commands--;
+    this.#running_commands--;
   }
 
   #existing(state: Database['state']): Database[] {
@@ -100,60 +130,67 @@ export class DatabaseMonitor {
 
   /** `is_due`: output is waiting, or clients are about to be admitted. Throws if the epoch must end. */
   async check(mode: PinMode, is_due: boolean): Promise<Blocked | undefined> {
-    const blocked =
-      (await this.#pinAll(mode, is_due)) ??
-      (is_due || this.#is_blocked ? await this.#checkForStray() : undefined);
+    let blocked = await this.#pinAll(mode, is_due);
+    if (blocked === undefined && (is_due || this.#is_blocked)) blocked = await this.#checkForStray();
     this.#is_blocked = blocked !== undefined;
     return blocked;
   }
 
-  /** Until a database is in WAL mode, a cut could lack the super-journal of a transaction across databases. */
+  /**
+   * Blocks the cut until every existing database can be pinned. Outside WAL mode, a transaction across databases
+   * uses a super-journal, a separate file that the cut could lack.
+   */
   async #pinAll(mode: PinMode, is_due: boolean): Promise<Blocked | undefined> {
     const mayPin = ({ path }: Database): boolean =>
       mode === 'now' || (mode === 'when-quiet' && isQuiet(path));
     const unpinned = this.#existing('unpinned');
     if (!unpinned.every(mayPin)) return {};
     const is_periodic = performance.now() - this.#inspected_ms >= INSPECT_MS;
-    const wanted = is_periodic ? [...unpinned, ...this.#existing('foreign').filter(mayPin)] : unpinned;
+    const to_pin = is_periodic ? [...unpinned, ...this.#existing('foreign').filter(mayPin)] : unpinned;
     const opened = this.#databases.filter(({ is_opened }) => is_opened).length;
-    const is_wanted = opened < this.#databases.length && (is_periodic || (is_due && opened === 0));
-    return wanted.length > 0 || is_wanted ? this.#inspect(wanted) : undefined;
+    const is_use_check_due = opened < this.#databases.length && (is_periodic || (is_due && opened === 0));
+    return to_pin.length > 0 || is_use_check_due ? this.#inspect(to_pin) : undefined;
   }
 
-  async #inspect(wanted: readonly Database[]): Promise<Blocked | undefined> {
-    const { control, pids, onPinned, onAllOpened } = this.#options;
-    const had_commands = this.#commands > 0;
+  /** Asks the replica process to pin `to_pin`, and to report which databases were used since the last request. */
+  async #inspect(to_pin: readonly Database[]): Promise<Blocked | undefined> {
+    const { control, pids, onAllOpened } = this.#options;
+    const had_commands = this.#running_commands > 0;
     this.#inspected_ms = performance.now();
     const states = await control.request('inspect', {
-      pin: wanted.map((one) => this.#databases.indexOf(one)),
+      pin: to_pin.map((one) => this.#databases.indexOf(one)),
     });
-    // A connection that stays open and only reads causes no event.
+    // A connection that stays open and only reads causes no file event, so the program's descriptors count too.
     const open = pids().flatMap((pid) => openFilesOf(pid) ?? []);
     let blocked: Blocked | undefined;
     for (const [number, database] of this.#databases.entries()) {
-      const { is_pinned = false, was_switched = false, was_used = false, error } = states[number] ?? {};
-      const { path, is_new } = database;
-      database.is_opened ||= (was_used && !had_commands && this.#commands === 0) || open.includes(path);
-      if (is_pinned && database.state !== 'pinned') {
-        database.state = 'pinned';
-        if (was_switched) database.switched_ms = lastWrite_ms(path);
-        onPinned(path, { was_switched, is_new });
-      } else if (error?.code === 'foreign') database.state = 'foreign';
-      else if (
-        error !== undefined &&
-        error.code !== 'missing' &&
-        error.code !== 'empty' &&
-        database.state === 'unpinned'
-      ) {
-        blocked ??= { reason: error.message };
-      }
+      const reported: Partial<DatabaseState> = states[number] ?? {};
+      const is_program_alone = !had_commands && this.#running_commands === 0;
+      database.is_opened ||= (reported.was_used === true && is_program_alone) || open.includes(database.path);
+      const failure = this.#updateState(database, reported);
+      blocked ??= failure;
     }
     if (this.#databases.every(({ is_opened, state }) => is_opened && state !== 'unpinned')) onAllOpened();
     return blocked;
   }
 
+  /** Applies the report of the replica process. An existing database that could not be pinned blocks the cut. */
+  #updateState(database: Database, reported: Partial<DatabaseState>): Blocked | undefined {
+    const { is_pinned = false, was_switched = false, error } = reported;
+    const { path, is_new } = database;
+    if (is_pinned && database.state !== 'pinned') {
+      database.state = 'pinned';
+      if (was_switched) database.switched_ms = lastWrite_ms(path);
+      this.#options.onPinned(path, { was_switched, is_new });
+      return undefined;
+    }
+    if (error === undefined || error.code === 'missing' || error.code === 'empty') return undefined;
+    if (error.code === 'foreign') database.state = 'foreign';
+    return database.state === 'unpinned' ? { reason: error.message } : undefined;
+  }
+
   #findStray(): Stray | undefined {
-    // A program may create its file and fail to use it.
+    // A program may create its file and fail to use it, so an open file counts only once it is pinned or foreign.
     const unopened = this.#databases.filter(({ is_opened, state }) => !is_opened || state === 'unpinned');
     const paths = unopened.map(({ path }) => path);
     return paths.length === 0

@@ -1,3 +1,9 @@
+/**
+ * Checks the `--keep` arguments against this node's earlier runs and against the other members. The log identifies
+ * databases by position only, so a different order would swap them. Directories may differ between machines and
+ * between runs, so only the shortest distinct ends of the paths are compared. Names are recorded only once they are
+ * known to be right, so a mistake at the first start can still be corrected.
+ */
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
@@ -10,11 +16,6 @@ const RECORD = 'order.json';
 
 const DIGEST_LENGTH = 6;
 
-/**
- * Checks the `--keep` arguments against this node's earlier runs and against the other members. The log
- * identifies databases by position only, so a different order would swap them. Directories may differ between
- * machines and between runs.
- */
 export class DatabaseNames {
   readonly #replica_dir: string;
   readonly #names: readonly string[];
@@ -49,7 +50,8 @@ export class DatabaseNames {
   /** Returns why the node must not start with these names, or undefined. */
   get fault(): string | undefined {
     const recorded = this.#recorded;
-    // After only a directory, a name may be that directory, which counts as a database while it is missing.
+    // An empty record means that `--keep` named only a directory. While that directory is missing, its path is
+    // taken for a database, which is no reason to refuse the start.
     if (recorded === undefined || recorded.length === 0 || this.#is_confirmed) return undefined;
     return (
       `--keep names ${this.#names.join(', ')}, but this node has replicated ${recorded.join(', ')}, in that order. ` +

@@ -1,3 +1,12 @@
+/**
+ * Finds a stray: a database that the program writes in place of a replicated one, as happens with a wrong `--keep`
+ * path or working directory. The bounded search covers the program's open files, its working directory, and the
+ * directories of `--keep` and of the paths in `--run`.
+ *
+ * `DatabaseMonitor` withholds responses for a stray, so a cache or a backup should not count as one. The file must
+ * have been written since the program started. If the replicated database exists, the stray must have most of its
+ * tables. If it is missing or empty, the stray must have been written since clients were first admitted.
+ */
 import { closeSync, openSync, readdirSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { describeError, hasCode } from '../../../common/errors.js';
@@ -44,14 +53,6 @@ export interface Stray {
   readonly instead_of: string;
 }
 
-/**
- * Finds a database that the program writes in place of a replicated one, as happens with a wrong `--keep` path
- * or working directory. It searches the program's open files, its working directory, and the directories of
- * `--keep` and of the paths in `--run`.
- *
- * If the replicated database has tables, the other one must have most of them. If it has none yet, the other
- * one must have been written since clients were first admitted. Both rules exclude most caches.
- */
 export class StrayDatabases {
   readonly #options: StrayDatabasesOptions;
   /** Unix times of the first start and the first client since all databases were last open. They outlive an epoch. */
@@ -62,9 +63,15 @@ export class StrayDatabases {
   #open: readonly string[] = [];
   #searched_ms = -Infinity;
   #commands = 0;
-  /** The files found in place of a missing database. Responses wait for them, so no command excuses them. */
+  /**
+   * The strays found in place of a missing database. Responses are being withheld for them, so they still count
+   * during and after a later command.
+   */
   readonly #found = new Set<string>();
-  /** The databases that other nodes have used. A node that crashes leaves writes that its marker does not cover. */
+  /**
+   * The databases that other nodes on this machine have used. They are remembered because a node that crashes leaves
+   * writes that its marker file does not cover, which would then look like writes of this program.
+   */
   readonly #other_databases = new Set<string>();
 
   constructor(options: StrayDatabasesOptions) {
@@ -80,6 +87,7 @@ export class StrayDatabases {
     this.#commands++;
   }
 
+  /** Moves the start time past the command's writes, so that they are not attributed to the program. */
   commandExited(): void {
     this.#commands--;
     this.#started_ms = Date.now() + 1;
@@ -93,7 +101,8 @@ export class StrayDatabases {
 
   /** The program has opened all of its replicated databases. */
   reset(): void {
-    this.#started_ms = this.#served_ms = undefined;
+    this.#started_ms = undefined;
+    this.#served_ms = undefined;
     this.#found.clear();
     this.#other_databases.clear();
   }
@@ -118,7 +127,8 @@ export class StrayDatabases {
     if (isMissing(database)) return written_ms >= (this.#served_ms ?? Infinity);
     // A backup that a start script has made.
     if (basename(path).startsWith(`${basename(database)}.`)) return false;
-    const [tables, others] = [tablesIn(database), tablesIn(path)];
+    const tables = tablesIn(database);
+    const others = tablesIn(path);
     return 2 * [...tables].filter((table) => others.has(table)).length > tables.size;
   }
 
@@ -126,7 +136,8 @@ export class StrayDatabases {
     const { paths, files, ignored, run, pids } = this.#options;
     // A wrong path is most often next to the right one.
     const excluded = withoutParentsOf(files, ignored).map(tryResolveLinks);
-    const [processes, own] = [pids(), paths()];
+    const processes = pids();
+    const own = paths();
     this.#open = processes.flatMap((pid) => openFilesOf(pid) ?? []).filter((path) => path.startsWith('/'));
     const databases = [...new Set([...this.#open, ...candidates(own, run, processes[0])])].filter(
       (path) =>
