@@ -1,4 +1,34 @@
-/** Decides whether a node continues a timeline, starts one, or must leave the backup alone. */
+/**
+ * Decides whether a node continues a timeline of the backup, starts one, or must leave the backup alone.
+ *
+ * An uploader takes no lock, and finds its position by listing the object store. The store may not match the node's
+ * log: a disk may have been rolled back, a cluster cloned, or a bucket given to two clusters. Appending without a
+ * check would then join two different logs into one backup.
+ *
+ * A timeline is one unbroken run of a log, stored in segments. A history is one path through those segments. The
+ * parent is the timeline that this cluster has used or was restored from, normally named in the node's note
+ * (`backup.json`). A rival is a timeline with entries that this cluster lacks.
+ *
+ * In the normal case the leader has changed. For example, the backup has the entries below 900 and the new leader
+ * has those below 950. `compare` reads the parent's segments backwards and compares them with the log until it has
+ * matched a timestamp entry, which identifies the log before it. The upload then resumes at entry 900.
+ *
+ * Otherwise a new timeline starts, for one of these reasons:
+ *
+ * - `first`: the store has no backup.
+ * - `restored`: the operator has rebuilt the cluster from a chosen state, which replaces all timelines.
+ * - `gap`: entries were compacted before their upload, or a leader ran without a backup. It replaces the parent.
+ * - `damaged`: an object is missing or damaged. It replaces the parent.
+ * - `diverged`: the backup has, or may have, entries that the log lacks. The parent becomes a rival.
+ *
+ * Invariants:
+ *
+ * - A history is continued only if the node's log extends it.
+ * - A replaced timeline is eventually deleted, so doubt means `diverged`. If the entries to compare are compacted,
+ *   only a matching log hash, or a restore from the end of the history, shows that the log contains the backup.
+ * - A cluster that has no timeline in the store and was not rebuilt never replaces an existing backup.
+ * - This file only reads the store.
+ */
 import type {
   ClusterDescription,
   LogState,
@@ -9,7 +39,7 @@ import type { Archive } from './archive.js';
 import { attachmentsIn, checkAttachments } from './attachments.js';
 import { DamagedObject } from './envelope.js';
 import { isFork, type History } from './history.js';
-import { attachmentKey, type Timeline } from './layout.js';
+import { attachmentKey, type Segment, type Timeline } from './layout.js';
 import { hasBackup, type Catalog } from './restore-point.js';
 import {
   chain,
@@ -47,7 +77,8 @@ export async function planUpload(
   catalog: Catalog,
   is_damaged: boolean,
 ): Promise<Resumption | NewTimeline> {
-  const [cluster, state] = [await source.cluster(), await source.state()];
+  const cluster = await source.cluster();
+  const state = await source.state();
   const noted = notedTimeline(catalog, cluster, state);
   const parent = noted ?? (await writtenTimeline(archive, catalog, cluster));
   const [history, ...others] = catalog.histories
@@ -58,14 +89,47 @@ export async function planUpload(
     (one) => one.timeline !== parent && !(parent && replaces(parent, one)),
   );
   const ids = [...new Set(rivals.map(({ timeline }) => timeline.id))];
-  let found = history === undefined ? 'damaged' : await compare(archive, source, history, others);
-  if (history !== undefined && typeof found !== 'string') {
-    const reason = is_damaged ? 'damaged' : whyAbandoned(catalog, history.timeline, cluster, state);
-    if (reason === undefined && (is_writer || (ids.length === 0 && isComplete(history)))) {
-      return { history, next: found, rivals: ids };
+  let found: TimelineReason = 'damaged';
+  if (history !== undefined) {
+    const next = await compare(archive, source, history, others);
+    if (typeof next === 'string') found = next;
+    else {
+      const reason = is_damaged ? 'damaged' : whyAbandoned(catalog, history.timeline, cluster, state);
+      const may_append = is_writer || (ids.length === 0 && isComplete(history));
+      if (reason === undefined && may_append) return { history, next, rivals: ids };
+      found = reason ?? 'diverged';
     }
-    found = reason ?? 'diverged';
   }
+  return planNewTimeline(archive, catalog, {
+    cluster,
+    state,
+    noted,
+    parent,
+    history,
+    is_writer,
+    rivals: ids,
+    found,
+  });
+}
+
+/** The findings of `planUpload` when the node cannot continue a timeline. */
+interface Discontinuity {
+  readonly cluster: ClusterDescription;
+  readonly state: LogState;
+  /** See `notedTimeline`. If it exists, it is also the parent. */
+  readonly noted: Timeline | undefined;
+  readonly parent: Timeline | undefined;
+  /** The longest history of the parent, and whether a cluster with this origin wrote its end. */
+  readonly history: History | undefined;
+  readonly is_writer: boolean;
+  readonly rivals: readonly string[];
+  /** Why `history` is not continued. */
+  readonly found: TimelineReason;
+}
+
+/** Decides which timelines the new one may replace. Throws if the store is not this cluster's. */
+function planNewTimeline(archive: Archive, catalog: Catalog, discontinuity: Discontinuity): NewTimeline {
+  const { cluster, state, noted, parent, history, is_writer, rivals, found } = discontinuity;
   const is_rebuilt = cluster.cluster !== undefined;
   // A restore of the latest state is no decision to discard what was uploaded after it.
   const may_replace = state.may_replace !== false && !(state.is_latest === true && noted !== undefined);
@@ -81,8 +145,8 @@ export async function planUpload(
   const is_own =
     !has_diverged && (history === undefined || is_writer || isRestorePoint(history, cluster, state));
   return is_own && (found === 'gap' || found === 'damaged')
-    ? { reason: found, parent, rivals: ids }
-    : { reason: 'diverged', parent, rivals: [...ids, parent.id] };
+    ? { reason: found, parent, rivals }
+    : { reason: 'diverged', parent, rivals: [...rivals, parent.id] };
 }
 
 /** Whether the cluster was restored from the end of `history`. */
@@ -166,7 +230,7 @@ async function compare(
   // A new leader may not have applied all chosen entries yet, and a deposed one cannot pass the barrier.
   if (history.end > (await source.state()).committed) await source.barrier(history.end);
   const state = await source.state();
-  const { first, committed, head } = state;
+  const { first, committed } = state;
   if (history.end > committed) return 'diverged';
   const is_restore_point = isRestorePoint(history, await source.cluster(), state);
   let is_damaged = history.bases.length === 0;
@@ -184,8 +248,7 @@ async function compare(
     const from = Math.max(first, segment.first);
     const own = await readLocal(source, from, segment.end);
     if (own.some((line, i) => line !== contents.lines[from - segment.first + i])) return 'diverged';
-    // A restore can start the log at the end of the backup, and leave no entry to compare.
-    if (segment.end > first || (segment.end === first && segment.after === head)) {
+    if (reachesLog(segment, state)) {
       next ??= { entry: segment.end, hash: contents.after, time_ms: segment.time_ms };
       is_damaged ||= !(await hasAttachments(archive, history.timeline, contents));
     }
@@ -197,6 +260,12 @@ async function compare(
     return 'diverged';
   }
   return is_damaged ? 'damaged' : (next ?? 'gap');
+}
+
+/** Whether the node's log has every entry after `segment`, and is known to connect to it. */
+function reachesLog({ end, after }: Segment, { first, head }: LogState): boolean {
+  // A restore can start the log at the end of the backup, and leave no entry to compare.
+  return end > first || (end === first && after === head);
 }
 
 /** Compares the log with the segments after an intact one. Their names have the chain hash even if they are damaged. */
