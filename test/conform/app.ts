@@ -53,7 +53,14 @@ function receive(message: Line): void {
     read,
     ...actionsFor(message),
   };
-  if (isMutant('turns-round') && held === undefined && entry === undefined) return void (held = response);
+  respond(response, entry);
+}
+
+function respond(response: NonNullable<typeof held>, entry: Line['entry']): void {
+  if (isMutant('turns-round') && held === undefined && entry === undefined) {
+    held = response;
+    return;
+  }
   send(response);
   if (held !== undefined) send(held);
   held = undefined;

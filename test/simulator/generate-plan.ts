@@ -75,10 +75,7 @@ export function generatePlan(seed: number, longest_ms = LONGEST_MS, fixed_nodes?
     ],
     ...(random.chance(0.5) ? { past_sessions: random.integer(MAX_SESSIONS - 50, MAX_SESSIONS) } : {}),
     ...(nodes >= 3 && random.chance(0.05) ? { strange_lists: generateMismatchedLists(random, nodes) } : {}),
-    intruder_ms: random.chance(0.3) ? random.spread(100, 5_000) : 0,
-    odd_answers: random.chance(0.3) ? random.spread(0.001, 0.1) : 0,
-    ...(random.chance(0.1) ? { max_waiting_bytes: Math.round(random.spread(200, 64 * 1024)) } : {}),
-    hostile_ms: random.chance(0.4) ? random.spread(20, 2_000) : 0,
+    ...generateMisbehaviour(random),
     ...(snapshots && { snapshots }),
   };
   // Membership changes have no guarantees if the peer lists differ.
@@ -87,6 +84,18 @@ export function generatePlan(seed: number, longest_ms = LONGEST_MS, fixed_nodes?
   const updated = { ...changed, ...generateUpgrades(new Random(seed, 'updates'), changed) };
   const versioned = { ...updated, ...generateVersions(new Random(seed, 'versions'), updated) };
   return { ...versioned, ...generateTime(new Random(seed, 'time'), versioned) };
+}
+
+/** Unexpected input, and a small limit on waiting requests. */
+function generateMisbehaviour(
+  random: Random,
+): Pick<Plan, 'intruder_ms' | 'odd_answers' | 'max_waiting_bytes' | 'hostile_ms'> {
+  return {
+    intruder_ms: random.chance(0.3) ? random.spread(100, 5_000) : 0,
+    odd_answers: random.chance(0.3) ? random.spread(0.001, 0.1) : 0,
+    ...(random.chance(0.1) ? { max_waiting_bytes: Math.round(random.spread(200, 64 * 1024)) } : {}),
+    hostile_ms: random.chance(0.4) ? random.spread(20, 2_000) : 0,
+  };
 }
 
 /** Generates changes of voters, changes of members, or a permanent downgrade. */

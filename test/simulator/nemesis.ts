@@ -62,16 +62,12 @@ export class Nemesis {
 
   #actOn(node: Node, action: Exclude<Action, { kind: 'cut' | 'restart-all' | 'update' | 'version' }>): void {
     const { incarnation } = node;
-    const { schedule } = this.world;
     switch (action.kind) {
       case 'crash':
         if (incarnation) incarnation.crash_after ??= { ...action };
         return;
       case 'pause':
-        if (incarnation === undefined || incarnation.paused) return;
-        incarnation.pause();
-        schedule.after(action.for_ms, () => incarnation.resume());
-        return;
+        return this.#pause(node, action.for_ms);
       case 'disk-hang':
         return node.diskFaults.hang(action.for_ms);
       case 'disk-slow':
@@ -111,6 +107,12 @@ export class Nemesis {
       case 'break-streams':
         return incarnation?.breakStreams();
     }
+  }
+
+  #pause({ incarnation }: Node, for_ms: number): void {
+    if (incarnation === undefined || incarnation.paused) return;
+    incarnation.pause();
+    this.world.schedule.after(for_ms, () => incarnation.resume());
   }
 
   #stop(node: Node, down_ms: number): void {

@@ -107,14 +107,7 @@ export class Operator {
       return;
     }
     const old = plan.versions?.rules.findIndex((_rules, i) => versionName(i) === version) ?? 0;
-    const [own, active] = [leader.incarnation?.versioned?.version ?? 0, old].map((each) =>
-      JSON.stringify(plan.versions?.rules[each]),
-    );
-    mustHold(
-      own !== active || !reason.includes('diverges at entry'),
-      'liveness',
-      () => `node ${leader.index} reports a false divergence: ${reason}`,
-    );
+    this.#checkDivergence(leader, old, reason);
     trace.note('operator', leader.index, reason);
     this.acted_ms = schedule.now_ms;
     const [, wrong] = /paxosd rewrite (\d+)\)?$/.exec(reason) ?? [];
@@ -126,5 +119,18 @@ export class Operator {
     }
     counters.add('operator restored the previous version');
     changeVersion(here.find((node) => node !== leader) ?? leader, old, 'stop', DOWN_MS);
+  }
+
+  /** A leader whose version has the same rules as version `old` must not report a divergence. */
+  #checkDivergence(leader: Node, old: number, reason: string): void {
+    const { plan } = this.world;
+    const [own, active] = [leader.incarnation?.versioned?.version ?? 0, old].map((each) =>
+      JSON.stringify(plan.versions?.rules[each]),
+    );
+    mustHold(
+      own !== active || !reason.includes('diverges at entry'),
+      'liveness',
+      () => `node ${leader.index} reports a false divergence: ${reason}`,
+    );
   }
 }

@@ -318,13 +318,8 @@ class Simulation {
     const leader = majority.find(({ incarnation }) => incarnation?.state.proposer.term !== undefined)
       ?.incarnation?.state;
     const committed = leader?.learner.committed;
-    for (const { index, incarnation } of this.#has_mismatched_lists ? [] : majority) {
-      const known = incarnation?.state.learner.committed;
-      if (index === this.#world.older && isCompactedAmong(majority, known ?? 0)) continue;
-      if (known !== committed) {
-        return `node ${index} has commit index ${known ?? 0} instead of ${committed ?? 0}`;
-      }
-    }
+    const lagging = this.#lacksCommits(majority, committed);
+    if (lagging !== undefined) return lagging;
     if ((leader?.proposer.term?.in_flight.size ?? 0) > 0) return 'entries are in flight';
     const damaged = majority.find(
       ({ index }) => this.#world.drafts?.processes.get(index)?.store.missing.length,
@@ -341,6 +336,18 @@ class Simulation {
     if ((model.alarms?.open ?? 0) > 0) return 'an alarm is still pending';
     const busy = this.#clients.find((client) => !client.idle);
     return busy?.describe();
+  }
+
+  /** Describes a node whose commit index differs from the leader's. */
+  #lacksCommits(majority: readonly Node[], committed: number | undefined): string | undefined {
+    for (const { index, incarnation } of this.#has_mismatched_lists ? [] : majority) {
+      const known = incarnation?.state.learner.committed;
+      if (index === this.#world.older && isCompactedAmong(majority, known ?? 0)) continue;
+      if (known !== committed) {
+        return `node ${index} has commit index ${known ?? 0} instead of ${committed ?? 0}`;
+      }
+    }
+    return undefined;
   }
 }
 

@@ -96,12 +96,7 @@ export class Incarnation implements Core {
     const store = drafts && snapshots?.attachments;
     this.#attachments =
       drafts && store && new ProcessAttachments(this.#process, this, journal, store, drafts);
-    for (const record of records) {
-      this.#records.remember(record);
-      store?.recorded(record);
-      this.#attachments?.onRecord(record);
-      this.#guarded(() => recover(state, record));
-    }
+    this.#replay(records, store);
     this.#snapshots = snapshots && new ProcessSnapshots(this.#process, this, journal, snapshots);
     this.#connections = new Connections(this.#process, this, this.#records, this.#snapshots);
     this.#ports = new SimulatedPorts(this.#process, (end) => this.#connections.track(end));
@@ -139,6 +134,15 @@ export class Incarnation implements Core {
       this.versioned = this.#newVersionedApp(journal, responses, snapshots, this.members);
     }
     this.#app = this.versioned ?? new SteadyApp(this.#process, this, this.#records, this.#snapshots?.states);
+  }
+
+  #replay(records: readonly JournalRecord[], store: NodeSnapshots['attachments'] | undefined): void {
+    for (const record of records) {
+      this.#records.remember(record);
+      store?.recorded(record);
+      this.#attachments?.onRecord(record);
+      this.#guarded(() => recover(this.state, record));
+    }
   }
 
   #newVersionedApp(
