@@ -167,7 +167,8 @@ function roundTrips(
     const again = setInterval(next, LOST_MS);
     listen(() => {
       const took_ms = performance.now() - from_ms;
-      if (left-- <= samples) histogram.record(took_ms);
+      if (left <= samples) histogram.record(took_ms);
+      left--;
       if (left > 0) {
         again.refresh();
         next();

@@ -109,7 +109,8 @@ export class BenchCluster {
     return until('all nodes to follow one leader', LEADER_TIMEOUT_MS, async () => {
       const all = await Promise.all(running.map((node) => node.status()));
       const at = all.findIndex((status) => status?.role === 'leader');
-      const [leader, status] = [running[at], all[at]];
+      const leader = running[at];
+      const status = all[at];
       if (leader === undefined || status === undefined) return undefined;
       if (all.some((other) => other?.leader !== leader.name)) return undefined;
       return { leader, status, followers: running.filter((node) => node !== leader) };

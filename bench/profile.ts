@@ -54,7 +54,10 @@ export async function profileSection(directory: string, from_ms = 0): Promise<Se
 function since(profile: CpuProfile, from_us: number): CpuProfile {
   const { startTime, samples, timeDeltas } = profile;
   let at_us = startTime;
-  const first = timeDeltas.findIndex((delta_us) => (at_us += delta_us) >= from_us);
+  const first = timeDeltas.findIndex((delta_us) => {
+    at_us += delta_us;
+    return at_us >= from_us;
+  });
   const start = first < 0 ? samples.length : first;
   return { ...profile, samples: samples.slice(start), timeDeltas: timeDeltas.slice(start) };
 }

@@ -64,7 +64,9 @@ export class DirectoryCluster {
     });
     const name = (i: number): string => `${LOOPBACK}:${ports[i]}`;
     const member = (i: number): Member => {
-      const [home, front = 0, port] = [join(directory, `machine-${i}`), ports[8 + i], String(ports[12 + i])];
+      const home = join(directory, `machine-${i}`);
+      const front = ports[8 + i] ?? 0;
+      const port = String(ports[12 + i]);
       mkdirSync(home);
       const program = joinWords(['python3', PROGRAM, join(home, 'data.db'), port, 'directory']);
       const keep = ['--run', program, '--keep', home, '--front', `${LOOPBACK}:${front}=${port}`];

@@ -33,7 +33,11 @@ export function digestBelow(top: string): string {
   for (const file of filesBelow(top)) {
     const fd = openSync(join(top, file), 'r');
     hash.update(`\0${file}\0`);
-    for (let length; (length = readSync(fd, piece)) > 0;) hash.update(piece.subarray(0, length));
+    for (;;) {
+      const length = readSync(fd, piece);
+      if (length === 0) break;
+      hash.update(piece.subarray(0, length));
+    }
     closeSync(fd);
   }
   return hash.digest('hex');

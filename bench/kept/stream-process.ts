@@ -15,7 +15,8 @@ const [port, file = '', ...forwards] = process.argv.slice(2);
 async function store(input: Socket): Promise<void> {
   const peers = forwards.map((to) => connect({ host: HOST, port: Number(to), allowHalfOpen: true }));
   const acknowledged = peers.map((peer) => once(peer, 'data'));
-  const [fd, hash] = [openSync(file, 'wx'), createHash('sha256')];
+  const fd = openSync(file, 'wx');
+  const hash = createHash('sha256');
   for await (const bytes of input.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
     const full = peers.filter((peer) => !peer.write(bytes) && peer.writableLength > MAX_BUFFERED_BYTES);
     hash.update(bytes);

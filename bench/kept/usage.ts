@@ -51,7 +51,8 @@ export async function untilQuiet(): Promise<void> {
 
 /** The time ends with `act`. The other figures include the background work that follows it. */
 export async function measureUsage(directory: string, act: () => Promise<unknown>): Promise<Usage> {
-  let [peak_bytes, free_bytes] = [0, Infinity];
+  let peak_bytes = 0;
+  let free_bytes = Infinity;
   const sample = (): void => {
     peak_bytes = Math.max(peak_bytes, ...descendants([process.pid]).slice(1).map(rss_bytes));
     free_bytes = Math.min(free_bytes, freeBytes(directory));
@@ -66,7 +67,8 @@ export async function measureUsage(directory: string, act: () => Promise<unknown
     }
   }, SAMPLE_MS);
   try {
-    const [before, from_ms] = [totals(), performance.now()];
+    const before = totals();
+    const from_ms = performance.now();
     await act();
     const ms = performance.now() - from_ms;
     if (failures.length === 0) await untilQuiet();

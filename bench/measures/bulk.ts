@@ -67,9 +67,11 @@ async function measureRound(context: Context, directory: string, bytes: number):
   const source = join(directory, 'source');
   writeRandomFile(source, bytes);
   await run('sync', [source]);
-  const [three, one] = [await stream(directory, source, 3), await stream(directory, source, 1)];
+  const three = await stream(directory, source, 3);
+  const one = await stream(directory, source, 1);
   context.onLoad();
-  const [backup, restored] = [join(directory, 'backup'), join(directory, 'restored')];
+  const backup = join(directory, 'backup');
+  const restored = join(directory, 'restored');
   const { empty, digest, ...served } = await withCluster(context, (cluster) =>
     serve(cluster, source, backup),
   );
@@ -130,7 +132,8 @@ async function serve(
   const { front, home } = await cluster.serving();
   const other = await ProgramClient.open(front);
   const bytes = (await stat(source)).size;
-  let [wait_ms, is_uploading] = [0, true];
+  let wait_ms = 0;
+  let is_uploading = true;
   const write = async (): Promise<void> => {
     wait_ms = Math.max(wait_ms, await other.ask('write'));
     await pause(WRITE_PAUSE_MS);
@@ -146,7 +149,10 @@ async function serve(
       agent: false,
     });
     const sent = [once(sending, 'response'), pipeline(createReadStream(source, READ), sending)];
-    return Promise.all(sent).finally(() => ((is_uploading = false), sending.destroy()));
+    return Promise.all(sent).finally(() => {
+      is_uploading = false;
+      sending.destroy();
+    });
   });
   await writing;
   other.close();

@@ -88,7 +88,8 @@ async function runPhases(context: Context, cluster: BenchCluster): Promise<Phase
   context.step('catching up');
   await node.start();
   const began_ms = performance.now();
-  const [initial, target] = [await chosenOf(node), await chosenAt(roles)];
+  const initial = await chosenOf(node);
+  const target = await chosenAt(roles);
   const catching_up = untilItKnows(node, target);
   const during_per_s = await rateDuring(context, catching_up);
   const seconds = ((await catching_up) - began_ms) / 1000;

@@ -57,7 +57,8 @@ export const largeDirectory: Measure = {
   async run(context) {
     const rows: string[][] = [];
     for (const gb of context.scale.directory.large_gb) {
-      const [needed, free] = [gb * GB * DISK_FACTOR + DISK_RESERVE_BYTES, freeBytes(context.directory)];
+      const needed = gb * GB * DISK_FACTOR + DISK_RESERVE_BYTES;
+      const free = freeBytes(context.directory);
       if (free < needed) {
         throw new BenchError(
           `a directory of ${gb} GB needs ${figure(needed / GB)} GB in ${context.directory}, but ${figure(free / GB)} GB are free. Use --gb or --data-dir`,
@@ -92,7 +93,8 @@ class SizeRun {
 
   async run(): Promise<string[][]> {
     const directory = await mkdtemp(join(this.context.directory, 'large-'));
-    const [backup, restored] = [join(directory, 'backup'), join(directory, 'restored')];
+    const backup = join(directory, 'backup');
+    const restored = join(directory, 'restored');
     const cluster = await DirectoryCluster.create(this.context, true);
     const original = await this.#replicate(cluster, backup).finally(() => cluster.remove());
     await this.#stage('restore', () => paxosd('restore', backup, '--directory', restored));
@@ -106,7 +108,8 @@ class SizeRun {
     const [first, second] = cluster.voters;
     this.context.step(`creating ${this.gb} GB`);
     await fill(first.home, this.gb * GB);
-    const [original, bytes] = [await describe(first.home), bytesBelow(join(first.home, 'files'))];
+    const original = await describe(first.home);
+    const bytes = bytesBelow(join(first.home, 'files'));
     await run('sync', ['-f', first.home]);
     await cluster.start();
     await this.#stage('adoption', () => cluster.serving());
@@ -162,7 +165,8 @@ class SizeRun {
   }
 
   async #compare(home: string, original: string): Promise<void> {
-    const [expected, found] = [original.replace(/^0/, String(this.#writes)), await describe(home)];
+    const expected = original.replace(/^0/, String(this.#writes));
+    const found = await describe(home);
     if (found !== expected) {
       throw new BenchError(`${home} differs from the original: ${found}, not ${expected}`);
     }

@@ -44,7 +44,9 @@ export class FailureDetector {
     limits: { readonly beside_ms: number; readonly silence_ms: number },
     acts: FailureDetectorActions,
   ) {
-    this.#beside_ms = this.#ping_timeout_ms = this.#pause_ms = limits.beside_ms;
+    this.#beside_ms = limits.beside_ms;
+    this.#ping_timeout_ms = limits.beside_ms;
+    this.#pause_ms = limits.beside_ms;
     this.#silence_ms = limits.silence_ms;
     this.#acts = acts;
     this.#enter('calm');
@@ -91,7 +93,8 @@ export class FailureDetector {
 
   /** Evaluates the input since the last check and returns the action to take. */
   #check(passed_ms: number): (() => void) | undefined {
-    const [received, stage] = [this.#received, this.#stage];
+    const received = this.#received;
+    const stage = this.#stage;
     this.#received = 'nothing';
     this.#silent_ms = received === 'answers' ? 0 : this.#silent_ms + passed_ms;
     if (this.#silent_ms >= this.#silence_ms) return this.#acts.giveUp;

@@ -131,7 +131,8 @@ export class FollowerReads {
 
   #pump(): void {
     while (this.#waiting.length > 0 && this.#sent.size < MAX_READS_IN_FLIGHT) {
-      const connection = (this.#connection ??= this.#connect());
+      this.#connection ??= this.#connect();
+      const connection = this.#connection;
       if (connection === undefined) return this.#leave();
       const next = this.#waiting.shift();
       if (next === undefined) return;

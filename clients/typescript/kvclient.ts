@@ -56,7 +56,8 @@ function parseAge(text: string): number {
 
 function parseAsk(text: string): { id: number; no: number } {
   const match = /^([1-9][0-9]*):([1-9][0-9]*)$/.exec(text);
-  const [id, no] = [Number(match?.[1]), Number(match?.[2])];
+  const id = Number(match?.[1]);
+  const no = Number(match?.[2]);
   if (Number.isSafeInteger(id) && Number.isSafeInteger(no)) return { id, no };
   throw new InvalidArgumentError('Expected ID:NO, as printed by an earlier kvclient.');
 }

@@ -194,7 +194,8 @@ export class LeaderFinder {
     const told = this.#findSharedLeader();
     if (told !== undefined) return told;
     for (let i = 0; i < servers.length; i++) {
-      const server = servers[this.#turn++ % servers.length] as ServerAddress;
+      const server = servers[this.#turn % servers.length] as ServerAddress;
+      this.#turn++;
       if (this.#isFree(server)) return server;
     }
     return undefined;

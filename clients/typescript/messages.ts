@@ -198,7 +198,9 @@ function splitObjects(text: string): string[] {
       else if (character === '"') inString = false;
     } else if (character === '"') inString = true;
     else if (character === '{') depth++;
-    else if (character === '}' && --depth === 0) {
+    else if (character === '}') {
+      depth--;
+      if (depth !== 0) continue;
       parts.push(text.slice(start, i + 1));
       start = i + 1;
     }

@@ -136,7 +136,8 @@ export class WatchStream {
   #connect(): void {
     const { servers, access, greeting_ms } = this.#options;
     const all = access.clusterInfo?.withAlternates(servers) ?? servers;
-    const server = this.#named ?? all[this.#turn++ % all.length];
+    const server = this.#named ?? all[this.#turn % all.length];
+    if (this.#named === undefined) this.#turn++;
     if (server === undefined) return;
     this.#named = undefined;
     this.#attempts++;

@@ -171,7 +171,8 @@ export class NewDirectory {
 
   /** Throws if the entry's attachment has not been added (spec.md, "Attachments"). */
   append(decree: Decree): void {
-    const [entry, missing] = [this.#next, this.missingAttachment(decree)];
+    const entry = this.#next;
+    const missing = this.missingAttachment(decree);
     if (missing !== undefined) {
       throw new Error(`cannot copy entry ${entry} without its attachment ${missing}`);
     }
@@ -198,7 +199,8 @@ export class NewDirectory {
     const { part, directory } = this;
     this.#cancelCleanup();
     if (dirname(part) === directory) {
-      const [identity, temporary] = [identityPath(directory), identityPath(part)];
+      const identity = identityPath(directory);
+      const temporary = identityPath(part);
       for (const name of await readdir(part)) {
         if (name !== basename(identity)) await this.#move(join(part, name), join(directory, name));
       }

@@ -185,7 +185,8 @@ export async function rebuild(
 
 /** Takes over the verified objects of a download, so that `copySnapshotFiles` finds none missing. */
 async function moveObjects(directory: string, made: NewDirectory): Promise<void> {
-  const [from, to] = [objectsPath(directory), objectsPath(made.part)];
+  const from = objectsPath(directory);
+  const to = objectsPath(made.part);
   if (!pathExists(from)) return;
   await made.snapshots.makeDirectory();
   await rename(from, to);
@@ -203,7 +204,8 @@ async function copyLog(
   onProgress: OnProgress,
 ): Promise<void> {
   const [best] = sources;
-  const [start, end] = [made.next, best.state.learner.committed];
+  const start = made.next;
+  const end = best.state.learner.committed;
   try {
     for await (const batch of best.entries(start)) {
       for (const { decree } of batch) {

@@ -172,11 +172,13 @@ async function verifySnapshot(
   if (typeof contents === 'string' || contents.objects === undefined) return contents;
   const objects = (await readObjectList(disk, appPath(directory, name))) ?? [];
   const unread = objects.filter((object) => !verified.has(objectName(object)));
-  const [files, total_bytes] = [new ObjectDirectory(disk, objectsPath(directory)), bytesOf(unread)];
+  const files = new ObjectDirectory(disk, objectsPath(directory));
+  const total_bytes = bytesOf(unread);
   const faults: ObjectFault[] = [];
   for (let next = 0, done_bytes = 0; next < unread.length;) {
     onProgress(done_bytes, total_bytes);
-    const [first, end_bytes] = [next, done_bytes + PROGRESS_BYTES];
+    const first = next;
+    const end_bytes = done_bytes + PROGRESS_BYTES;
     while (next < unread.length && done_bytes < end_bytes) done_bytes += unread[next++]?.size ?? 0;
     for (const found of await files.verify(unread.slice(first, next))) faults.push(found);
   }

@@ -30,7 +30,8 @@ export async function replayReplica(
   const countRejected = (): number => [...linesOf(resolve(replica_dir, REJECTED_FILE))].length;
   // A replica throws at a changeset that fails its check, and its successor skips it, as on a node.
   for (;;) {
-    const [replica, rejected] = [new Replica(replica_dir), countRejected()];
+    const replica = new Replica(replica_dir);
+    const rejected = countRejected();
     try {
       await applyBackup(replica, backup, onProgress);
       return replica;

@@ -32,7 +32,8 @@ const HEAPS = {
 export function configureHeap(kind: keyof typeof HEAPS = 'app'): void {
   const { growth_percent, young_mib } = HEAPS[kind];
   setFlagsFromString('--no-allocation-site-pretenuring');
-  setGrowth((usual_percent = growth_percent));
+  usual_percent = growth_percent;
+  setGrowth(growth_percent);
   // Waking the helper threads takes longer than collecting a small young generation.
   if (kind !== 'app') setFlagsFromString('--no-parallel-scavenge');
   // The optimizing compiler's code and working memory are a tenth of a witness's total.

@@ -40,7 +40,8 @@ export function nextRead(
   size: number,
   seek: (offset: number) => number,
 ): number {
-  const [end, tail] = [offset + bytes.length, bytes.subarray(-BLOCK_BYTES)];
+  const end = offset + bytes.length;
+  const tail = bytes.subarray(-BLOCK_BYTES);
   if (end >= size || tail.compare(ZEROS, 0, tail.length) !== 0) return end;
   const next = Math.min(seek(end), size - 1);
   return Math.max(end, next - (next % BLOCK_BYTES));

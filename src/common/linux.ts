@@ -27,7 +27,8 @@ function koffi(): Koffi {
   const failures: unknown[] = [];
   for (const libc of ['linux', 'musl']) {
     try {
-      return (loaded = require(`#native/${libc}_${process.arch}.node`) as Koffi);
+      loaded = require(`#native/${libc}_${process.arch}.node`) as Koffi;
+      return loaded;
     } catch (error) {
       failures.push(error);
     }
@@ -43,7 +44,8 @@ function bind<Args extends readonly unknown[]>(declaration: string): (...args: A
   let native: NativeFunction | undefined;
   return (...args) => {
     for (;;) {
-      const result = Number((native ??= koffi().load(null).func(declaration))(...args));
+      native ??= koffi().load(null).func(declaration);
+      const result = Number(native(...args));
       if (result !== -1) return result;
       const code = getSystemErrorName(-koffi().errno());
       if (code !== 'EINTR') throw Object.assign(new Error(`${code}: ${name} failed`), { code });

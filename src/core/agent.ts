@@ -310,8 +310,7 @@ function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack):
     });
   }
   agent.seen = higher(agent.seen, m.promised);
-  const { agents, self } = agent.config;
-  const namesOther = m.leaderaddress !== '' && !names(m, nameOf(agents, self));
+  const names_other = namesOtherLeader(agent, m);
   // The sender has promised this agent's own next round.
   if (m.promised === candidate?.round && term !== undefined) return;
   if (m.promised === term?.round && m.round > 0 && candidate === undefined && roundsMayCollide(agent, m)) {
@@ -319,11 +318,15 @@ function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack):
     return startElection(agent, out);
   }
   if (outranks(m.promised, m.round)) {
-    if (term !== undefined) return onDeposed(agent, out, namesOther);
+    if (term !== undefined) return onDeposed(agent, out, names_other);
     return failCampaign(agent, out, true);
   }
-  if (candidate?.round !== m.round || !namesOther) return;
+  if (candidate?.round !== m.round || !names_other) return;
   proposer.countAgainst(candidate, from);
+}
+
+function namesOtherLeader({ config }: AgentState, nack: Nack): boolean {
+  return nack.leaderaddress !== '' && !names(nack, nameOf(config.agents, config.self));
 }
 
 /**

@@ -44,7 +44,8 @@ export class Batching {
 
   /** A request is sent with the group that is now in flight. */
   onSent(client: ClientId): void {
-    if (++this.#requests <= MAX_GATHERED) this.#in_flight.add(client);
+    this.#requests++;
+    if (this.#requests <= MAX_GATHERED) this.#in_flight.add(client);
   }
 
   /** The group in flight is chosen, and its clients are getting their responses. */

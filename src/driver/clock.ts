@@ -13,7 +13,8 @@ export class Clock {
 
   readonly now_ms = (): number => {
     if (!this.#frozen) return this.#read_ms();
-    return (this.#now_ms ??= this.#read_ms());
+    this.#now_ms ??= this.#read_ms();
+    return this.#now_ms;
   };
 
   /** Runs `work` with the clock frozen at its first reading. */

@@ -91,7 +91,8 @@ export class WatchPoller {
     this.#round++;
     this.#stopWaiting?.();
     this.#cancelRefresh?.();
-    this.#stopWaiting = this.#cancelRefresh = undefined;
+    this.#stopWaiting = undefined;
+    this.#cancelRefresh = undefined;
   }
 
   /** Starts the next batch if the pause is over and any response may have changed. */

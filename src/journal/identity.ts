@@ -329,12 +329,8 @@ export function checksumOf(body: unknown): string {
   return crc32(JSON.stringify(body)).toString(16).padStart(8, '0');
 }
 
-/** Parses and validates an identity file. */
-function decodeIdentity(text: string, path: string): Identity {
-  const file = parseObject(text);
-  if (!file) throw damaged(path, 'it is not a JSON object');
-  const { checksum, ...body } = file;
-  if (checksum !== checksumOf(body)) throw damaged(path, 'its checksum is wrong');
+/** Returns the format of an identity file. Throws unless this release supports it and uses the same constants. */
+function supportedFormat(body: Readonly<Record<string, unknown>>, path: string): number {
   const format = body['version'];
   if (
     typeof format !== 'number' ||
@@ -352,6 +348,16 @@ function decodeIdentity(text: string, path: string): Identity {
     if (constants[name] === value) continue;
     throw foreign(path, `its ${name} is ${String(constants[name])}, but this release uses ${value}`);
   }
+  return format;
+}
+
+/** Parses and validates an identity file. */
+function decodeIdentity(text: string, path: string): Identity {
+  const file = parseObject(text);
+  if (!file) throw damaged(path, 'it is not a JSON object');
+  const { checksum, ...body } = file;
+  if (checksum !== checksumOf(body)) throw damaged(path, 'its checksum is wrong');
+  const format = supportedFormat(body, path);
   const { self, agents, journal, cluster } = body;
   const own = readAddress(self);
   const all = Array.isArray(agents) ? agents.flatMap((agent: unknown) => readAddress(agent) ?? []) : [];

@@ -55,7 +55,8 @@ export class RecordWriter {
 
   #writerFor(record: WithDecree): MessageWriter {
     const sender = senderOf(record);
-    return (this.#writers[sender] ??= new MessageWriter(nameOf(this.members.agents, sender), verdictOn));
+    this.#writers[sender] ??= new MessageWriter(nameOf(this.members.agents, sender), verdictOn);
+    return this.#writers[sender];
   }
 }
 

@@ -65,7 +65,8 @@ export class CredentialSource {
   get(): Promise<S3Credentials> {
     const cached = this.#cached;
     if (cached !== undefined && this.time_ms() < cached.until_ms) return Promise.resolve(cached.credentials);
-    return (this.#loading ??= this.#reload().finally(() => (this.#loading = undefined)));
+    this.#loading ??= this.#reload().finally(() => (this.#loading = undefined));
+    return this.#loading;
   }
 
   /** Call when the store has rejected credentials. Resolves to whether the source now provides others. */

@@ -113,7 +113,8 @@ export class SupervisedProcess {
       ...output,
       ...(inherited === undefined ? [] : [inherited]),
     ];
-    const child = (this.#child = spawn(file, args, { env: { ...env, ...tag?.env }, detached: true, stdio }));
+    const child = spawn(file, args, { env: { ...env, ...tag?.env }, detached: true, stdio });
+    this.#child = child;
     child.on('error', (error) => this.#onStartFailure(error));
     pipes.show(child, () => {
       this.#onDrained();
@@ -234,11 +235,9 @@ export class SupervisedProcess {
       this.#state === 'killed' ? this.#tree.kill() : this.#scan().length > 0 || this.#tree.is_outdated;
     this.#checkPermissions();
     if (is_alive) this.#inconclusive_scans = 0;
-    const may_have_daemon =
-      !is_alive &&
-      this.is_detached &&
-      this.#tree.is_inconclusive &&
-      this.#inconclusive_scans++ < MAX_INCONCLUSIVE_SCANS;
+    const is_inconclusive = !is_alive && this.is_detached && this.#tree.is_inconclusive;
+    if (is_inconclusive) this.#inconclusive_scans++;
+    const may_have_daemon = is_inconclusive && this.#inconclusive_scans <= MAX_INCONCLUSIVE_SCANS;
     if (!is_alive && !may_have_daemon && this.#exit !== undefined) return this.#finish(this.#exit);
     const delay_ms = this.#state === 'running' && !may_have_daemon ? SCAN_MS : EXIT_SCAN_MS;
     this.#scanTimer = setTimeout(() => this.#poll(), delay_ms);

@@ -122,7 +122,8 @@ export class Agent extends EventEmitter<AgentEvents> {
       onRemoved: (error) => this.#onRemoved(error),
       onFatal,
     });
-    this.#described = this.#node = node;
+    this.#described = node;
+    this.#node = node;
     await node.open(this.#cleanup);
     return node;
   }

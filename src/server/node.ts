@@ -170,7 +170,7 @@ export class Node implements StatusSource {
   }
 
   get #sources(): NodeSources {
-    return (this.#status_sources ??= {
+    this.#status_sources ??= {
       ...this.#recovered,
       peers: this.#peers,
       comparison: this.#comparison,
@@ -185,7 +185,8 @@ export class Node implements StatusSource {
       backup: this.#backup,
       backup_sync: this.#backup_sync,
       refused: this.#refused,
-    });
+    };
+    return this.#status_sources;
   }
 
   /** Binds the ports and attaches the application to the log. Registers every resource with `cleanup`. */

@@ -143,7 +143,8 @@ export class AttachmentStore {
     const bytes = local ?? (await this.#download(name, from));
     if (draft !== undefined) this.#pinned.add(name);
     if (!this.#has_directory) await makeAttachmentsDirectory(storage, directory);
-    this.#has_directory = this.#is_used = true;
+    this.#has_directory = true;
+    this.#is_used = true;
     // A failure from here on may leave a file, which the next attempt or `collect` must find.
     this.#damaged.add(name);
     const is_stored = draft !== undefined && (await this.#flushDraft(name));
@@ -320,7 +321,8 @@ export class AttachmentStore {
       for (const name of [...this.#last_entry.keys()]) await this.#check(name);
       await this.#repair();
     };
-    return (this.#verifying ??= run().finally(() => (this.#verifying = undefined)));
+    this.#verifying ??= run().finally(() => (this.#verifying = undefined));
+    return this.#verifying;
   }
 
   #check(name: string): Promise<void> {
@@ -342,7 +344,8 @@ export class AttachmentStore {
 
   /** Repairs run one at a time, because each may fetch a snapshot. */
   #repair(): Promise<void> {
-    return (this.#repairing = this.#repairing.then(() => this.#restoreAll()));
+    this.#repairing = this.#repairing.then(() => this.#restoreAll());
+    return this.#repairing;
   }
 
   async #restoreAll(): Promise<void> {

@@ -91,12 +91,12 @@ export class ObjectDirectory {
   readonly source: ObjectSource = async ({ names, offset, onBytes }) => {
     const reader = this.reader(parseObjectNames(names), offset);
     try {
-      for (
-        let hole_bytes = 0, bytes;
-        (bytes = await reader.read()).length > 0;
-        hole_bytes = reader.skipHole()
-      ) {
+      let hole_bytes = 0;
+      for (;;) {
+        const bytes = await reader.read();
+        if (bytes.length === 0) break;
         await onBytes(bytes, hole_bytes);
+        hole_bytes = reader.skipHole();
       }
     } finally {
       await reader.close();

@@ -115,7 +115,8 @@ export class ObjectDownload {
     const [partial] = objects
       .filter((object) => object.size > 0 && this.files.has(objectName(object) + PARTIAL_SUFFIX))
       .sort((a, b) => b.size - a.size);
-    const writer = (this.#writer = partial && this.#writerFor(partial));
+    const writer = partial && this.#writerFor(partial);
+    this.#writer = writer;
     const resumed_bytes = (await writer?.resume()) ?? 0;
     if (writer !== undefined && writer.offset === writer.object.size) await this.#commit(writer);
     await this.#settle();
@@ -172,14 +173,18 @@ export class ObjectDownload {
   /** Distributes a hole and a chunk among the objects in `queue`, and removes those that it completes. */
   async #take(queue: SnapshotObject[], chunk: Buffer, hole_bytes: number): Promise<void> {
     noteBulkBuffer(chunk.length);
-    if ((this.#unchecked_bytes += chunk.length) > SPACE_CHECK_INTERVAL_BYTES) {
+    this.#unchecked_bytes += chunk.length;
+    if (this.#unchecked_bytes > SPACE_CHECK_INTERVAL_BYTES) {
       this.#unchecked_bytes = 0;
       await this.#requireSpace(0).catch((error: unknown) => this.#fail(error));
     }
-    for (let [hole, rest] = [hole_bytes, chunk]; hole + rest.length > 0;) {
+    let hole = hole_bytes;
+    let rest = chunk;
+    while (hole + rest.length > 0) {
       const [object] = queue;
       if (object === undefined) throw new Error('the response is longer than the requested objects');
-      const writer = (this.#writer ??= this.#writerFor(object));
+      this.#writer ??= this.#writerFor(object);
+      const writer = this.#writer;
       const skipped = Math.min(hole, object.size - writer.offset);
       writer.skip(skipped);
       hole -= skipped;

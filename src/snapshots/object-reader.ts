@@ -116,7 +116,8 @@ export class ObjectReader {
   }
 
   async #readFrom(object: SnapshotObject, path: string, max_bytes: number): Promise<Buffer> {
-    const file = (this.#file ??= await this.storage.open(path, 'read'));
+    this.#file ??= await this.storage.open(path, 'read');
+    const file = this.#file;
     const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(max_bytes, object.size - this.offset)));
     if (file.size < object.size || (await file.read(bytes, this.offset)) < bytes.length) {
       throw new ObjectFault(object, false, path, 'has the wrong size');

@@ -45,10 +45,13 @@ export class ObjectWriter {
   /** Continues after the bytes of an earlier attempt, and returns their space. If a crash has torn them, `commit` rejects. */
   async resume(): Promise<number> {
     if (unflushable.has(this.#partial)) return 0;
-    const file = (this.#file = await this.storage.open(this.#partial, 'write'));
+    const file = await this.storage.open(this.#partial, 'write');
+    this.#file = file;
     if (file.size > this.object.size) return this.close().then(() => 0);
     const buffer = Buffer.allocUnsafe(PART_BYTES);
-    for (let length; (length = await file.read(buffer, this.offset)) > 0;) {
+    for (;;) {
+      const length = await file.read(buffer, this.offset);
+      if (length === 0) break;
       const bytes = buffer.subarray(0, length);
       const next = nextRead(bytes, this.offset, file.size, (at) => file.nextData?.(at) ?? at);
       this.#checksum.add(bytes);
@@ -64,7 +67,8 @@ export class ObjectWriter {
   }
 
   async write(bytes: Buffer): Promise<void> {
-    const file = (this.#file ??= await this.#create());
+    this.#file ??= await this.#create();
+    const file = this.#file;
     for (const [offset, run] of changedRuns(bytes, this.offset)) {
       await writeFully(file, run, offset);
       this.#file_bytes = offset + run.length;
@@ -100,7 +104,8 @@ export class ObjectWriter {
   async commit(bytes: Buffer, flush?: (file: StorageFile) => Promise<void>): Promise<boolean> {
     let is_intact: boolean;
     try {
-      const file = (this.#file ??= await this.#create());
+      this.#file ??= await this.#create();
+      const file = this.#file;
       await this.write(bytes);
       if (this.#file_bytes < this.offset) await writeFully(file, Buffer.alloc(1), this.offset - 1);
       is_intact = this.#checksum.checksum === this.object.checksum;

@@ -91,7 +91,8 @@ export class Network {
       const more = [...words, `${key}=${fieldOf(packet, key)}`];
       const left = rivals.filter((rival) => fieldOf(rival, key) === fieldOf(packet, key));
       if (left.length === rivals.length) continue;
-      [words, rivals] = [more, left];
+      words = more;
+      rivals = left;
     }
     const nth = rivals.findIndex(({ no }) => no === packet.no);
     return [...words, ...(rivals.length > 1 ? [`nth=${nth + 1}`] : [])].join(' ');

@@ -103,7 +103,9 @@ export class Scenario {
       elect: (w) => this.#elect(this.#node(w[0])),
       members: (w) => this.#configure(this.#node(w[0]), settings(w)),
       join: (w) => this.#join(this.#node(w[0])),
-      timers: (w) => void (this.#timers_shown = w[0] === 'shown'),
+      timers: (w) => {
+        this.#timers_shown = w[0] === 'shown';
+      },
       deliver: (w) => this.#deliver(w),
       drop: (w) => this.#network.drop(w),
       duplicate: (w) => this.#network.duplicate(w),
@@ -116,8 +118,14 @@ export class Scenario {
       durable: (w) => this.#durable(w),
       crash: (w) => this.#forNodes(w[0], (node) => this.#crash(node)),
       restart: (w) => this.#forNodes(w[0], (node) => this.#step(node, () => node.restart())),
-      pause: (w) => this.#forNodes(w[0], (node) => void (node.paused = node.up)),
-      resume: (w) => this.#forNodes(w[0], (node) => void (node.paused = false)),
+      pause: (w) =>
+        this.#forNodes(w[0], (node) => {
+          node.paused = node.up;
+        }),
+      resume: (w) =>
+        this.#forNodes(w[0], (node) => {
+          node.paused = false;
+        }),
       mistake: (w) => this.#mistake(w),
       client: (w) => this.#client(w),
       app: (w) => this.#app(w),

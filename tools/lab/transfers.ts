@@ -61,7 +61,8 @@ export class Transfers {
    * to it.
    */
   adopt(words: Tokens): void {
-    const [node, peer] = [this.scenario.node(words[0]), this.scenario.node(words[2])];
+    const node = this.scenario.node(words[0]);
+    const peer = this.scenario.node(words[2]);
     const wanted = Number(words[3]);
     const all = [peer, ...this.scenario.nodes].flatMap(({ snapshots }) => snapshots);
     const snapshot = all.find(({ entry: e }) => e === wanted);

@@ -214,7 +214,8 @@ export class LoadClient {
 
   /** Follows a redirect. Backs off if nodes redirect to each other in a loop. */
   #follow(leader: Address): void {
-    if (++this.#redirects > this.#options.servers.length) {
+    this.#redirects++;
+    if (this.#redirects > this.#options.servers.length) {
       this.#redirects = 0;
       this.#tryNext();
     } else this.#connect(leader);

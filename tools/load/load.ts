@@ -203,7 +203,8 @@ export class Load {
     const wanted = Math.floor(((now_ms - this.#loop_from_ms) * rate_per_s) / 1000);
     const touched = new Set<LoadClient>();
     for (let full = 0; this.#due < wanted && full < this.#clients.length;) {
-      const client = this.#clients[this.#turn++ % this.#clients.length];
+      const client = this.#clients[this.#turn % this.#clients.length];
+      this.#turn++;
       const grid_ms = this.#loop_from_ms + Math.ceil(((this.#due + 1) * 1000) / rate_per_s);
       const due_ms = now_ms - grid_ms <= TICK_TOLERANCE_MS ? now_ms : grid_ms;
       if (client === undefined || client.in_flight >= this.#plan.in_flight || !client.queue(due_ms)) full++;

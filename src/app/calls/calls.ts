@@ -124,7 +124,8 @@ export class Calls {
     for (const attempt of this.#attempts.values()) this.#close(attempt);
     this.#cancelPoll?.();
     this.#cancelTimer?.();
-    this.#cancelPoll = this.#cancelTimer = undefined;
+    this.#cancelPoll = undefined;
+    this.#cancelTimer = undefined;
     this.#compare_ms = -Infinity;
     this.#queues.clear();
     this.#notifyDrained();

@@ -153,7 +153,8 @@ export class AlarmScheduler {
     let open = 0;
     for (const [key, { at_ms, is_alarm }] of this.#proposed) {
       if (pending_actions.open.has(key)) {
-        if (++open === most) return;
+        open++;
+        if (open === most) return;
         continue;
       }
       this.#proposed.delete(key);

@@ -200,8 +200,9 @@ export class Cutover {
     this.#attempt = this.#cutOver(version)
       .catch((error: unknown) => {
         this.#failure = { version, reason: describeError(error) };
+        this.#failures++;
         // The old version serves clients for longer than the next attempt may block them.
-        const backoff_ms = Math.min(MAX_TRIAL_MS, MAX_WAIT_MS * 2 ** ++this.#failures);
+        const backoff_ms = Math.min(MAX_TRIAL_MS, MAX_WAIT_MS * 2 ** this.#failures);
         this.#retry_at_ms = now_ms() + (runsActiveVersion(state) ? backoff_ms : RETRY_MS);
         // A node that is shutting down does not resume proposals.
         if (!this.#is_stopped) driver.dispatch({ type: 'lead-on' });

@@ -309,7 +309,8 @@ export class Versions {
   /** Set if the local version is the active one, but has only states of its predecessor to start from. */
   get #missing_snapshot(): Condition | undefined {
     const { state, application, snapshots } = this.#options;
-    const [{ active_version }, { run }] = [state.learner, application.standby];
+    const { active_version } = state.learner;
+    const { run } = application.standby;
     if (active_version === undefined || !runsActiveVersion(state)) return undefined;
     const isUsable = (saved: Entry): boolean => mayBegin(active_version, saved);
     const is_missing =

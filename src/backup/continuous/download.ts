@@ -63,7 +63,10 @@ export async function download(archive: Archive, directory: string, options: Dow
     const loaded = await loadBase(archive, made, options);
     let { session, done } = loaded;
     const total = done + logBytes(history, loaded.base.entry, end);
-    const report = (bytes: number): void => onProgress(Math.min((done += bytes), total), total);
+    const report = (bytes: number): void => {
+      done += bytes;
+      onProgress(Math.min(done, total), total);
+    };
     for await (const batch of readLog(archive, history, loaded.base, end)) {
       for await (const { name, bytes } of getAttachments(
         archive,
@@ -122,7 +125,11 @@ async function loadBase(
       const manifest = await getManifest(archive, base.key);
       const total = bytesOfManifest(manifest) + logBytes(history, base.entry, end);
       let done = 0;
-      await downloadSnapshot(archive, manifest, made.part, (bytes) => onProgress?.((done += bytes), total));
+      await downloadSnapshot(archive, manifest, made.part, (bytes) => {
+        if (onProgress === undefined) return;
+        done += bytes;
+        onProgress(done, total);
+      });
       const contents = await readSnapshot(disk, made.part, manifest.name);
       if (typeof contents === 'string' || contents.snapshot.entry !== base.entry) {
         throw new DamagedObject(base.key, 'describes a damaged snapshot');

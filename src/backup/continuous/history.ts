@@ -36,7 +36,8 @@ export function pathsOf(segments: readonly Segment[]): Segment[][] {
   const routes = new Map<string, Route>();
   const interior = new Set<string>();
   for (const last of segments.toSorted((a, b) => a.first - b.first)) {
-    const [from, to] = [`${last.first} ${last.before}`, `${last.end} ${last.after}`];
+    const from = `${last.first} ${last.before}`;
+    const to = `${last.end} ${last.after}`;
     interior.add(from);
     const previous = routes.get(from);
     const route = {
@@ -140,7 +141,8 @@ export async function* readLog(
           segment,
           cluster,
         };
-        [entry, hash] = [segment.end, contents.after];
+        entry = segment.end;
+        hash = contents.after;
       }
       if (entry < end) throw new DamagedObject(`${id}/log`, `has no segment with entry ${entry}`);
     } catch (error) {

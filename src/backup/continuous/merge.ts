@@ -29,7 +29,8 @@ function groupsOf(path: readonly Segment[], now_ms: number): Segment[][] {
 export async function mergeSegments(archive: Archive, source: UploadSource, history: History): Promise<void> {
   const { timeline } = history;
   for (const group of groupsOf(history.path, (await source.state()).time_ms)) {
-    const [first, last] = [group[0], group.at(-1)];
+    const first = group[0];
+    const last = group.at(-1);
     if (first === undefined || last === undefined) continue;
     const { before: hash } = await getSegment(archive, first);
     let lines = await readLocal(source, first.first, last.end).catch((): string[] => []);

@@ -36,7 +36,8 @@ export async function findCrossing(
       continue;
     }
     for (const [offset, line] of (await linesOf(segment)).entries()) {
-      const [end, time_ms] = [segment.first + offset, timeOfLine(line)];
+      const end = segment.first + offset;
+      const time_ms = timeOfLine(line);
       if (time_ms === undefined || end < from) continue;
       if (last_ms <= at_ms && at_ms < time_ms) crossings.push({ end, last_ms });
       pass(time_ms);
@@ -56,7 +57,8 @@ function lastCertainBase({ bases }: History, at_ms: number): Base | undefined {
 
 /** Decides from the names alone whether a segment must be read; see `Segment.time_ms`. */
 function mayCross(path: readonly Segment[], i: number, at_ms: number): boolean {
-  const [previous_ms = 0, time_ms = 0] = [path[i - 1]?.time_ms, path[i]?.time_ms];
+  const previous_ms = path[i - 1]?.time_ms ?? 0;
+  const time_ms = path[i]?.time_ms ?? 0;
   if (time_ms > at_ms) return previous_ms <= at_ms;
   let next = i + 1;
   while (path[next]?.time_ms === time_ms) next++;

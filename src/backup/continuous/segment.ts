@@ -62,7 +62,8 @@ export function isCoveredBy({ cluster }: SegmentContents, log_hashes: readonly n
 
 /** See `Segment.time_ms`. */
 function timeOfSegment(previous_ms: number, lines: readonly string[]): number {
-  let [last_ms, lowest_ms] = [previous_ms, Infinity];
+  let last_ms = previous_ms;
+  let lowest_ms = Infinity;
   for (const time_ms of lines.flatMap((line) => timeOfLine(line) ?? [])) {
     if (time_ms < last_ms) lowest_ms = Math.min(lowest_ms, time_ms);
     last_ms = time_ms;

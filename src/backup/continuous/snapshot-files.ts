@@ -168,17 +168,21 @@ class ManifestWriter {
       return void parts.push([await this.#store(bytes), 0, bytes.length]);
     }
     const index = runs.length > 0 ? await this.#store(Buffer.concat(runs.map(([, run]) => run))) : 0;
-    let [end, offset] = [0, 0];
+    let end = 0;
+    let offset = 0;
     for (const [at, { length }] of runs) {
       await this.#addHole(parts, at - end);
       parts.push([index, offset, length]);
-      [end, offset] = [at + length, offset + length];
+      end = at + length;
+      offset += length;
     }
     await this.#addHole(parts, bytes.length - end);
   }
 
   async #addHole(parts: Part[], length: number): Promise<void> {
-    if (length > 0) parts.push([(this.#zeros ??= await this.#store(Buffer.alloc(CHUNK_BYTES))), 0, length]);
+    if (length <= 0) return;
+    this.#zeros ??= await this.#store(Buffer.alloc(CHUNK_BYTES));
+    parts.push([this.#zeros, 0, length]);
   }
 
   async #addToPack(parts: Part[], bytes: Buffer): Promise<void> {
@@ -190,7 +194,8 @@ class ManifestWriter {
   async #storePack(): Promise<void> {
     const pack = this.#pack;
     if (pack.length === 0) return;
-    [this.#pack, this.#pack_bytes] = [[], 0];
+    this.#pack = [];
+    this.#pack_bytes = 0;
     const index = await this.#store(Buffer.concat(pack.map(({ bytes }) => bytes)));
     let offset = 0;
     for (const { parts, bytes } of pack) {

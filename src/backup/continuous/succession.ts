@@ -41,7 +41,8 @@ function headOf({ timeline, path }: Pick<History, 'timeline' | 'path'>): string 
 }
 
 export function supersedes(later: History, old: History): boolean {
-  const [one, other] = [later.timeline, old.timeline];
+  const one = later.timeline;
+  const other = old.timeline;
   if (one === other) return !isFork(later, old) && old.end < later.end;
   if (one.info?.format !== 1 || other.info?.format === 2) return replaces(one, old);
   const is_later =
@@ -70,7 +71,8 @@ export async function latestAmong(archive: Archive, histories: readonly History[
  * has started another timeline.
  */
 async function outruns(archive: Archive, later: History, old: History): Promise<boolean> {
-  const [{ id, info }, other] = [later.timeline, old.timeline];
+  const { id, info } = later.timeline;
+  const other = old.timeline;
   if (info?.rivals === undefined || id === other.id) return false;
   if (info.rivals.includes(other.id) || other.info?.rivals?.includes(id)) return false;
   if ((await writerOf(archive, old)) !== info.origin) return false;

@@ -286,7 +286,8 @@ export class Uploader {
       const is_lost =
         error instanceof JournalError && error.code !== 'unreadable' && entry >= (await source.state()).first;
       if (is_lost && (await source.snapshot(entry, true))) {
-        [this.#cursor, this.#is_damaged] = [undefined, true];
+        this.#cursor = undefined;
+        this.#is_damaged = true;
       }
       throw error;
     }
@@ -296,7 +297,8 @@ export class Uploader {
     const { timeline, raised } = cursor;
     if (raised === undefined) return;
     await this.archive.putJson(infoKey(timeline.id), raised);
-    [timeline.info, cursor.raised] = [raised, undefined];
+    timeline.info = raised;
+    cursor.raised = undefined;
   }
 }
 

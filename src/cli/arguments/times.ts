@@ -52,31 +52,33 @@ export function parseTime(text: string, now_ms = Date.now()): number {
   return time_ms;
 }
 
+/** The named groups of `TIME`. */
+type TimeFields = Readonly<Record<string, string | undefined>>;
+
+/** Returns the time of day as `HH:MM:SS.mmm`. */
+function timeOfDay({ hour, minute = '00', second = '00', fraction = '', half }: TimeFields): string {
+  const hour24 = half === undefined ? Number(hour ?? 0) : (Number(hour) % 12) + (half === 'pm' ? 12 : 0);
+  return `${String(hour24).padStart(2, '0')}:${minute}:${second}.${fraction.padEnd(3, '0').slice(0, 3)}`;
+}
+
+/** A zone without digits is UTC. */
+function zoneOffset_ms(zone: string): number {
+  const [, sign = '+', hours = '0', minutes = '0'] = /^([+-])(\d\d):?(\d\d)?$/.exec(zone) ?? [];
+  return Number(`${sign}1`) * (Number(hours) * 60 + Number(minutes)) * 60_000;
+}
+
 /** Returns NaN if the text is invalid. */
 function absoluteTime(text: string, now_ms: number): number {
-  const {
-    year,
-    month,
-    day,
-    word,
-    hour,
-    minute,
-    second,
-    fraction = '',
-    half,
-    zone,
-  } = TIME.exec(text)?.groups ?? {};
+  const fields: TimeFields = TIME.exec(text)?.groups ?? {};
+  const { year, month, day, word, hour, half, zone } = fields;
   // Digits alone could be a year as well as a time of day.
   if (year === undefined && word === undefined && (hour === undefined || !text.includes(':'))) return NaN;
   if (half !== undefined && (Number(hour) < 1 || Number(hour) > 12)) return NaN;
-  const [, sign = '+', hours = '0', minutes = '0'] = /^([+-])(\d\d):?(\d\d)?$/.exec(zone ?? '') ?? [];
-  const fixed_ms = Number(`${sign}1`) * (Number(hours) * 60 + Number(minutes)) * 60_000;
   const offsetAt = (ms: number): number =>
-    zone === undefined ? -new Date(ms).getTimezoneOffset() * 60_000 : fixed_ms;
+    zone === undefined ? -new Date(ms).getTimezoneOffset() * 60_000 : zoneOffset_ms(zone);
   const today = new Date(now_ms + offsetAt(now_ms) - (word === 'yesterday' ? 86_400_000 : 0));
   const date = year === undefined ? today.toISOString().slice(0, 10) : `${year}-${month}-${day}`;
-  const hour24 = half === undefined ? Number(hour ?? 0) : (Number(hour) % 12) + (half === 'pm' ? 12 : 0);
-  const wall = `${date}T${String(hour24).padStart(2, '0')}:${minute ?? '00'}:${second ?? '00'}.${fraction.padEnd(3, '0').slice(0, 3)}Z`;
+  const wall = `${date}T${timeOfDay(fields)}Z`;
   const wall_ms = Date.parse(wall);
   // `Date.parse` accepts February 30.
   if (Number.isNaN(wall_ms) || new Date(wall_ms).toISOString() !== wall) return NaN;

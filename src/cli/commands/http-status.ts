@@ -174,7 +174,8 @@ function fetcherOf<Status>(path: string, schema: object, unexpected: string) {
         credentials,
       });
       const status: unknown = code === 200 ? JSON.parse(body) : undefined;
-      const isValid = (await (validator ??= newValidator())).compile<Status>(schema);
+      validator ??= newValidator();
+      const isValid = (await validator).compile<Status>(schema);
       return isValid(status) ? { ok: true, status } : { ok: false, error: unexpected };
     } catch (error) {
       return { ok: false, error: explainHttp(error, timeout_ms, credentials) };

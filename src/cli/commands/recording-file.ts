@@ -15,7 +15,8 @@ export async function openRecording(path: string): Promise<{ recording: Recordin
 
 /** Summarizes a recording: steps, nodes and duration. */
 export function extentOf({ nodes, steps }: Recording): string {
-  const [first, last] = [steps[0], steps.at(-1)];
+  const first = steps[0];
+  const last = steps.at(-1);
   const seconds = first === undefined || last === undefined ? 0 : (last.at_ms - first.at_ms) / 1000;
   const subject = nodes.length === 1 ? `node ${nodes[0]?.address ?? ''}` : `${nodes.length} nodes`;
   const time = seconds < 10 ? seconds.toFixed(1) : Math.round(seconds).toLocaleString('en');

@@ -93,7 +93,8 @@ async function parseSettings(text: string, path: string): Promise<Setting[]> {
     }
     const content = resolved(value);
     const values = (isSeq(content) ? content.items : [value]).map((item): Located => {
-      const [scalar, where_item] = [resolved(item), isSeq(content) ? whereIs(item) : where];
+      const scalar = resolved(item);
+      const where_item = isSeq(content) ? whereIs(item) : where;
       if (!isScalar(scalar)) {
         throw new OptionError(`${where_item}: ${name}: expected a value or a list of values. ${QUOTE}`);
       }

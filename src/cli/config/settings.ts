@@ -108,7 +108,8 @@ function whyUnknown(name: string, options: readonly Option[]): string {
 function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, j) => j);
   for (let i = 0; i < a.length; i++) {
-    let [diagonal, left] = [i, i];
+    let diagonal = i;
+    let left = i;
     row = row.map((above, j) => {
       left = j === 0 ? i + 1 : Math.min(left + 1, above + 1, diagonal + Number(a[i] !== b[j - 1]));
       diagonal = above;

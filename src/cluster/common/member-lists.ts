@@ -52,7 +52,8 @@ export function describeOtherCluster(theirs: string, ours: string): string {
 
 /** Describes which addresses are missing from each list. */
 export function differences(theirs: string, ours: string, peer: string): string {
-  const [there, here] = [namesIn(theirs), namesIn(ours)];
+  const there = namesIn(theirs);
+  const here = namesIn(ours);
   const lacks = (where: string, missing: string[]): string[] =>
     missing.length === 0
       ? []

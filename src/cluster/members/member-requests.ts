@@ -182,16 +182,20 @@ export class MemberRequests {
 
   /** Returns the function that executes a command; undefined if this release does not support it. */
   #parseCommand(verb: string, words: readonly string[]): (() => Promise<Outcome>) | undefined {
-    const { changes } = this.#options.members;
     const [first = '', second = '', ...rest] = words;
-    const at = readAddress(first);
-    const place = readAddress(second);
     if (rest.length > 0) return undefined;
     if ((verb === 'rewrite' || verb === 'skip') && second === '' && isEntry(first)) {
       return () => this.#options.decisions[verb](entry(Number(first))).then(decided);
     }
     if (verb === 'move-program' && second === '') return () => this.#move(first);
     if (verb === 'transfer-leader' && second === '') return () => this.#transfer(first);
+    return this.#parseMembershipCommand(verb, first, second);
+  }
+
+  #parseMembershipCommand(verb: string, first: string, second: string): (() => Promise<Outcome>) | undefined {
+    const { changes } = this.#options.members;
+    const at = readAddress(first);
+    const place = readAddress(second);
     if (verb === 'join' && at !== undefined && second === '') {
       return () => Promise.resolve(this.#joinInfo(at));
     }

@@ -236,7 +236,7 @@ export function keptStatus(
   since_ms: (member: number) => number | null,
 ): KeptStatus {
   const primary = primaryAmong(members);
-  const { program, file, bytes, epoch, starts, lately, problem, not_ready, set_aside } = report;
+  const { program, file, bytes, epoch, starts, lately, set_aside } = report;
   const fronts = members.find(({ node }) => node === self)?.fronts ?? '';
   const { address, pid, health } =
     primary ?? members.find((one) => one.is_present && one.health !== undefined) ?? {};
@@ -261,9 +261,17 @@ export function keptStatus(
     since_ms: primary === undefined ? null : since_ms(primary.node),
     ports: fronts === '' ? [] : fronts.split(','),
     held_back: primary?.node === self ? lately : null,
-    problem:
-      (primary === undefined ? (problem ?? not_ready) : (not_ready ?? primaryProblem(primary))) ?? null,
+    problem: statusProblem(report, primary) ?? null,
   };
+}
+
+/** `problem` explains why the program is not running, so it applies only while there is no primary. */
+function statusProblem(
+  { problem, not_ready }: ProgramReport,
+  primary: ReplicationMember | undefined,
+): string | undefined {
+  if (primary === undefined) return problem ?? not_ready;
+  return not_ready ?? primaryProblem(primary);
 }
 
 /**

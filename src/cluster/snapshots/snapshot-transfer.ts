@@ -147,7 +147,8 @@ export class SnapshotTransfer {
 
   async #adopt(incoming: IncomingSnapshot): ReturnType<Snapshots['adopt']> {
     const { sources = () => [], signal } = this.options;
-    const download = (this.#download = { cancel: new AbortController(), bytes: 0, total_bytes: 0 });
+    const download = { cancel: new AbortController(), bytes: 0, total_bytes: 0 };
+    this.#download = download;
     const cancel = (): void => download.cancel.abort();
     if (signal?.aborted === true) cancel();
     signal?.addEventListener('abort', cancel);

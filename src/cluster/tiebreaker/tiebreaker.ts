@@ -315,7 +315,8 @@ export class Tiebreaker {
     const { generation, no, tiebreaker, members } = this.#membership;
     if (term === undefined || term.configures > no) return;
     if (term.electorate.generation !== generation) return;
-    const [other, peer] = [this.#other, this.#peer];
+    const other = this.#other;
+    const peer = this.#peer;
     if (other === undefined || peer === undefined || tiebreaker === undefined) return this.#logNewMarker();
     if (term.electorate.is_claim === true) {
       this.#readmission.onClaim();
@@ -374,7 +375,9 @@ export class Tiebreaker {
   #claim(): void {
     const { state, dispatch, isFit, now_ms, log } = this.#options;
     if (!this.#detector.has_failure || this.#phase !== 'running' || isUsingClaim(state)) return;
-    const [findings, target, peer] = [this.#findings, this.#target, this.#peer];
+    const findings = this.#findings;
+    const target = this.#target;
+    const peer = this.#peer;
     if (target === undefined || peer === undefined || !this.#detector.isDue(peer, isFit())) return;
     if (
       whyNoClaim(state) !== undefined ||

@@ -50,7 +50,10 @@ export class FailureDetector {
     const has_failed =
       peer !== undefined && (this.#isUnreachable(peer) || leader === undefined || is_stalled);
     if (!has_failed || isUsingClaim(state)) this.#failed_ticks = 0;
-    else if (this.#failed_ticks++ === 0) this.#appended = state.journal.appended;
+    else {
+      if (this.#failed_ticks === 0) this.#appended = state.journal.appended;
+      this.#failed_ticks++;
+    }
   }
 
   /** Whether this node should claim now. One whose own disk has stalled never should. */

@@ -358,7 +358,10 @@ export function recordProposed(agent: ClientContext, decree: Decree, entry: Entr
   if (decree.id === NO_CLIENT) return;
   const { proposed } = agent.clients;
   let numbers = proposed.get(decree.id);
-  if (numbers === undefined) proposed.set(decree.id, (numbers = newNumbers()));
+  if (numbers === undefined) {
+    numbers = newNumbers();
+    proposed.set(decree.id, numbers);
+  }
   if (!numbers.has(decree.no)) numbers.set(decree.no, entry);
 }
 

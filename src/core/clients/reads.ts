@@ -408,7 +408,8 @@ export function expireReads(agent: ReadContext, out: Outbox): boolean {
   const { reads, answers } = agent.clients;
   const any = openReads(reads) > 0;
   const isUnexpired = (read: Read): boolean => {
-    if (read.ticks++ < TICKS_PER_TIMEOUT) return true;
+    read.ticks++;
+    if (read.ticks <= TICKS_PER_TIMEOUT) return true;
     const missing =
       reads.submitted.has(read.ticket) && answers.app === 'attached' ? 'the application' : 'a majority';
     const text = `no response from ${missing} within ${agent.config.request_timeout_ms} ms; the read had no effect: retry`;

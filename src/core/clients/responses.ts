@@ -365,7 +365,8 @@ export function expireWaiters(agent: ResponseContext, out: Outbox): boolean {
   const { waiters } = agent.clients.answers;
   const any = waiters.size > 0;
   for (const [entry, list] of [...waiters]) {
-    const old = list.filter((waiter) => waiter.ticks++ >= TICKS_PER_TIMEOUT);
+    const old = list.filter((waiter) => waiter.ticks >= TICKS_PER_TIMEOUT);
+    for (const waiter of list) waiter.ticks++;
     if (old.length === 0) continue;
     const unexpired = list.filter((waiter) => !old.includes(waiter));
     if (unexpired.length > 0) waiters.set(entry, unexpired);

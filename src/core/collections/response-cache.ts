@@ -217,7 +217,8 @@ class TextPages {
   #turn(): void {
     if (this.#no >= 0 && this.#current.texts === 0) this.#free.push(this.#no);
     const no = this.#free.pop() ?? this.#pages.length;
-    this.#current = this.#pages[no] ??= { bytes: new Uint8Array(PAGE_BYTES), texts: 0 };
+    this.#pages[no] ??= { bytes: new Uint8Array(PAGE_BYTES), texts: 0 };
+    this.#current = this.#pages[no];
     this.#no = no;
     this.#end = 0;
   }

@@ -48,7 +48,8 @@ export class RawValue {
   }
 
   get cost(): number {
-    return (this.counted ??= literalCost(this.bytes, this.start + 1, this.end - 1));
+    this.counted ??= literalCost(this.bytes, this.start + 1, this.end - 1);
+    return this.counted;
   }
 
   equals({ bytes, start, length }: RawValue): boolean {
@@ -107,6 +108,6 @@ export function copy(source: Uint8Array, from: number, to: number, target: Uint8
   const length = to - from;
   if (length === source.length && length > SHORT) target.set(source, at);
   else if (length > SHORT) target.set(new Uint8Array(source.buffer, source.byteOffset + from, length), at);
-  else for (let i = from, j = at; i < to; i++, j++) target[j] = source[i] ?? 0;
+  else for (let i = 0; i < length; i++) target[at + i] = source[from + i] ?? 0;
   return at + length;
 }

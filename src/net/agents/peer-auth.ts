@@ -309,7 +309,8 @@ export interface UnknownKey {
  * Describes a key mismatch. Both members log it, so the other members' keys determine which file is wrong.
  */
 export function unknownKey({ self, peer, key_name, with_key, lacking }: UnknownKey): string {
-  const [here, there] = [`this node (member ${nameOf(self)})`, `member ${nameOf(peer)}`];
+  const here = `this node (member ${nameOf(self)})`;
+  const there = `member ${nameOf(peer)}`;
   const what = `${there} does not have the key ${key_name} of ${here}`;
   const list = (agents: readonly AgentIndex[]): string =>
     new Intl.ListFormat('en-GB').format(agents.map((agent) => `member ${nameOf(agent)}`));

@@ -112,7 +112,8 @@ export class SendQueue {
   /** Sends queued datagrams round-robin until the kernel buffer is full. */
   #sendQueued(): void {
     while (this.#waiting > 0 && this.#isTaking()) {
-      const lane = this.#lanes[this.#turn++ % this.#lanes.length];
+      const lane = this.#lanes[this.#turn % this.#lanes.length];
+      this.#turn++;
       const next = lane?.waiting.shift();
       if (lane === undefined || next === undefined) continue;
       this.#waiting--;

@@ -22,7 +22,8 @@ export class Tick {
   /** Returns the time of the first call in this tick. */
   now_ms(): number {
     this.#begin();
-    return (this.#now_ms ??= this.#clock_ms());
+    this.#now_ms ??= this.#clock_ms();
+    return this.#now_ms;
   }
 
   /** Registers one callback for the end of this tick. */

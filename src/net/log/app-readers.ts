@@ -176,19 +176,23 @@ export class LogReaders {
     if (message.request.noset && (message.snapshot === NEWEST_SNAPSHOT || message.objects !== undefined)) {
       return this.#sendSnapshot(connection, message);
     }
-    const { source } = this.#options;
     const first = message.entry;
     const is_reader = message.request.noset || connection.may_be_app === false;
     const is_free = this.#app === undefined && this.#choosing === undefined;
     const may_answer = !is_reader && is_free && this.#options.mayRegister();
     const until = may_answer ? this.#options.until?.() : undefined;
     if (until !== undefined) return void this.#openAfter(until, connection, message);
-    const lacksState = first === 0 || first < source.first() || this.#options.mustLoad?.(first) === true;
+    const lacks_state = this.#lacksState(first);
     if (may_answer && message.later === true && first > 0) return this.#refuseState(connection, message);
-    const needs_state = may_answer && message.saves === true && lacksState;
+    const needs_state = may_answer && message.saves === true && lacks_state;
     if (needs_state && this.#options.state !== undefined) {
       void this.#choose(connection, message, this.#options.state);
     } else this.#begin(connection, message, may_answer);
+  }
+
+  /** Whether an application that asks for the log from `first` has no state from which it can continue. */
+  #lacksState(first: Entry): boolean {
+    return first === 0 || first < this.#options.source.first() || this.#options.mustLoad?.(first) === true;
   }
 
   async #openAfter(until: Promise<void>, connection: ReaderConnection, message: ClientApp): Promise<void> {

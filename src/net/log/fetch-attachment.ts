@@ -130,7 +130,8 @@ export class AttachmentClient {
     if (transfer === undefined) return this.#disconnect();
     const is_start = transfer.bytes === undefined;
     if (is_start && chunk[0] !== ATTACHMENT_START) return this.#fail(refusalIn(chunk));
-    const bytes = (transfer.bytes ??= Buffer.allocUnsafeSlow(Number.parseInt(transfer.name, 10)));
+    transfer.bytes ??= Buffer.allocUnsafeSlow(Number.parseInt(transfer.name, 10));
+    const { bytes } = transfer;
     const data = is_start ? chunk.subarray(1) : chunk;
     if (transfer.received + data.length > bytes.length) return this.#fail('the peer sent too many bytes');
     transfer.received += data.copy(bytes, transfer.received);

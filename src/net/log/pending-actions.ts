@@ -230,7 +230,9 @@ export class PendingActions {
   #closeCall(key: string): void {
     this.#calls.delete(key);
     const response = this.#responses.get(entryOfKey(key));
-    if (response !== undefined && --response.pending_calls === 0) this.#responses.delete(entryOfKey(key));
+    if (response === undefined) return;
+    response.pending_calls--;
+    if (response.pending_calls === 0) this.#responses.delete(entryOfKey(key));
   }
 
   #isOpen({ action }: Deadline): boolean {

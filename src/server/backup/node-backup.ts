@@ -142,7 +142,8 @@ export class NodeBackup {
 
   async open(): Promise<void> {
     const { options, log } = this.#node;
-    const note = (this.#note = await readBackupNote(options.data_dir));
+    const note = await readBackupNote(options.data_dir);
+    this.#note = note;
     const url = this.#settings?.url;
     if (url === undefined && note.url !== undefined && note.was_interrupted !== true) {
       log('warn', 'backup-off', `this node was backed up to ${note.url}, but now runs without --backup-to`);
@@ -267,7 +268,8 @@ export class NodeBackup {
 
   /** A bucket that was emptied accepts further segments, which no restore could use. A new uploader compares all again. */
   async #confirmTimeline(): Promise<void> {
-    const [uploader, { timeline, uploaded }] = [this.#uploader, this.#progress];
+    const uploader = this.#uploader;
+    const { timeline, uploaded } = this.#progress;
     if (uploader === undefined || !this.#has_timeline) return;
     this.#confirmed = { at_ms: this.#node.now_ms(), uploaded };
     if ((await this.#check?.isMissing(timeline)) !== true || uploader !== this.#uploader) return;
@@ -282,7 +284,8 @@ export class NodeBackup {
   async #uploadWhile(isNeeded: () => boolean): Promise<void> {
     const { now_ms } = this.#node;
     const end_ms = now_ms() + this.#last_upload_ms;
-    this.#retry_ms = this.#failures = 0;
+    this.#retry_ms = 0;
+    this.#failures = 0;
     while (this.#owes_entries && isNeeded() && now_ms() < end_ms) {
       this.flush();
       await new Promise((done) => setTimeout(done, TIMESTAMP_MS));

@@ -58,7 +58,8 @@ export class StoreCheck {
 
   /** Call while this node uploads, which is the better test. The next `poll` reads again. */
   reset(): void {
-    this.error = this.#timeline = '';
+    this.error = '';
+    this.#timeline = '';
   }
 
   stop(): void {

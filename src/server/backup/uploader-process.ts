@@ -32,12 +32,13 @@ export class UploaderProcess {
 
   constructor(settings: UploaderSettings, source: UploadSource, callbacks: UploaderCallbacks) {
     const script = join(packageDirectory(), 'dist', 'src', 'backup', 'continuous', 'main.js');
-    const child = (this.#child = fork(script, {
+    const child = fork(script, {
       env: storeEnvironment(),
       execArgv: [],
       serialization: 'advanced',
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
-    }));
+    });
+    this.#child = child;
     let is_hung = false;
     this.#watchdog = setTimeout(() => {
       is_hung = true;

@@ -27,12 +27,10 @@ function file(path: string, type: string): Route {
     methods: ['GET'],
     open_to: 'everybody',
     // Browsers must revalidate, because the file changes with the release.
-    answer: async () => ({
-      code: 200,
-      type,
-      body: await (text ??= read()),
-      headers: { 'cache-control': 'no-cache' },
-    }),
+    answer: async () => {
+      text ??= read();
+      return { code: 200, type, body: await text, headers: { 'cache-control': 'no-cache' } };
+    },
   };
 }
 

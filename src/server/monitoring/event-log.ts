@@ -75,8 +75,11 @@ export class EventLog {
       if (this.#not_ready_ticks >= LASTING_TICKS && this.#has_served) this.note({ kind: 'serves' });
       this.#not_ready_ticks = 0;
       this.#has_served = true;
-    } else if (leads && ++this.#not_ready_ticks === LASTING_TICKS && this.#has_served) {
-      this.note({ kind: 'hindered', text: reason });
+    } else if (leads) {
+      this.#not_ready_ticks++;
+      if (this.#not_ready_ticks === LASTING_TICKS && this.#has_served) {
+        this.note({ kind: 'hindered', text: reason });
+      }
     }
   }
 

@@ -57,7 +57,8 @@ async function load(): Promise<{ readonly made: Library; readonly platform: Regi
  * type.
  */
 export async function expose(metrics: readonly Metric[]): Promise<{ type: string; body: string }> {
-  const { made, platform } = await (library ??= load());
+  library ??= load();
+  const { made, platform } = await library;
   const registry = new made.Registry();
   for (const metric of metrics) register(made, registry, metric);
   const own = await registry.metrics();

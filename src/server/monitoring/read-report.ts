@@ -46,7 +46,8 @@ function reasonIn(report: Fields): Pick<SelfReport, 'reason' | 'reason_code' | '
 
 function keptIn(value: unknown): SelfReport['kept'] {
   const kept = fieldsOf(value);
-  const [program, file] = [textOrNull(kept['program']), textOrNull(kept['file'])];
+  const program = textOrNull(kept['program']);
+  const file = textOrNull(kept['file']);
   if (program === null || file === null) return null;
   const { p50_ms, p99_ms } = fieldsOf(kept['held_back']);
   return {

@@ -22,7 +22,8 @@ export class StageTimer {
   /** Discards the groups in progress and continues at entry `at`. */
   restart(at: number): void {
     this.#groups = 0;
-    this.#entered = this.#gone = at;
+    this.#entered = at;
+    this.#gone = at;
   }
 
   /** All entries below `end` have reached the first stage. */
@@ -30,7 +31,8 @@ export class StageTimer {
     if (end <= this.#entered) return;
     this.#entered = end;
     if (this.#groups < MAX_GROUPS) {
-      const place = (this.#first + this.#groups++) % MAX_GROUPS;
+      const place = (this.#first + this.#groups) % MAX_GROUPS;
+      this.#groups++;
       this.#entered_ms[place] = now_ms;
       this.#ends[place] = end;
     } else this.#ends[(this.#first + MAX_GROUPS - 1) % MAX_GROUPS] = end;

@@ -78,11 +78,13 @@ export class EventReader {
       case RecordKind.ReadAnswered:
         return [{ type: 'read-answered', ticket: readTicket(this.number()), value: this.#value() }];
       case RecordKind.Fetched: {
-        const [peer, first] = [agentIndex(this.number()), entry(this.number())];
+        const peer = agentIndex(this.number());
+        const first = entry(this.number());
         return [{ type: 'fetched', peer, entry: first, decrees: this.#list(() => this.#decree()) }];
       }
       case RecordKind.LeadershipCheck: {
-        const [from, type] = [agentIndex(this.number()), this.#byte()];
+        const from = agentIndex(this.number());
+        const type = this.#byte();
         const probed = { entry: entry(FIRST_CHECK_ENTRY + this.number()), round: round(this.number()) };
         const message = type === MessageType.Prepare ? prepareOf(probed) : confirmationOf(probed);
         return [{ type: 'message', from, message }];

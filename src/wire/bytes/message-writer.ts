@@ -83,7 +83,8 @@ export class MessageWriter {
     if (typeof value === 'string' || request.id === 0 || request.no === 0 || entry === 0 || request.noset) {
       return undefined;
     }
-    const template = (this.#templates[type] ??= templateOf(type, this.from, this.before(type)));
+    this.#templates[type] ??= templateOf(type, this.from, this.before(type));
+    const template = this.#templates[type];
     return new EncodedRaw(template, request, value, entry, round, last, this.#end(read, time_ms));
   }
 
@@ -150,7 +151,8 @@ class EncodedRaw implements EncodedBytes {
   ) {}
 
   get length(): number {
-    return this.#length || (this.#length = this.#measure());
+    this.#length ||= this.#measure();
+    return this.#length;
   }
 
   #measure(): number {

@@ -53,6 +53,7 @@ export class RawReader<Type extends RawType = RawType> {
   ) {}
 
   /** Parses the message at `start`. If `end` is given, the message must end there. */
+  // oxlint-disable-next-line complexity -- a parser with one check for each field, in wire order
   read(bytes: Buffer, start: number, end?: number): RawMessage<Type> | undefined {
     const { template } = this;
     const cursor = this.#cursor;

@@ -32,7 +32,8 @@ export function nestsTooDeep(text: string): boolean {
       }
       case 0x5b: // [
       case 0x7b: // {
-        if (++depth > MAX_NESTING) return true;
+        depth++;
+        if (depth > MAX_NESTING) return true;
         break;
       case 0x5d: // ]
       case 0x7d: // }

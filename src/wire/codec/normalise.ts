@@ -35,12 +35,14 @@ export function contradiction(type: MessageType, wire: WireObject): string | und
   if (outer_entry !== undefined && inner_entry !== undefined && outer_entry !== inner_entry) {
     return `entry is ${outer_entry} but request.entry is ${inner_entry}; they must be equal`;
   }
-  const [entry, preceding] = [numberOf(outer_entry ?? inner_entry), numberOf(wire.preceding)];
+  const entry = numberOf(outer_entry ?? inner_entry);
+  const preceding = numberOf(wire.preceding);
   if (type === MessageType.Accepted && preceding > entry) {
     return `preceding is ${preceding}, but there are only ${entry} entries before this one`;
   }
   if (type !== MessageType.ClientRequest) return undefined;
-  const [outer, inner] = [wire.value ?? '', inside?.value ?? ''];
+  const outer = wire.value ?? '';
+  const inner = inside?.value ?? '';
   if (outer !== '' && inner !== '' && outer !== inner) {
     return 'value and request.value differ; send only request.value';
   }

@@ -161,7 +161,8 @@ export class AppRun {
     value: string,
     { read = false, more, ...options }: DeliveryOptions,
   ): OutgoingMessage {
-    const [id, no] = [SESSION, ++this.#no];
+    const id = SESSION;
+    const no = ++this.#no;
     const noset = this.#isNoset(options);
     if (!noset) this.#expected.push({ entry, id, no, kind: read ? 'read' : 'entry' });
     return {

@@ -33,7 +33,8 @@ export interface Rest extends Point {
 
 /** Returns the position of a link's messages, which is nearer to the sender. */
 export function restOf({ from, to }: Pick<Sent, 'from' | 'to'>, agents: number): Rest {
-  const [a, b] = [positionOf(from, agents), positionOf(to, agents)];
+  const a = positionOf(from, agents);
+  const b = positionOf(to, agents);
   const is_flat = Math.abs(a.y - b.y) < MAX_RISE;
   // Stagger a broadcast, whose messages to adjacent nodes would otherwise overlap.
   const shift = agents > 3 && to % 2 === 1 ? 0.15 : 0;

@@ -40,10 +40,8 @@ export function Tools({ bench }: { readonly bench: Bench }): JSX.Element {
 }
 
 function Choice({ bench }: { readonly bench: Bench }): JSX.Element {
-  const [lessons, mistakes] = [
-    LESSONS.filter(({ isMistake }) => !isMistake),
-    LESSONS.filter(({ isMistake }) => isMistake),
-  ];
+  const lessons = LESSONS.filter(({ isMistake }) => !isMistake);
+  const mistakes = LESSONS.filter(({ isMistake }) => isMistake);
   const open = (wanted: string): void => {
     const agents = /^free-(\d)$/.exec(wanted)?.[1];
     bench.open(

@@ -78,7 +78,8 @@ export class Standby {
   /** Resets the totals after the active or the standby version has changed. */
   forget(): void {
     this.#seen = { ...NOTHING_SEEN };
-    this.#crash = this.#confirmed_crash = undefined;
+    this.#crash = undefined;
+    this.#confirmed_crash = undefined;
   }
 
   /** The totals since the last `forget`. */

@@ -122,8 +122,7 @@ export class RequestHandler implements RequestRoutes {
     try {
       const key = action.is_keyed && readKey(request.headers['idempotency-key']);
       if (key === 'none') return write(NO_KEY, as_text);
-      const is_watch = request.method === 'GET' && wantsEvents(request.headers.accept);
-      const since = is_watch ? lastEntry(request.headers['last-event-id']) : undefined;
+      const since = watchedSince(request);
       const openStream = (): string | undefined => this.#options.streams.add(gone);
       const context = { forwarder, body, key, name, right, signal: gone.signal, openStream, since };
       const answer = write(await action.act(context), as_text);
@@ -370,4 +369,10 @@ function nameOf({ id, no }: Key, kind: Kind): { key?: string } {
 
 function isRequestError(error: unknown): error is RequestError {
   return error instanceof Error && 'certainty' in error;
+}
+
+/** Returns where a watch resumes, or undefined if the request is not a watch. */
+function watchedSince({ method, headers }: IncomingMessage): ReturnType<typeof lastEntry> | undefined {
+  const is_watch = method === 'GET' && wantsEvents(headers.accept);
+  return is_watch ? lastEntry(headers['last-event-id']) : undefined;
 }
