@@ -1,7 +1,19 @@
+/**
+ * Decides which paths of a directory are not replicated: those that match `--keep-ignore` (ignore-patterns.ts has the
+ * syntax), the node's private paths, and the shared memory of SQLite and LMDB. The primary logs its patterns, so that
+ * every replica applies the same ones.
+ *
+ * A SQLite database without its WAL or journal loses commits. A pattern that has passed through `loggedPattern`
+ * therefore never separates them: `*.db-*` ignores `app.db-backup`, but `app.db-wal` only if `app.db` is ignored too.
+ */
 import { hasCode } from '../../common/errors.js';
 import { MAGIC } from '../sqlite/database-file.js';
 import { WAL_VERSION } from '../sqlite/wal-index.js';
-import { headOf, lstat, toBytePath } from './paths.js';
+import { canIgnoreJournal, plainPattern, sparesJournals } from '../legacy/logged-patterns.js';
+import { ANY, expressionOf, splitDatabases, trimmed } from './ignore-patterns.js';
+import { headOf, lstat } from './paths.js';
+
+export { loggedPattern, plainPattern } from '../legacy/logged-patterns.js';
 
 /** Starts the name of a directory that the checkout could only rename (`Unmovable`). A number follows. */
 export const UNMOVABLE_PREFIX = '.paxosd-unmovable-';
@@ -9,33 +21,18 @@ const UNMOVABLE = new RegExp(`(?:^|/)\\${UNMOVABLE_PREFIX}\\d+$`);
 
 /** The suffixes of the files without which a SQLite database loses commits: WAL, journal and super-journal. */
 const JOURNAL = /(?<=[^/])-(?:wal|journal|mj[\dA-F]{6}9[\dA-F]{2})$/;
-const SAMPLE_JOURNALS = ['-wal', '-journal', '-mj000000900'];
-
-/**
- * Precedes a logged pattern that spares the journals of replicated files. Release 0.4.0 would ignore those
- * journals on a replica, but with this prefix the pattern matches nothing there, so it checks them out.
- */
-const SPARES_JOURNALS = '//journals/';
 
 const LMDB_MAGIC = 0xbeefc0de;
 
-/** Replaces a wildcard in a sample name. No pattern contains it. */
-const ANY = '\x01';
-
-/**
- * Decides which paths of a directory are not replicated. Patterns follow `.gitignore`, without negation and
- * character classes: `*` and `?` match within a name, `**` matches across names, a pattern with an inner or
- * leading slash starts at the top of the directory, and any other matches at every depth. A pattern with a
- * trailing slash matches only directories.
- */
 export class IgnoreRules {
   readonly patterns: readonly string[];
   /** Equal for equal patterns. */
   readonly key: string;
   readonly #expression: RegExp | undefined;
   readonly #directory_expression: RegExp | undefined;
+  /** The patterns that apply to a journal only if its database is ignored too. */
   readonly #sparing_expression: RegExp | undefined;
-  /** Whether a pattern that 0.4.0 has logged can ignore the journal of a replicated database. */
+  /** Whether a pattern can ignore the journal of a replicated database. See legacy/logged-patterns.ts. */
   readonly splits_databases: boolean;
   readonly #private: ReadonlySet<string>;
   /** Whether moving a directory can change which of its descendants are ignored. */
@@ -47,14 +44,10 @@ export class IgnoreRules {
     this.key = patterns.join('\0');
     this.#private = new Set(['lost+found', ...private_paths]);
     this.is_anchored = patterns.some((pattern) => trimmed(plainPattern(pattern)).includes('/'));
-    const plain = patterns.filter(
-      (pattern) => !pattern.endsWith('/') && !pattern.startsWith(SPARES_JOURNALS),
-    );
+    const plain = patterns.filter((pattern) => !pattern.endsWith('/') && !sparesJournals(pattern));
     this.#expression = expressionOf(plain);
-    this.splits_databases = plain.some((pattern) => splitDatabases(pattern).length > 0);
-    this.#sparing_expression = expressionOf(
-      patterns.filter((pattern) => pattern.startsWith(SPARES_JOURNALS)).map(plainPattern),
-    );
+    this.splits_databases = patterns.some(canIgnoreJournal);
+    this.#sparing_expression = expressionOf(patterns.filter(sparesJournals).map(plainPattern));
     this.#directory_expression = expressionOf(patterns.filter((pattern) => pattern.endsWith('/')));
   }
 
@@ -76,16 +69,6 @@ export class IgnoreRules {
   }
 }
 
-/** Returns a pattern as the primary logs it. */
-export function loggedPattern(pattern: string): string {
-  return splitDatabases(pattern).length > 0 ? SPARES_JOURNALS + pattern : pattern;
-}
-
-/** The inverse of `loggedPattern`. */
-export function plainPattern(pattern: string): string {
-  return pattern.startsWith(SPARES_JOURNALS) ? pattern.slice(SPARES_JOURNALS.length) : pattern;
-}
-
 /** Returns the patterns that are evidently meant for the journals of databases that are not ignored. */
 export function journalPatterns(patterns: readonly string[]): string[] {
   const rules = new IgnoreRules(patterns);
@@ -95,40 +78,6 @@ export function journalPatterns(patterns: readonly string[]): string[] {
   return patterns.filter((pattern) =>
     splitDatabases(pattern).some((one) => matches(pattern, one) && !rules.matches(one, () => false)),
   );
-}
-
-/**
- * Returns sample paths of files that `pattern` does not match, although it matches one of their journals. Such
- * a path matches the beginning of the pattern, and the suffix matches the rest.
- */
-function splitDatabases(pattern: string): string[] {
-  if (pattern.endsWith('/')) return [];
-  const expression = new RegExp(sourceOf(trimmed(pattern)), 's');
-  const sample = trimmed(pattern)
-    .replace(/^\.?\//, '')
-    .replace(/[*?]/g, ANY);
-  return Array.from({ length: sample.length }, (_, i) => sample.slice(0, i + 1)).filter(
-    (path) =>
-      !path.endsWith('/') &&
-      !expression.test(path) &&
-      SAMPLE_JOURNALS.some((end) => expression.test(path + end)),
-  );
-}
-
-function trimmed(pattern: string): string {
-  return toBytePath(pattern).replace(/\/+$/, '');
-}
-
-function expressionOf(patterns: readonly string[]): RegExp | undefined {
-  return patterns.length === 0 ? undefined : new RegExp(patterns.map(trimmed).map(sourceOf).join('|'), 's');
-}
-
-function sourceOf(pattern: string): string {
-  const wildcards: Record<string, string> = { '**/': '(?:.*/)?', '**': '.*', '*': '[^/]*', '?': '[^/]' };
-  const source = pattern
-    .replace(/^\.?\//, '')
-    .replace(/\*\*\/?|[*?]|[$()+.[\\\]^{|}]/g, (token) => wildcards[token] ?? `\\${token}`);
-  return `${pattern.includes('/') ? '^' : '(?:^|/)'}${source}$`;
 }
 
 /**

@@ -155,6 +155,10 @@ export function stampOf({ size, mtimeNs, ctimeNs }: BigIntStats): string {
   return [size, mtimeNs, ctimeNs].join('/');
 }
 
+export function sizeOfStamp(stamp: string): number {
+  return Number.parseInt(stamp, 10);
+}
+
 export function ctimeOf(stamp: string): bigint {
   return BigInt(stamp.slice(stamp.lastIndexOf('/') + 1));
 }
