@@ -1,6 +1,6 @@
 import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import type { Work } from '../common/work.js';
-import type { Database, Databases } from './wal-databases.js';
+import type { Database, WalDatabases } from './wal-databases.js';
 import type { FileReader, Source } from './file-reader.js';
 import { tryLease, writeProtect, type Abilities } from '../fs/file-system.js';
 import { mayBecomeSharedMemory } from '../fs/ignore.js';
@@ -34,7 +34,7 @@ export interface AttemptContext {
   readonly abilities: Abilities;
   readonly scanner: Scanner;
   readonly open: OpenFiles;
-  readonly databases: Databases;
+  readonly databases: WalDatabases;
   readonly reader: FileReader;
   readonly patches: Patches;
   /** D12: the files that can change without an event or a new stamp, each with the cause. */
@@ -71,7 +71,7 @@ export class CaptureAttempt {
 
   /** Returns false if nothing had changed. With `has_output`, the files of silent writers count as changed. */
   *run(has_output: boolean): Work<boolean> {
-    const { tree, scanner, open, databases, silent } = this.#context;
+    const { tree, scanner, open, silent } = this.#context;
     const had_changes = findMarked(tree, undefined) !== undefined;
     for (const file of [...tree.dirty_files, ...silent.keys()]) {
       if (file.links.some(({ name }) => mayBecomeSharedMemory(name))) tree.markLinks(file);
@@ -89,9 +89,19 @@ export class CaptureAttempt {
     if (!is_due) return false;
     if (silent.size > 0 && !this.is_stopped) throw new PauseNeeded();
     for (const file of silent.keys()) tree.dirty_files.add(file);
-    const changed = checked.filter((file) => tree.dirty_files.has(file));
+    yield* this.#readChanged(checked.filter((file) => tree.dirty_files.has(file)));
+    return true;
+  }
+
+  /** Steps 3 to 7: compares the marked files, whose stamps this attempt has taken. */
+  *#readChanged(changed: readonly LocalFile[]): Work {
+    const { open, databases } = this.#context;
+    // The main files of databases for which a comparison of the checkpointed pages has sufficed.
     const narrowed = new Set<LocalFile>();
-    for (const file of changed) if (yield* this.#readCheckpoint(file)) narrowed.add(file);
+    for (const file of changed) {
+      const is_sufficient = yield* this.#readCheckpoint(file);
+      if (is_sufficient) narrowed.add(file);
+    }
     const wals = new Set(
       changed.flatMap((file) => {
         const database = databases.of(file);
@@ -106,17 +116,18 @@ export class CaptureAttempt {
       }
     }
     for (const database of wals) yield* this.#readWal(database, others.includes(database.wal));
-    if (!this.is_stopped) for (const file of others) if (open.isRacy(file)) yield* this.#confirm(file);
-    return true;
+    if (this.is_stopped) return;
+    for (const file of others) if (open.isRacy(file)) yield* this.#confirm(file);
   }
 
   /** Whether the program has a shared mapping of the file that is writable; undefined if it has none at all. */
   #mappingOf(file: LocalFile): boolean | undefined {
     const { shared } = this.#readMappings();
-    const found = [file.identity.split('/')[0], this.#context.tree.pathOf(file)].map((key) =>
-      shared.get(key ?? ''),
-    );
-    return found.includes(true) || (found[0] ?? found[1]);
+    const [inode_number = ''] = file.identity.split('/');
+    const by_inode = shared.get(inode_number);
+    const by_path = shared.get(this.#context.tree.pathOf(file) ?? '');
+    if (by_inode === true || by_path === true) return true;
+    return by_inode ?? by_path;
   }
 
   #mayBeMapped(file: LocalFile): boolean {
@@ -204,7 +215,8 @@ export class CaptureAttempt {
     open.beginPartialRead(file);
     try {
       yield* this.#readWal(database, false);
-      const [extent, before] = [database.tracker.checkpointed(), reader.bytes];
+      const extent = database.tracker.checkpointed();
+      const before = reader.bytes;
       stats = extent && (yield* this.#compareAgain(file, extent));
       if (stats !== undefined) onRead(file, { stats, is_full: false, bytes: reader.bytes - before });
       return stats !== undefined;
@@ -229,9 +241,9 @@ export class CaptureAttempt {
 
   /**
    * D7: compares the new frames of a WAL. If that is not possible, it compares the whole file, but only if it
-   * `is_cleared` by the search for silent writers.
+   * `may_compare_all` by the search for silent writers.
    */
-  *#readWal({ main, wal, tracker }: Database, is_cleared: boolean): Work {
+  *#readWal({ main, wal, tracker }: Database, may_compare_all: boolean): Work {
     const { tree, open, reader } = this.#context;
     const { resets } = tracker;
     const compareAll = (source: Source): Work<BigIntStats> => this.#compareAll(wal, source);
@@ -243,7 +255,7 @@ export class CaptureAttempt {
       // Without a watch on both files, a scan proves nothing about later writes.
       if (stats !== undefined && open.isTracked(wal)) return stats;
       tracker.is_current = false;
-      return is_cleared ? yield* compareAll(source) : undefined;
+      return may_compare_all ? yield* compareAll(source) : undefined;
     });
     if (open.isTracked(wal) && is_read) this.#last_wal = wal;
   }

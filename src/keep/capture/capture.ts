@@ -21,7 +21,7 @@ import {
 import type { Store } from '../store/store.js';
 import { contains, contentOf, differs, MIXED } from '../fs/compare.js';
 import { Costs } from './costs.js';
-import { Databases } from './wal-databases.js';
+import { WalDatabases } from './wal-databases.js';
 import { DirectoryAccess } from './directory-access.js';
 import { FileReader } from './file-reader.js';
 import type { Abilities } from '../fs/file-system.js';
@@ -184,7 +184,7 @@ export class Capture {
 
   constructor(options: CaptureOptions) {
     const { tree, store, abilities, processes, filter, log } = options;
-    const databases = new Databases(tree, abilities);
+    const databases = new WalDatabases(tree, abilities);
     this.#options = options;
     this.#tree = tree;
     this.#check = new CutCheck(store);

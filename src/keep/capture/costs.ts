@@ -55,7 +55,8 @@ export class Costs {
     if (this.#files.size < MAX_TRACKED) this.#files.set(path, file);
     if (bytes - file.bytes < MIN_GROWTH * bytes) file.count++;
     file.bytes = bytes;
-    if ((file.count < MIN_COMPARISONS && silent === undefined) || !this.#files.has(path)) return;
+    const is_costly = file.count >= MIN_COMPARISONS || silent !== undefined;
+    if (!is_costly || !this.#files.has(path)) return;
     const is_new = file.text === undefined;
     file.text = `${shown(path)} (${Math.ceil(bytes / MIB)} MiB) ${remedyFor(path, silent)}`;
     if (is_new) this.#log('warn', 'keep-costly', file.text);

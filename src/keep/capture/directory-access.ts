@@ -47,8 +47,8 @@ export class DirectoryAccess {
   /** Restores the modes, in the directory and in the `attributes` that a scan has collected. Returns the nodes. */
   revoke(attributes: Map<LocalFile, Attributes>): LocalFile[] {
     const files: LocalFile[] = [];
-    for (let grant; (grant = this.#grants.pop()) !== undefined;) {
-      const { path, identity, mode } = grant;
+    while (this.#grants.length > 0) {
+      const { path, identity, mode } = this.#grants.pop() as Grant;
       try {
         const stats = lstat(path);
         if (stats === undefined || identityOf(stats) !== identity) continue;

@@ -1,7 +1,7 @@
 import { chmodSync, closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import type { Work } from '../common/work.js';
-import type { Databases } from './wal-databases.js';
+import type { WalDatabases } from './wal-databases.js';
 import { awaitTick, coarseClock, hasNoWriter, isTrusted, type Abilities } from '../fs/file-system.js';
 import { accessing, ctimeOf, identityOf, openFile, raw, stampOf } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
@@ -34,7 +34,7 @@ const MAX_LEASED_FILES = 64;
 export class OpenFiles {
   readonly #tree: Tree;
   readonly #abilities: Abilities;
-  readonly #databases: Databases;
+  readonly #databases: WalDatabases;
   readonly #files = new Map<LocalFile, OpenFile>();
   readonly #opened = new Map<LocalFile, boolean>();
   /** The files that have become `leased` since the program was last stopped. */
@@ -42,7 +42,7 @@ export class OpenFiles {
   /** No file outside the set was opened before this time. */
   #drained_ns = coarseClock();
 
-  constructor(tree: Tree, abilities: Abilities, databases: Databases) {
+  constructor(tree: Tree, abilities: Abilities, databases: WalDatabases) {
     this.#tree = tree;
     this.#abilities = abilities;
     this.#databases = databases;
@@ -83,10 +83,8 @@ export class OpenFiles {
   #enter(file: LocalFile): OpenFile {
     let entry = this.#files.get(file);
     if (entry === undefined) {
-      this.#files.set(
-        file,
-        (entry = { state: 'unknown', is_trusted: this.isSettled(file), is_provisional: false }),
-      );
+      entry = { state: 'unknown', is_trusted: this.isSettled(file), is_provisional: false };
+      this.#files.set(file, entry);
     }
     return entry;
   }
@@ -127,7 +125,8 @@ export class OpenFiles {
     for (const [file, entry] of Array.from(this.#files)) {
       const path = tree.pathOf(file);
       if (path === undefined) continue;
-      if (accessing(path, () => this.#check(file, entry, path))) checked.push(file);
+      const is_found = accessing(path, () => this.#check(file, entry, path));
+      if (is_found) checked.push(file);
       else this.#markMissing(file);
       yield;
     }
@@ -173,7 +172,8 @@ export class OpenFiles {
     this.drain();
     const stats = fstatSync(fd, { bigint: true });
     const is_leased = file.watch !== 0 && leases !== 'none' && hasNoWriter(fd);
-    entry.state = is_leased ? (leases === 'all' ? 'closed' : 'leased') : 'open';
+    if (is_leased) entry.state = leases === 'all' ? 'closed' : 'leased';
+    else entry.state = 'open';
     if (entry.state === 'leased') this.#leased.add(file);
     return stats;
   }
@@ -236,7 +236,9 @@ export class OpenFiles {
     try {
       fd = accessing(path, () => this.#open(file, entry, path, is_stopped));
       const opened = fd;
-      if (opened === undefined || !accessing(path, () => this.#prepare(file, entry, opened, is_stopped))) {
+      const is_found =
+        opened !== undefined && accessing(path, () => this.#prepare(file, entry, opened, is_stopped));
+      if (!is_found) {
         this.#markMissing(file);
         return undefined;
       }
@@ -302,9 +304,8 @@ export class OpenFiles {
       const path = file === except ? undefined : tree.pathOf(file);
       if (path === undefined) continue;
       const stats = accessing(path, () => tree.locate(file))?.stats;
-      if (stats === undefined || stampOf(stats) !== file.stamp || (this.isRacy(file) && !isProven(file))) {
-        return file;
-      }
+      if (stats === undefined || stampOf(stats) !== file.stamp) return file;
+      if (this.isRacy(file) && !isProven(file)) return file;
     }
     return undefined;
   }

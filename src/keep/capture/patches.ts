@@ -60,11 +60,13 @@ export class Patches {
     const is_stored = !is_spooled && block.equals(stored ?? ZEROS.subarray(0, block.length));
     if (is_stored && previous === undefined) return;
     this.revision++;
-    if (patches.delete(offset)) this.bytes -= BLOCK_BYTES;
+    patches.delete(offset);
+    if (previous !== undefined) this.bytes -= BLOCK_BYTES;
     if (is_stored) return;
     const has_base = !is_spooled && stored !== undefined && this.#logged.has(id, offset, stored);
     const ranges = has_base ? differences(stored, block) : [[0, block.length] as const];
-    this.#unsent.set(id, patches.set(offset, { block: this.#copy(block), ranges }));
+    patches.set(offset, { block: this.#copy(block), ranges });
+    this.#unsent.set(id, patches);
     this.bytes += BLOCK_BYTES;
   }
 
@@ -124,7 +126,9 @@ function runsOf(patches: ReadonlyMap<number, Patch>): Run[] {
   const runs: Run[] = [];
   for (const [at, { block, ranges }] of patches) {
     for (const [from, end] of ranges) {
-      const [last, offset, start] = [runs.at(-1), at + from, block.byteOffset + from];
+      const last = runs.at(-1);
+      const offset = at + from;
+      const start = block.byteOffset + from;
       const is_adjacent =
         last?.memory === block.buffer &&
         last.offset + last.length === offset &&

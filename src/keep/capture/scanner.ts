@@ -61,7 +61,9 @@ export class Scanner {
     for (let has_progress = true; has_progress;) {
       has_progress = false;
       for (const directory of new Set([...tree.unlisted, ...tree.dirty_names.keys()])) {
-        if (visited.has(directory) || !(yield* this.#visit(directory))) continue;
+        if (visited.has(directory)) continue;
+        const is_found = yield* this.#visit(directory);
+        if (!is_found) continue;
         visited.add(directory);
         has_progress = true;
       }
@@ -108,7 +110,8 @@ export class Scanner {
     for (const name of Array.from(names.keys())) {
       const parent = tree.pathOf(directory);
       if (parent === undefined) break;
-      const [path, handle] = [`${parent}/${name}`, `/proc/self/fd/${fd}/${name}`];
+      const path = `${parent}/${name}`;
+      const handle = `/proc/self/fd/${fd}/${name}`;
       accessing(path, () => this.#examine({ directory, name }, path, handle, names.get(name) === true));
       names.delete(name);
       yield;
@@ -122,7 +125,7 @@ export class Scanner {
 
   /** `handle` is the path through the directory's descriptor. */
   #examine(link: Link, path: string, handle: string, has_event: boolean): void {
-    const { tree, newId } = this.#options;
+    const { tree } = this.#options;
     const { directory, name } = link;
     const is_ignored = tree.ignore.matches(path.slice(tree.path.length + 1), () => isRealDirectory(handle));
     const stats = is_ignored ? undefined : lstat(handle);
@@ -138,7 +141,19 @@ export class Scanner {
       const text = `${shown(path)} is on another file system. Unmount it, or add it to --keep-ignore`;
       throw new KeepError('unsupported', text);
     }
-    if (type === 'file') return this.noteFile(link, path, stats, has_event);
+    if (type === 'file') this.noteFile(link, path, stats, has_event);
+    else this.#noteDirectoryOrSymlink(link, path, handle, stats, type);
+  }
+
+  #noteDirectoryOrSymlink(
+    link: Link,
+    path: string,
+    handle: string,
+    stats: BigIntStats,
+    type: FileType,
+  ): void {
+    const { tree, newId } = this.#options;
+    const { directory, name } = link;
     const known = tree.byStats(stats);
     // Only a bind mount can show the root below itself.
     if (known === tree.root) {

@@ -14,7 +14,7 @@ export interface Database {
 const SUFFIX = '-wal';
 
 /** The files of a tree that may be SQLite databases in WAL mode. */
-export class Databases {
+export class WalDatabases {
   readonly #tree: Tree;
   readonly #abilities: Abilities;
   /** By their WAL. */
@@ -31,12 +31,14 @@ export class Databases {
     if (link === undefined) return undefined;
     const { directory, name } = link;
     const main_name = name.endsWith(SUFFIX) ? name.slice(0, -SUFFIX.length) : name;
-    const [main, wal] = [directory.entries?.get(main_name), directory.entries?.get(main_name + SUFFIX)];
+    const main = directory.entries?.get(main_name);
+    const wal = directory.entries?.get(main_name + SUFFIX);
     if (!isSingleFile(main) || !isSingleFile(wal) || main_name.endsWith(SUFFIX)) return undefined;
     let database = this.#known.get(wal);
     if (database?.main !== main) {
       const tracker = new WalTracker(() => `${this.#tree.pathOf(main) ?? ''}-shm`, this.#abilities);
-      this.#known.set(wal, (database = { main, wal, tracker, delta: new WalDelta() }));
+      database = { main, wal, tracker, delta: new WalDelta() };
+      this.#known.set(wal, database);
     }
     return database;
   }

@@ -91,9 +91,11 @@ export class WalDelta {
       }
       return buffer;
     };
-    let [low, high] = [Infinity, 0];
+    let low = Infinity;
+    let high = 0;
     for (const { offset, bytes } of writes) {
-      [low, high] = [Math.min(low, offset), Math.max(high, offset + bytes.length)];
+      low = Math.min(low, offset);
+      high = Math.max(high, offset + bytes.length);
     }
     const is_reset = low < WAL_HEADER_BYTES;
     if (is_reset) this.#generation++;
@@ -120,7 +122,8 @@ export class WalDelta {
     number: number,
     database: number,
   ): { readonly source: CopySource; readonly page: Buffer } | undefined {
-    const [version, page_size] = [this.#versions.get(number), this.#page_size];
+    const version = this.#versions.get(number);
+    const page_size = this.#page_size;
     if (version === undefined || number === 0) return undefined;
     const is_in_wal = version.generation === this.#generation;
     const own = version.offset - start;
@@ -133,14 +136,13 @@ export class WalDelta {
       { id, offset: version.offset },
     ];
     const page = scratch.subarray(0, page_size);
-    const source = sources
-      .slice(is_in_wal ? 1 : 0)
-      .find(
-        (one) =>
-          one.offset + page_size <= (table.get(one.id)?.size ?? 0) &&
-          crc32(contents.read(one.id, page, one.offset)) === version.crc,
-      );
-    return source && { source, page };
+    for (const source of sources.slice(is_in_wal ? 1 : 0)) {
+      const is_stored = source.offset + page_size <= (table.get(source.id)?.size ?? 0);
+      if (!is_stored) continue;
+      const crc = crc32(contents.read(source.id, page, source.offset));
+      if (crc === version.crc) return { source, page };
+    }
+    return undefined;
   }
 
   #remember(number: number, version: Version): void {

@@ -46,6 +46,15 @@ interface Sample {
   readonly closes: number;
 }
 
+/** The frames of a sample's generation that follow those which the sample counts. */
+interface Tail {
+  /** The number of the last frame, and how many of the frames are commit frames. */
+  readonly last: number;
+  readonly commits: number;
+  /** The salts of the frame after the last; undefined at the end of the file. */
+  readonly next_salts?: bigint;
+}
+
 /** The pages that checkpoints of some frames write, and the smallest size to which they truncate the database. */
 class Pages {
   readonly numbers = new Set<number>();
@@ -116,7 +125,8 @@ export class WalTracker {
 
   /** Compares the frames that may have changed. Returns undefined if the WAL must be compared in full. */
   *scan(fd: number, compare: Compare): Work<BigIntStats | undefined> {
-    const [before, first] = [this.#verified, yield* this.#sampleAfterReset(fd)];
+    const before = this.#verified;
+    const first = yield* this.#sampleAfterReset(fd);
     const stats = first && (yield* this.#scanBetween(before, first, fd, compare));
     if (stats !== undefined) return stats;
     // After a reset during the scan, the frames that follow `before` are usually still in the file.
@@ -161,7 +171,10 @@ export class WalTracker {
       page_size,
       salts: sample.salts,
       last: sample.frames,
-      onFrame: (page, size) => (pages.add(page, size), (commits += Number(size !== 0))),
+      onFrame: (page, database_size) => {
+        pages.add(page, database_size);
+        if (database_size !== 0) commits++;
+      },
     });
     // A commit is published in the wal-index after its last event, so later frames are replicated too.
     const { last } = yield* this.#readHeaders(fd, size, sample, pages);
@@ -170,15 +183,13 @@ export class WalTracker {
     );
     // A reset rewrites the header before any frame.
     if (this.#pageSizeIf(fd, sample) === undefined || !chain.endsIn(sample.sums)) {
-      return (this.#verified = undefined);
+      this.#verified = undefined;
+      return undefined;
     }
-    const counted = (sample.changes - (before?.changes ?? 0)) >>> 0;
-    if (is_same) this.#is_counting &&= commits <= counted;
+    if (is_same) this.#is_counting &&= commits <= countedCommits(before, sample);
     else {
-      const is_same_counter = before?.stamp_before === sample.stamp_after;
-      const has_all_commits = is_same_counter && rest?.commits === counted - commits;
       this.#closes_before_reset ??= before?.closes;
-      this.#begin(pages, rest?.next_salts !== sample.salts && has_all_commits);
+      this.#begin(pages, isGapless(before, rest, sample, commits));
     }
     this.#verified = sample;
     this.is_current = true;
@@ -201,12 +212,7 @@ export class WalTracker {
   }
 
   /** Notes the pages of the frames that follow those of a sample and have its salts. */
-  *#readHeaders(
-    fd: number,
-    size: number,
-    { salts, frames }: Sample,
-    pages: Pages,
-  ): Work<{ last: number; commits: number; next_salts?: bigint }> {
+  *#readHeaders(fd: number, size: number, { salts, frames }: Sample, pages: Pages): Work<Tail> {
     for (let last = frames, commits = 0; ; last++) {
       const offset = frameOffset(last + 1, this.#page_size);
       if (offset + FRAME_HEADER_BYTES > size) return { last, commits };
@@ -224,7 +230,8 @@ export class WalTracker {
    * in full. A write without a checkpoint did not come from SQLite.
    */
   checkpointed(): Extent | undefined {
-    const [before, now] = [this.#baseline, this.#sample()];
+    const before = this.#baseline;
+    const now = this.#sample();
     const has_checkpoint =
       before !== undefined &&
       now !== undefined &&
@@ -280,6 +287,28 @@ export class WalTracker {
       if (fd !== undefined) closeSync(fd);
     }
   }
+}
+
+/** The increase of SQLite's 32-bit commit counter between two samples. */
+function countedCommits(before: Sample | undefined, after: Sample): number {
+  return (after.changes - (before?.changes ?? 0)) >>> 0;
+}
+
+/**
+ * Whether the tracker has seen every frame between two samples of different generations. It has found `rest` at the
+ * end of the old generation, and `commits` commit frames in the new one.
+ */
+function isGapless(
+  before: Sample | undefined,
+  rest: Tail | undefined,
+  after: Sample,
+  commits: number,
+): boolean {
+  if (before === undefined || rest === undefined) return false;
+  const is_same_counter = before.stamp_before === after.stamp_after;
+  const has_all_commits = rest.commits + commits === countedCommits(before, after);
+  const is_overwritten = rest.next_salts === after.salts;
+  return is_same_counter && has_all_commits && !is_overwritten;
 }
 
 function isPageSize(bytes: number): boolean {

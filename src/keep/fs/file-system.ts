@@ -31,8 +31,10 @@ export function commonAbilities(a: Abilities, b: Abilities): Abilities {
 }
 
 const F_SETLEASE = 1_024;
-const [F_RDLCK, F_UNLCK] = [0, 2];
-const [PROT_READ_WRITE, MAP_SHARED] = [3, 1];
+const F_RDLCK = 0;
+const F_UNLCK = 2;
+const PROT_READ_WRITE = 3;
+const MAP_SHARED = 1;
 /** The flags of `sync_file_range` that write every dirty page and wait for it. */
 const WRITE_AND_WAIT = 7;
 const CLOCK_REALTIME_COARSE = 5;
@@ -67,9 +69,12 @@ export function testFileSystem(directory: string): Abilities {
       });
       const sees_stores = sees_first_store && has_range_sync !== undefined;
       libc.munmap(address, PAGE_BYTES);
+      const has_leases = sees_descriptors && hasNoWriter(reader);
+      const resolution = is_exact ? 'exact' : 'coarse';
+      const visible_writers = sees_mappings ? 'all' : 'descriptors';
       return {
-        timestamps: sees_stores ? (is_exact ? 'exact' : 'coarse') : 'unreliable',
-        leases: sees_descriptors && hasNoWriter(reader) ? (sees_mappings ? 'all' : 'descriptors') : 'none',
+        timestamps: sees_stores ? resolution : 'unreliable',
+        leases: has_leases ? visible_writers : 'none',
         has_range_sync,
       };
     });
@@ -176,7 +181,8 @@ export function asOwnerIfDenied<T>(ownerOf: () => { uid: number; gid: number }, 
     if (!hasCode(error, 'EACCES') || process.geteuid?.() !== 0) throw error;
   }
   const { uid, gid } = ownerOf();
-  const [own_gid, own_uid] = [libc.setfsgid(gid), libc.setfsuid(uid)];
+  const own_gid = libc.setfsgid(gid);
+  const own_uid = libc.setfsuid(uid);
   try {
     return act();
   } finally {

@@ -125,9 +125,8 @@ export function limitDirectoryMarker(state_path: string, end_ms: number): void {
   const periods = marker.periods.map(
     ([since_ms, until_ms]) => [since_ms, Math.min(until_ms, end_ms)] as const,
   );
-  if (!writeDirectoryMarker(state_path, { ...marker, periods }, 'marker.extended')) {
-    removeDirectoryMarker(state_path);
-  }
+  const is_written = writeDirectoryMarker(state_path, { ...marker, periods }, 'marker.extended');
+  if (!is_written) removeDirectoryMarker(state_path);
 }
 
 /** Activity is recorded this far ahead, so that the marker need not be written for each change. */
@@ -164,14 +163,17 @@ export class MarkerWriter {
   coverAll(): void {
     if (this.#since_ms === 0 && this.#ignore === this.#tree.ignore.key) return;
     this.#ignore = this.#tree.ignore.key;
-    [this.#earlier, this.#since_ms, this.#until_ms] = [[], 0, 0];
+    this.#earlier = [];
+    this.#since_ms = 0;
+    this.#until_ms = 0;
     this.touch();
   }
 
   /** While it is suspended the marker covers no file, so a rollback sets files aside and discards none. */
   suspend(is_suspended: boolean): void {
     if (is_suspended === this.#is_suspended) return;
-    [this.#is_suspended, this.#until_ms] = [is_suspended, Date.now() + LEASE_MS];
+    this.#is_suspended = is_suspended;
+    this.#until_ms = Date.now() + LEASE_MS;
     const is_written = this.#write();
     if (!is_suspended) return;
     // The previous marker must not remain, or return after a power failure.

@@ -206,10 +206,9 @@ export class Tree {
   /** Returns the node's path and status, if it is still at that path. */
   locate(file: LocalFile): { readonly path: string; readonly stats: BigIntStats } | undefined {
     const path = this.pathOf(file);
-    const stats = path === undefined ? undefined : lstat(path);
-    return path !== undefined && stats !== undefined && identityOf(stats) === file.identity
-      ? { path, stats }
-      : undefined;
+    if (path === undefined) return undefined;
+    const stats = lstat(path);
+    return stats !== undefined && file.is(stats) ? { path, stats } : undefined;
   }
 
   /** `path` is absolute. Without `type`, the type of the local file applies. */
@@ -258,13 +257,8 @@ export class Tree {
   #noteName(directory: LocalFile, mask: number, name: string): boolean {
     const child = directory.entries?.get(name);
     // An event does not report the type, so a name that is ignored only as a directory must be examined.
-    if (
-      name !== '' &&
-      child === undefined &&
-      this.isIgnored(`${this.pathOf(directory) ?? ''}/${name}`, 'file')
-    ) {
-      return false;
-    }
+    const is_new_name = name !== '' && child === undefined;
+    if (is_new_name && this.isIgnored(`${this.pathOf(directory) ?? ''}/${name}`, 'file')) return false;
     // The directory has a new mode, or was deleted, after which another may have its identity.
     if (name === '') this.unlisted.add(directory);
     else if (mask === IN.attrib && child?.type === 'file') this.dirty_files.add(child);

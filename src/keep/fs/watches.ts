@@ -29,18 +29,18 @@ class WatchLimitError extends KeepError {
 }
 
 /** The inotify watches of a tree. A directory must have one; a file without one is only slower (D3). */
-export class Watches<LocalFile extends Watched> {
+export class Watches<File extends Watched> {
   readonly #queue: Inotify;
-  readonly #files = new Map<number, LocalFile>();
-  readonly #onEvent: (file: LocalFile | undefined, mask: number, name: string) => void;
+  readonly #files = new Map<number, File>();
+  readonly #onEvent: (file: File | undefined, mask: number, name: string) => void;
   /** `fs.inotify.max_user_watches`, and the number of watches from which files get none. */
   limit = Infinity;
   #budget = Infinity;
   /** Whether a file is unchanged and has no writer, so that it needs its watch least. */
-  isIdle: (file: LocalFile) => boolean = () => true;
+  isIdle: (file: File) => boolean = () => true;
 
   /** `file` is undefined after an overflow. Every watch that ends, except by `remove`, causes `IN.ignored`. */
-  constructor(onEvent: (file: LocalFile | undefined, mask: number, name: string) => void) {
+  constructor(onEvent: (file: File | undefined, mask: number, name: string) => void) {
     this.#onEvent = onEvent;
     try {
       this.#queue = new Inotify((watch, mask, name) => {
@@ -76,36 +76,49 @@ export class Watches<LocalFile extends Watched> {
    * Starts or renews the watch on a node, given its byte path or a descriptor. It follows the inode. At the
    * limit, a file that `is_urgent` takes the watch of an idle file, and a directory that of any file.
    */
-  add(file: LocalFile, target: string | number, is_urgent = false): void {
+  add(file: File, target: string | number, is_urgent = false): void {
     const is_file = file.entries === undefined;
     if (is_file && file.watch === 0 && !is_urgent && !this.has_capacity) return;
     let watch: number;
     try {
       watch = this.#queue.add(target, is_file ? FILE_EVENTS : DIRECTORY_EVENTS);
     } catch (error) {
-      // The event that reports a removal brings the caller back here. An unreadable file retains its watch.
-      if ((isGone(error) && typeof target === 'string') || (is_file && hasCode(error, 'EACCES'))) return;
+      // The event that reports a removal brings the caller back here.
+      if (isGone(error) && typeof target === 'string') return;
+      // An unreadable file retains its watch.
+      if (is_file && hasCode(error, 'EACCES')) return;
       if (!hasCode(error, 'ENOSPC')) throw error;
       this.#budget = 0;
-      if ((!is_file || is_urgent) && this.#evictFile(this.isIdle)) return this.add(file, target, is_urgent);
-      if (!is_file && this.#evictFile(() => true)) return this.add(file, target);
-      if (!is_file) throw new WatchLimitError(error);
-      return this.remove(file);
+      const has_evicted = this.#evictFor(is_file, is_urgent);
+      if (has_evicted) this.add(file, target, is_urgent);
+      else if (is_file) this.remove(file);
+      else throw new WatchLimitError(error);
+      return;
     }
     if (watch === file.watch) return;
     this.remove(file);
     // On overlayfs, a file that is copied up keeps its watch and changes its identity.
     const previous = this.#files.get(watch);
     if (previous !== undefined) this.#end(previous);
-    this.#files.set((file.watch = watch), file);
+    file.watch = watch;
+    this.#files.set(watch, file);
+  }
+
+  /** Frees a watch after the kernel has refused another. Returns false if no file has a lower priority. */
+  #evictFor(is_file: boolean, is_urgent: boolean): boolean {
+    if (is_file && !is_urgent) return false;
+    const has_evicted = this.#evictFile(this.isIdle);
+    if (has_evicted || is_file) return has_evicted;
+    return this.#evictFile(() => true);
   }
 
   /** Watches a file in place of an idle one, if there is any, so that the total stays within the budget. */
-  addInsteadOfIdle(file: LocalFile, fd: number): void {
-    if (this.#evictFile(this.isIdle)) this.add(file, fd, true);
+  addInsteadOfIdle(file: File, fd: number): void {
+    const has_evicted = this.#evictFile(this.isIdle);
+    if (has_evicted) this.add(file, fd, true);
   }
 
-  #evictFile(mayEvict: (file: LocalFile) => boolean): boolean {
+  #evictFile(mayEvict: (file: File) => boolean): boolean {
     for (const [watch, file] of this.#files) {
       if (file.entries !== undefined || !mayEvict(file)) continue;
       this.#queue.remove(watch);
@@ -115,14 +128,15 @@ export class Watches<LocalFile extends Watched> {
     return false;
   }
 
-  #end(file: LocalFile): void {
+  #end(file: File): void {
     this.#files.delete(file.watch);
     file.watch = 0;
     this.#onEvent(file, IN.ignored, '');
   }
 
-  remove(file: LocalFile): void {
-    if (this.#files.delete(file.watch)) this.#queue.remove(file.watch);
+  remove(file: File): void {
+    const was_watched = this.#files.delete(file.watch);
+    if (was_watched) this.#queue.remove(file.watch);
     file.watch = 0;
   }
 

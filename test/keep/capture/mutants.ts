@@ -89,7 +89,7 @@ export const CAPTURE_MUTANTS: Readonly<Record<string, CaptureMutant>> = {
     file_system: 'tmpfs',
   },
   lease_test_skipped: {
-    patch: [["(sees_mappings ? 'all' : 'descriptors')", "'all'"]],
+    patch: [["sees_mappings ? 'all' : 'descriptors'", "'all'"]],
     scenario: 'long_mapping',
     file_system: 'overlay',
   },
