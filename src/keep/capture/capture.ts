@@ -1,4 +1,3 @@
-import { fstatSync } from 'node:fs';
 import { basename } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { hasCode, isDiskError } from '../../common/errors.js';
@@ -8,43 +7,39 @@ import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
 import { KeepError } from '../common/errors.js';
 import { runSlice, type Work } from '../common/work.js';
 import { encodeAttached } from '../store/attached-chunks.js';
-import { CutCheck } from './cut-check.js';
-import { fenceRecords } from '../legacy/fence.js';
-import { inodeOfDatabase, SUFFIXES } from '../store/database-layout.js';
-import {
-  encodeRecords,
-  type Attributes,
-  type ChangeRecord,
-  type DataRecord,
-  type FileType,
-} from '../store/records.js';
+import { encodeRecords, type ChangeRecord, type DataRecord } from '../store/records.js';
 import type { Store } from '../store/store.js';
-import { contains, contentOf, differs, MIXED } from '../fs/compare.js';
-import { Costs } from './costs.js';
-import { WalDatabases } from './wal-databases.js';
-import { DirectoryAccess } from './directory-access.js';
-import { FileReader } from './file-reader.js';
 import type { Abilities } from '../fs/file-system.js';
 import { mayBecomeSharedMemory } from '../fs/ignore.js';
-import { Location } from './location.js';
-import { OpenFiles, PauseNeeded } from './open-files.js';
-import { Patches } from './patches.js';
 import {
   abbreviatedPath,
   AccessError,
   accessing,
   birthTimeOf,
-  lstat,
   shown,
-  stampOf,
+  sizeOfStamp,
   unreadableFile,
 } from '../fs/paths.js';
-import { hasBlockedThread, readMappings, stopStamp } from './program-files.js';
-import { findChanged, CaptureAttempt, type Reading, type AttemptContext } from './attempt.js';
-import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
 import { TICK_MS } from '../fs/state-directory.js';
-import type { Link, LocalFile, Tree } from '../fs/tree.js';
+import type { LocalFile, Tree } from '../fs/tree.js';
+import { fenceRecords } from '../legacy/fence.js';
+import { findChanged, CaptureAttempt, type Reading, type AttemptContext } from './attempt.js';
+import { Auditor } from './auditor.js';
+import { estimateUnreadBytes } from './backlog.js';
 import type { CaptureFilter } from './capture-filter.js';
+import { ContentProofs } from './content-proofs.js';
+import { Costs } from './costs.js';
+import { CutCheck } from './cut-check.js';
+import { metadataRecords, withDeltas } from './cut-records.js';
+import { DirectoryAccess } from './directory-access.js';
+import { FileReader } from './file-reader.js';
+import { InodeAllocator } from './inode-allocator.js';
+import { Location } from './location.js';
+import { OpenFiles, PauseNeeded } from './open-files.js';
+import { Patches } from './patches.js';
+import { hasBlockedThread, readMappings, stopStamp } from './program-files.js';
+import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
+import { WalDatabases } from './wal-databases.js';
 
 export interface CutRequest {
   /** Whether output waits for this cut. */
@@ -102,8 +97,6 @@ export const WINDOW_BYTES = { min: MIB / 2, max: 6 * MIB } as const;
 const BATCH_BYTES = 4 * MIB;
 /** D6: a file that is compared again at each cut may grow by this share between two cuts. */
 export const GROWTH_PER_CUT = 1 / 32;
-/** The backlog is estimated from this many changed files. */
-const MAX_BACKLOG_FILES = 16;
 
 /** A request returns after this time, so that the node can confirm its epoch. */
 const REQUEST_MS = 50;
@@ -123,6 +116,12 @@ const MAX_OUTSIDE_LINKS = 10;
 type Verdict =
   | { readonly type: 'unchanged' | 'valid' | 'unfinished' | 'not-stopped' }
   | { readonly type: 'blocked'; readonly reason: string; readonly needs_pause: boolean };
+
+/** An attempt and its `run`, which can span several requests. */
+interface RunningAttempt {
+  readonly attempt: CaptureAttempt;
+  readonly work: Work<boolean>;
+}
 
 /** The state of a cut that has needed more than one check. */
 interface Progress {
@@ -150,11 +149,13 @@ export class Capture {
   readonly #location: Location;
   readonly #access: DirectoryAccess;
   readonly #context: AttemptContext;
+  readonly #inodes: InodeAllocator;
+  readonly #proofs: ContentProofs;
+  readonly #auditor: Auditor;
   readonly costs: Costs;
-  #next_id: number;
   /** See `CaptureOptions`. Cleared by the first commit. */
   is_replacing: boolean;
-  #running: { readonly attempt: CaptureAttempt; readonly work: Work<boolean> } | undefined;
+  #running: RunningAttempt | undefined;
   #cut: Progress | undefined;
   /** `paused` of the last request. */
   #paused: readonly number[] | undefined;
@@ -162,17 +163,8 @@ export class Capture {
   #window_bytes: number | undefined;
   /** What this cut has compared in each file that is still open for writing. */
   readonly #recompared = new Map<LocalFile, number>();
-  /** The files that this cut has compared in full, and those of the previous cut. */
-  #exact = new Set<LocalFile>();
-  #committed = new Set<LocalFile>();
   /** Whether the store has applied the last cut. */
   #is_applied = true;
-  /** The files that were read in this epoch. */
-  readonly #was_read = new WeakSet<LocalFile>();
-  /** The files that may have been open for writing during their last comparison. */
-  readonly #had_writer = new WeakSet<LocalFile>();
-  /** Whether the program has exited, and a cut has followed. */
-  #is_final = false;
   readonly #outside_links = new Set<string>();
   /** The bytes staged by the cut in progress. */
   staged_bytes = 0;
@@ -188,7 +180,7 @@ export class Capture {
     this.#options = options;
     this.#tree = tree;
     this.#check = new CutCheck(store);
-    this.#next_id = store.table.next_id;
+    this.#inodes = new InodeAllocator(tree, store, options.databases);
     this.is_replacing = options.is_replacing;
     this.#open = new OpenFiles(tree, abilities, databases);
     this.#location = filter?.newLocation() ?? new Location(tree, options.configured_path);
@@ -197,10 +189,10 @@ export class Capture {
     this.costs.noteAbilities(tree.path, abilities);
     const scanning: ScannerOptions = {
       tree,
-      newId: (link, path, type) =>
-        this.#replacedAt(link, type) ?? ((type === 'file' && this.#databaseAt(path)) || this.#next_id++),
-      onNewFile: (stats) =>
-        (this.#has_imports ||= Number(birthTimeOf(stats)) / 1e6 < this.#complete_ms - TICK_MS),
+      newId: (link, path, type) => this.#inodes.idFor(link, path, type, this.is_replacing),
+      onNewFile: (stats) => {
+        this.#has_imports ||= Number(birthTimeOf(stats)) / 1e6 < this.#complete_ms - TICK_MS;
+      },
       onOutsideLink: (path, target) => this.#noteOutsideLink(path, target),
     };
     this.#scanner = filter?.newScanner(scanning) ?? new Scanner(scanning);
@@ -214,30 +206,22 @@ export class Capture {
       patches: this.#patches,
       silent: new Map(),
       readMappings: () => readMappings(processes()),
-      onRead: (file, reading) => this.#note(file, reading),
+      onRead: (file, reading) => this.#noteReading(file, reading),
     };
+    this.#proofs = new ContentProofs(tree, store, this.#open);
+    this.#auditor = new Auditor(this.#context, {
+      store,
+      log,
+      isStoreCurrent: () => this.#cut === undefined && this.#is_applied,
+      onDamage: () => {
+        this.has_only_copies = true;
+      },
+    });
     if (this.#has_new_settings) tree.markSubtree(tree.root);
-  }
-
-  /** A file that replaces the store's takes its inode, so that only the differences are sent. */
-  #replacedAt({ directory, name }: Link, type: FileType): number | undefined {
-    const { table } = this.#options.store;
-    const id = (this.is_replacing && table.child(directory.id, name)) || 0;
-    return table.get(id)?.type === type && this.#tree.byId(id) === undefined ? id : undefined;
   }
 
   get #has_new_settings(): boolean {
     return this.#tree.ignore.key !== this.#options.store.ignore.join('\0');
-  }
-
-  /** A database of `--keep FILE` retains its inode, so that a migration does not send it again. */
-  #databaseAt(path: string): number | undefined {
-    const { store, databases } = this.#options;
-    if (store.has_root && !this.is_replacing) return undefined;
-    const [id] = databases.flatMap((database, number) =>
-      SUFFIXES.flatMap((end) => (path === database + end ? (inodeOfDatabase(store, number, end) ?? []) : [])),
-    );
-    return id !== undefined && this.#tree.byId(id) === undefined ? id : undefined;
   }
 
   #noteOutsideLink(path: string, target: string): void {
@@ -250,7 +234,7 @@ export class Capture {
   /** The total size of the files that were found. */
   get local_bytes(): number {
     let bytes = 0;
-    for (const { type, stamp } of this.#tree.files) if (type === 'file') bytes += Number.parseInt(stamp, 10);
+    for (const { type, stamp } of this.#tree.files) if (type === 'file') bytes += sizeOfStamp(stamp);
     return bytes;
   }
 
@@ -260,27 +244,8 @@ export class Capture {
 
   /** D6: whether the files with unread changes have grown by more than the log should get at once. */
   get has_backlog(): boolean {
-    const tree = this.#tree;
-    const growthAt = (path: string | undefined, file: LocalFile | undefined): number =>
-      Math.max(
-        0,
-        Number((path === undefined ? undefined : lstat(path))?.size ?? 0) -
-          Number.parseInt(file?.stamp ?? '0', 10),
-      );
     const limit = Math.max(this.#backlog_bytes, 2 * GROWTH_PER_CUT * this.costs.recompared_bytes);
-    let [bytes, remaining] = [0, MAX_BACKLOG_FILES];
-    for (const file of tree.dirty_files) {
-      if (remaining-- <= 0) break;
-      bytes += growthAt(tree.pathOf(file), file);
-    }
-    for (const [directory, names] of tree.dirty_names) {
-      const path = tree.pathOf(directory);
-      for (const name of names.keys()) {
-        if (remaining-- <= 0) return bytes >= limit;
-        bytes += growthAt(path && `${path}/${name}`, directory.entries?.get(name));
-      }
-    }
-    return bytes >= limit;
+    return estimateUnreadBytes(this.#tree) >= limit;
   }
 
   /** Whether it is certain that nothing has changed since the last complete cut. May throw like `cut`. */
@@ -295,10 +260,11 @@ export class Capture {
     const requested_ms = Date.now();
     this.#window_bytes = (request.format ?? 0) >= ATTACHMENTS_FORMAT ? request.window_bytes : undefined;
     if (this.#cut === undefined) {
-      this.has_only_copies = this.#has_imports = false;
+      this.#has_imports = false;
+      this.has_only_copies = false;
       this.#options.filter?.beginCut();
     }
-    const cut = await this.#attempt(request).catch((error: unknown) => {
+    const cut = await this.#serve(request).catch((error: unknown) => {
       // A name that the cut has not examined may be an import too.
       const { dirty_names, unlisted } = this.#tree;
       this.has_only_copies ||= this.#has_imports || dirty_names.size + unlisted.size > 0;
@@ -314,8 +280,9 @@ export class Capture {
    * has been read. The commit cannot: it consumes the differences, and a retry would find nothing to send. It is
    * therefore outside the `try`, and so is the staging of data.
    */
-  async #attempt(request: CutRequest): Promise<Cut> {
-    this.#settle();
+  async #serve(request: CutRequest): Promise<Cut> {
+    this.#proofs.applied();
+    this.#is_applied = true;
     if (request.paused === undefined) this.#access.revoke(this.#scanner.attributes);
     let verdict: Verdict;
     try {
@@ -333,8 +300,9 @@ export class Capture {
     const current = this.#running?.attempt.current ?? this.#tree.root;
     this.#abandon();
     if (isDiskError(error)) throw unreadableFile(this.#tree.pathOf(current) ?? this.#tree.path, error);
-    if (error instanceof PauseNeeded || this.#gainAccess(error, was_stopped)) {
-      this.#progress.needs_stop = true;
+    const needs_stop = error instanceof PauseNeeded || this.#gainAccess(error, was_stopped);
+    if (needs_stop) {
+      this.#ensureProgress().needs_stop = true;
       return { type: 'unfinished' };
     }
     if (!(error instanceof KeepError) || error.endsEpoch) throw error;
@@ -352,7 +320,7 @@ export class Capture {
       case 'unchanged':
       case 'valid': {
         const cut = verdict.type === 'valid' ? this.#commit(request) : this.#commitNothing();
-        if (request.is_final === true && cut.chunks.length === 0) this.#proveAll();
+        if (request.is_final === true && cut.chunks.length === 0) this.#proofs.proveAll();
         return cut;
       }
     }
@@ -370,14 +338,10 @@ export class Capture {
     }
   }
 
-  get #progress(): Progress {
-    return (this.#cut ??= {
-      attempts: 0,
-      unstable: undefined,
-      has_staged: false,
-      needs_stop: false,
-      waits: 0,
-    });
+  /** Records that a cut is in progress, and returns its state. */
+  #ensureProgress(): Progress {
+    this.#cut ??= { attempts: 0, unstable: undefined, has_staged: false, needs_stop: false, waits: 0 };
+    return this.#cut;
   }
 
   #abandon(): void {
@@ -387,7 +351,7 @@ export class Capture {
 
   /** Runs attempts until one is valid, or the request must return. */
   async #read(request: CutRequest): Promise<Verdict> {
-    const { has_output, paused, is_held } = request;
+    const { has_output, paused } = request;
     const end_ms = performance.now() + REQUEST_MS;
     this.#paused = paused;
     if (paused === undefined && this.#running?.attempt.is_stopped === true) this.#abandon();
@@ -396,19 +360,13 @@ export class Capture {
       const is_fresh = this.#running === undefined;
       if (this.#running === undefined) {
         let stop = this.#stampStop();
-        for (; stop === undefined && this.#cut?.needs_stop === true; stop = this.#stampStop()) {
+        while (stop === undefined && this.#cut?.needs_stop === true) {
           if (paused === undefined) return { type: 'unfinished' };
           if (performance.now() > end_ms) return { type: 'not-stopped' };
           await pause(1);
+          stop = this.#stampStop();
         }
-        this.#open.drain();
-        const attempt = new CaptureAttempt(
-          this.#context,
-          stop === undefined
-            ? undefined
-            : { has_blocked_thread: hasBlockedThread(stop), isUnbroken: () => stop === this.#stampStop() },
-        );
-        this.#running = { attempt, work: attempt.run(has_output || this.#cut !== undefined) };
+        this.#running = this.#startAttempt(stop, has_output);
       }
       const { attempt, work } = this.#running;
       const has_changes = await this.#advance(attempt, work, request, end_ms);
@@ -417,27 +375,54 @@ export class Capture {
         this.#running = undefined;
         return { type: 'unchanged' };
       }
-      const changed = attempt.validate(is_fresh);
-      this.#running = undefined;
-      if (is_held) return { type: 'blocked', reason: '', needs_pause: false };
-      if (changed === undefined) return { type: 'valid' };
-      if (this.#isUnstable(changed, attempt)) {
-        return { type: 'blocked', reason: unstable(this.#tree.pathOf(changed) ?? ''), needs_pause: true };
-      }
-      const needs_pause = this.#progress.attempts >= ATTEMPTS_BEFORE_PAUSE && paused === undefined;
-      if (needs_pause || performance.now() > end_ms) return { type: 'unfinished' };
+      const verdict = this.#finishAttempt(attempt, is_fresh, request);
+      if (verdict !== undefined) return verdict;
+      if (performance.now() > end_ms) return { type: 'unfinished' };
     }
   }
 
+  /** `stop` is the result of `#stampStop`. */
+  #startAttempt(stop: string | undefined, has_output: boolean): RunningAttempt {
+    this.#open.drain();
+    const attempt = new CaptureAttempt(
+      this.#context,
+      stop === undefined
+        ? undefined
+        : { has_blocked_thread: hasBlockedThread(stop), isUnbroken: () => stop === this.#stampStop() },
+    );
+    return { attempt, work: attempt.run(has_output || this.#cut !== undefined) };
+  }
+
+  /** Validates an attempt that has read everything. Returns undefined if another may follow in the same request. */
+  #finishAttempt(
+    attempt: CaptureAttempt,
+    is_fresh: boolean,
+    { paused, is_held }: CutRequest,
+  ): Verdict | undefined {
+    const changed = attempt.validate(is_fresh);
+    this.#running = undefined;
+    if (is_held) return { type: 'blocked', reason: '', needs_pause: false };
+    if (changed === undefined) return { type: 'valid' };
+    const is_unstable = this.#countInvalidAttempt(changed, attempt);
+    if (is_unstable) {
+      return { type: 'blocked', reason: unstable(this.#tree.pathOf(changed) ?? ''), needs_pause: true };
+    }
+    const needs_pause = this.#ensureProgress().attempts >= ATTEMPTS_BEFORE_PAUSE && paused === undefined;
+    return needs_pause ? { type: 'unfinished' } : undefined;
+  }
+
+  /** Returns undefined unless the program is stopped. Two equal results show that it has not run in between. */
   #stampStop(): string | undefined {
     return this.#paused && stopStamp(this.#paused);
   }
 
   /** Counts an invalid attempt. A file that another process is copying in makes progress, and blocks nothing. */
-  #isUnstable({ stamp }: LocalFile, { is_stopped }: CaptureAttempt): boolean {
-    const cut = this.#progress;
-    const [now_ms, size] = [performance.now(), Number.parseInt(stamp, 10)];
-    if (++cut.attempts >= UNSTABLE.attempts) cut.needs_stop = true;
+  #countInvalidAttempt({ stamp }: LocalFile, { is_stopped }: CaptureAttempt): boolean {
+    const cut = this.#ensureProgress();
+    const now_ms = performance.now();
+    const size = sizeOfStamp(stamp);
+    cut.attempts++;
+    if (cut.attempts >= UNSTABLE.attempts) cut.needs_stop = true;
     if (!is_stopped) return false;
     if (cut.unstable === undefined || size > cut.unstable.size + UNSTABLE.growth_bytes) {
       cut.unstable = { since_ms: now_ms, size };
@@ -447,11 +432,12 @@ export class Capture {
 
   /** A parent that waits for its stopped child in `vfork` can keep its other threads from stopping. */
   async #retryPause(): Promise<Cut> {
-    const waits = ++this.#progress.waits;
-    if (waits >= REQUESTS_BEFORE_BLOCK) {
+    const cut = this.#ensureProgress();
+    cut.waits++;
+    if (cut.waits >= REQUESTS_BEFORE_BLOCK) {
       return this.#block("cannot pause the program to read its files. Run the node as the program's user");
     }
-    return { ...this.#partial(), needs_pause: waits % REQUESTS_PER_PAUSE !== 0 };
+    return { ...this.#partial(), needs_pause: cut.waits % REQUESTS_PER_PAUSE !== 0 };
   }
 
   /** Returns the result of an attempt, or undefined if the cut must continue in the next request. */
@@ -463,34 +449,32 @@ export class Capture {
   ): Promise<boolean | undefined> {
     const { reader } = this.#context;
     const isFull = (): boolean => this.#patches.bytes >= Math.max(BATCH_BYTES, this.#backlog_bytes);
-    for (const before = reader.bytes; ;) {
+    const before = reader.bytes;
+    for (;;) {
       const result = runSlice(work, isFull);
       if (result.done === true) return result.value;
       // Other requests must find the cut in progress.
-      const cut = this.#progress;
+      const cut = this.#ensureProgress();
       if (isFull() || performance.now() > end_ms) return undefined;
       await turn();
       // A large file that is being written would be compared in vain.
       const is_futile = attempt.current !== undefined && this.#tree.dirty_files.has(attempt.current);
-      if (!is_futile || paused !== undefined || is_held || reader.bytes - before < BATCH_BYTES) continue;
+      const is_large = reader.bytes - before >= BATCH_BYTES;
+      const may_pause = paused === undefined && !is_held;
+      if (!is_futile || !is_large || !may_pause) continue;
       cut.attempts += ATTEMPTS_BEFORE_PAUSE;
       this.#abandon();
       return undefined;
     }
   }
 
-  #note(file: LocalFile, { stats, is_full, bytes }: Reading): void {
+  #noteReading(file: LocalFile, { stats, is_full, bytes }: Reading): void {
     const path = this.#tree.pathOf(file) ?? '';
     const silent = this.#context.silent.get(file);
     this.#scanner.attributes.set(file, attributesOf('file', stats));
-    this.#was_read.add(file);
-    this.#is_final = false;
-    if (is_full && silent === undefined) this.#exact.add(file);
-    else this.#exact.delete(file);
-    if (this.#open.mayHaveWriter(file)) {
-      this.#recompared.set(file, bytes);
-      this.#had_writer.add(file);
-    } else if (is_full) this.#had_writer.delete(file);
+    this.#proofs.noteReading(file, is_full && silent === undefined);
+    this.#auditor.noteReading(file, is_full);
+    if (this.#open.mayHaveWriter(file)) this.#recompared.set(file, bytes);
     if (is_full && !mayBecomeSharedMemory(basename(path))) this.costs.note(path, bytes, silent);
     else this.costs.clear(path);
   }
@@ -504,7 +488,7 @@ export class Capture {
 
   /** D5: staged data takes effect only with the commit. */
   #partial(): Cut {
-    const cut = this.#progress;
+    const cut = this.#ensureProgress();
     const is_backlog = this.#patches.bytes >= this.#backlog_bytes;
     if (is_backlog) this.staged_bytes += this.#patches.bytes;
     const chunks = is_backlog ? this.#stage() : [];
@@ -535,24 +519,6 @@ export class Capture {
     return [...encodeAttached(records, this.#options.store.data_dir, this.#backlog_bytes + MIB / 2)];
   }
 
-  /** Replaces the writes to each WAL by a delta. */
-  #withDeltas(writes: DataRecord[]): ChangeRecord[] {
-    const deltas: ChangeRecord[] = [];
-    for (const [file, { size }] of this.#scanner.attributes) {
-      const database = this.#context.databases.of(file);
-      const own = database?.wal === file ? writes.filter(({ id }) => id === file.id) : [];
-      const delta =
-        own.length > 0 &&
-        database?.delta.encode(this.#options.store, own, size, database.main.id, (bytes, offset) =>
-          contains(this.#tree.pathOf(file) ?? '', bytes, offset),
-        );
-      if (!delta) continue;
-      deltas.push(delta);
-      writes = writes.filter(({ id }) => id !== file.id);
-    }
-    return deltas.concat(writes);
-  }
-
   #takeData(): DataRecord[] {
     return this.#patches.take((id) => this.#options.store.table.get(id)?.size ?? 0);
   }
@@ -566,9 +532,8 @@ export class Capture {
   }
 
   #commit({ format = 0 }: CutRequest): Cut {
-    const [tree, scanner] = [this.#tree, this.#scanner];
-    const { filter, store } = this.#options;
-    filter?.endCut((file) => this.#isWritten(file));
+    const { tree, scanner } = this.#context;
+    this.#options.filter?.endCut((file) => this.#isWritten(file));
     this.#access.revokeUnnoticed(scanner.attributes);
     for (const file of scanner.unlinked) {
       if (tree.relativePath(file) === undefined) tree.forget(file, (gone) => this.#forget(gone));
@@ -576,26 +541,9 @@ export class Capture {
     const has_staged = this.#cut?.has_staged === true;
     const needs_pause = has_staged || this.#patches.bytes >= this.#backlog_bytes;
     if (this.is_replacing) this.#dropOtherNames();
-    const changes = [...this.#records()];
-    // A delta is built from the store's bytes, which lack the spooled writes.
-    const has_deltas = format >= ATTACHMENTS_FORMAT && !has_staged;
-    const records = changes.concat(has_deltas ? this.#withDeltas(this.#takeData()) : this.#takeData());
-    if (filter?.needs_fence === true && !store.has_root) records.push(...fenceRecords(() => this.#next_id++));
-    // Staged bytes must be resolved by a commit, even if the directory is unchanged after all.
-    if (this.#has_new_settings || (has_staged && records.length === 0)) {
-      records.push({ kind: 'settings', ignore: tree.ignore.patterns });
-    }
+    const records = this.#takeRecords(format, has_staged);
     this.#check.verifyCommit(records);
-    for (const file of scanner.attributes.keys()) if (file.type === 'symlink') this.#exact.add(file);
-    for (const changes of [scanner.names, scanner.attributes, scanner.unlinked]) changes.clear();
-    this.#patches.committed();
-    this.#context.databases.committed();
-    this.costs.noteRecompared([...this.#recompared.values()].reduce((sum, bytes) => sum + bytes, 0));
-    this.#recompared.clear();
-    this.#is_applied = false;
-    [this.#committed, this.#exact] = [this.#exact, new Set()];
-    this.#cut = undefined;
-    this.staged_bytes = 0;
+    this.#endCut();
     const chunks = this.#encode(records);
     assertInvariant(
       chunks.length > 0 || (records.length === 0 && !has_staged),
@@ -604,12 +552,44 @@ export class Capture {
     return { outcome: 'complete', chunks, needs_pause };
   }
 
+  /** Returns the records that commit the cut. This consumes the differences. */
+  #takeRecords(format: number, has_staged: boolean): ChangeRecord[] {
+    const { tree, store, filter } = this.#options;
+    const changes = [...metadataRecords(this.#context, store)];
+    const writes = this.#takeData();
+    // A delta is built from the store's bytes, which lack the spooled writes.
+    const has_deltas = format >= ATTACHMENTS_FORMAT && !has_staged;
+    const records = changes.concat(has_deltas ? withDeltas(this.#context, store, writes) : writes);
+    if (filter?.needs_fence === true && !store.has_root) {
+      records.push(...fenceRecords(() => this.#inodes.allocate()));
+    }
+    // Staged bytes must be resolved by a commit, even if the directory is unchanged after all.
+    if (this.#has_new_settings || (has_staged && records.length === 0)) {
+      records.push({ kind: 'settings', ignore: tree.ignore.patterns });
+    }
+    return records;
+  }
+
+  /** Makes the committed cut the baseline of the next one. */
+  #endCut(): void {
+    const scanner = this.#scanner;
+    for (const file of scanner.attributes.keys()) if (file.type === 'symlink') this.#proofs.noteSymlink(file);
+    for (const changes of [scanner.names, scanner.attributes, scanner.unlinked]) changes.clear();
+    this.#patches.committed();
+    this.#context.databases.committed();
+    this.costs.noteRecompared([...this.#recompared.values()].reduce((sum, bytes) => sum + bytes, 0));
+    this.#recompared.clear();
+    this.#is_applied = false;
+    this.#proofs.committed();
+    this.#cut = undefined;
+    this.staged_bytes = 0;
+  }
+
   /** Whether this cut changes the contents of a file. */
   #isWritten(file: LocalFile): boolean {
     const stored = this.#options.store.table.get(file.id)?.size;
-    return (
-      this.#patches.hasPending(file.id) || (this.#scanner.attributes.get(file)?.size ?? stored) !== stored
-    );
+    const size = this.#scanner.attributes.get(file)?.size ?? stored;
+    return this.#patches.hasPending(file.id) || size !== stored;
   }
 
   /** Adds the store's names to the changed ones, so that those without a local file are removed. */
@@ -629,100 +609,27 @@ export class Capture {
     this.#context.silent.delete(file);
   }
 
-  *#records(): Generator<ChangeRecord> {
-    const [tree, { table }] = [this.#tree, this.#options.store];
-    for (const [file, attributes] of this.#scanner.attributes) {
-      const is_changed = this.#patches.hasPending(file.id) || !areEqual(attributes, table.get(file.id));
-      if (tree.has(file) && is_changed) yield { kind: 'inode', id: file.id, ...attributes };
-    }
-    for (const [directory, names] of this.#scanner.names) {
-      for (const name of names) {
-        // A deleted directory has no entries. Its names still matter for a directory that was moved out of it.
-        const id = directory.entries?.get(name)?.id ?? 0;
-        if (id !== (table.child(directory.id, name) ?? 0)) {
-          yield { kind: 'name', parent: directory.id, name, id };
-        }
-      }
-    }
-  }
-
-  /** Notes which files equal the store, now that it has applied the last cut. */
-  #settle(): void {
-    for (const file of this.#committed) {
-      const inode = this.#options.store.table.get(file.id);
-      file.content = inode && contentOf(file.id, inode);
-    }
-    this.#committed.clear();
-    this.#is_applied = true;
-  }
-
-  /** The log has every write of the program, so after a switchover no file needs to be retained (D8). */
-  #proveAll(): void {
-    this.#is_final = true;
-    for (const file of this.#tree.files) if (this.#was_read.has(file)) file.content ??= MIXED;
-  }
-
-  /** Whether a node's stamp proves that it has `file.content`. */
+  /** Whether a file's stamp proves that it has `file.content`. */
   isProven(file: LocalFile): boolean {
-    return (this.#is_final || this.#open.isSettled(file)) && !this.#tree.dirty_files.has(file);
+    return this.#proofs.isProven(file);
   }
 
   /** Called every second. */
   poll(): void {
     const tree = this.#tree;
     this.#open.drain();
-    for (const file of this.#cut === undefined ? this.#context.silent.keys() : []) {
-      // Otherwise only output would cause their replication.
-      tree.dirty_files.add(file);
+    if (this.#cut === undefined) {
+      // Writes to silent files cause no event, so without this mark they would be replicated only before output.
+      for (const file of this.#context.silent.keys()) tree.dirty_files.add(file);
     }
     this.costs.noteOpenSet(this.#open.lasting_files, tree.watches.has_capacity);
     this.#open.probeAgain();
     this.costs.prune();
   }
 
-  /**
-   * D10: compares one file with the store, whose contents were just verified. Throws a KeepError that ends the epoch
-   * if the file is damaged, so that it is restored instead of replicated.
-   */
-  *audit(id: number): Work {
-    const tree = this.#tree;
-    const file = tree.byId(id);
-    const path = file && tree.pathOf(file);
-    if (file === undefined || path === undefined) return;
-    // The program may have renamed a directory, so that the path leads to another file or to none.
-    const opened = { is_node: false };
-    const isComparable = (fd: number): boolean => {
-      opened.is_node ||= file.is(fstatSync(fd, { bigint: true }));
-      return opened.is_node && this.#isQuiet(file);
-    };
-    try {
-      if (!(yield* differs(path, this.#options.store, id, isComparable))) return;
-    } catch (error) {
-      if (!isDiskError(error)) throw error;
-      throw unreadableFile(path, error);
-    }
-    // Only the frames of a WAL are replicated, not the leftovers behind them.
-    if (this.#context.databases.of(file)?.wal === file) return;
-    const found =
-      opened.is_node && this.#isQuiet(file) && this.#open.isSettled(file) ? tree.locate(file) : undefined;
-    if (found !== undefined && stampOf(found.stats) === file.stamp) {
-      // Only a writer that was already there at the last comparison can write without changing the stamp (D11).
-      if (!this.#had_writer.has(file)) {
-        this.has_only_copies = true;
-        const text = `${shown(path)} is damaged: it differs from the replica, although it was not written. Check the disk of this node`;
-        throw new KeepError('damaged', text);
-      }
-      this.#options.log('error', 'keep-unprotected', unnoticed(path));
-    }
-    this.#context.databases.forget(file);
-    tree.dirty_files.add(file);
-  }
-
-  /** Whether the store should have all changes of a file. */
-  #isQuiet(file: LocalFile): boolean {
-    if (this.#cut !== undefined || !this.#is_applied) return false;
-    this.#open.drain();
-    return !this.#tree.dirty_files.has(file) && !this.#context.silent.has(file);
+  /** See `Auditor.audit`. */
+  audit(id: number): Work {
+    return this.#auditor.audit(id);
   }
 
   close(): void {
@@ -733,14 +640,6 @@ export class Capture {
   }
 }
 
-function areEqual(a: Attributes, b: Attributes | undefined): boolean {
-  return a.mode === b?.mode && a.size === b.size && a.mtime_ms === b.mtime_ms && a.target === b.target;
-}
-
 function unstable(path: string): string {
   return `a process other than the program changes ${abbreviatedPath(path)} faster than it can be read. Stop that process, run it with "paxosd exec", or add the path to --keep-ignore`;
-}
-
-function unnoticed(path: string): string {
-  return `${shown(path)} has changed unnoticed, and is replicated only now. Run every process that writes to it with "paxosd exec", and change an open SQLite database only through SQLite`;
 }

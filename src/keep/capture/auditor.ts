@@ -1,0 +1,97 @@
+/**
+ * The primary's part of scrubbing: compares a file of the directory with the store, although no event has reported a
+ * change (D10). A difference has one of three causes:
+ *
+ * - The file may have been written since the last cut. It is marked, and the next cut replicates it.
+ * - Its stamp (size and timestamps) is unchanged, but it had a writer at its last comparison. The capture has missed a
+ *   write, which is logged as an error and replicated.
+ * - Its stamp is unchanged and it had no writer. The disk has damaged it. Such a difference must never be replicated,
+ *   so the epoch ends.
+ */
+import { fstatSync } from 'node:fs';
+import { isDiskError } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
+import { KeepError } from '../common/errors.js';
+import type { Work } from '../common/work.js';
+import type { Store } from '../store/store.js';
+import { differs } from '../fs/compare.js';
+import { shown, stampOf, unreadableFile } from '../fs/paths.js';
+import type { LocalFile } from '../fs/tree.js';
+import type { AttemptContext } from './attempt.js';
+
+interface AuditorOptions {
+  readonly store: Store;
+  readonly log: Log;
+  /** Whether no cut is in progress, and the store has applied the last one. */
+  readonly isStoreCurrent: () => boolean;
+  /** Called before `audit` throws for a file that differs although it was not written. */
+  readonly onDamage: () => void;
+}
+
+export class Auditor {
+  readonly #context: AttemptContext;
+  readonly #options: AuditorOptions;
+  /** The files that may have been open for writing during their last comparison. */
+  readonly #had_writer = new WeakSet<LocalFile>();
+
+  constructor(context: AttemptContext, options: AuditorOptions) {
+    this.#context = context;
+    this.#options = options;
+  }
+
+  /** An attempt has compared the file, in full or in part. */
+  noteReading(file: LocalFile, is_full: boolean): void {
+    if (this.#context.open.mayHaveWriter(file)) this.#had_writer.add(file);
+    else if (is_full) this.#had_writer.delete(file);
+  }
+
+  /**
+   * Compares one file with the store, whose contents were just verified. Throws a KeepError that ends the epoch
+   * if the file is damaged, so that it is restored instead of replicated.
+   */
+  *audit(id: number): Work {
+    const { tree, open, databases } = this.#context;
+    const file = tree.byId(id);
+    const path = file && tree.pathOf(file);
+    if (file === undefined || path === undefined) return;
+    // The program may have renamed a directory, so that the path leads to another file or to none.
+    const opened = { is_same_file: false };
+    const isComparable = (fd: number): boolean => {
+      opened.is_same_file ||= file.is(fstatSync(fd, { bigint: true }));
+      return opened.is_same_file && this.#isQuiet(file);
+    };
+    try {
+      if (!(yield* differs(path, this.#options.store, id, isComparable))) return;
+    } catch (error) {
+      if (!isDiskError(error)) throw error;
+      throw unreadableFile(path, error);
+    }
+    // Only the frames of a WAL are replicated, not the leftovers behind them.
+    if (databases.of(file)?.wal === file) return;
+    const is_stamp_conclusive = opened.is_same_file && this.#isQuiet(file) && open.isSettled(file);
+    const found = is_stamp_conclusive ? tree.locate(file) : undefined;
+    if (found !== undefined && stampOf(found.stats) === file.stamp) {
+      // Only a writer that was already there at the last comparison can write without changing the stamp (D11).
+      if (!this.#had_writer.has(file)) {
+        this.#options.onDamage();
+        const text = `${shown(path)} is damaged: it differs from the replica, although it was not written. Check the disk of this node`;
+        throw new KeepError('damaged', text);
+      }
+      this.#options.log('error', 'keep-unprotected', unnoticed(path));
+    }
+    databases.forget(file);
+    tree.dirty_files.add(file);
+  }
+
+  /** Whether the store should have all changes of a file. */
+  #isQuiet(file: LocalFile): boolean {
+    const { tree, open, silent } = this.#context;
+    if (!this.#options.isStoreCurrent()) return false;
+    open.drain();
+    return !tree.dirty_files.has(file) && !silent.has(file);
+  }
+}
+
+function unnoticed(path: string): string {
+  return `${shown(path)} has changed unnoticed, and is replicated only now. Run every process that writes to it with "paxosd exec", and change an open SQLite database only through SQLite`;
+}
