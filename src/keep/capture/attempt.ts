@@ -1,3 +1,31 @@
+/**
+ * One attempt to read everything that has changed in the directory. `Capture` repeats attempts until one is valid.
+ *
+ * Files are read one after another while the program runs, so the result could mix states that never existed together.
+ * An attempt is therefore optimistic: `run` reads, and `validate` checks that nothing has changed meanwhile. If the
+ * program writes `a` and then `b` after `a` was read, the event for `a` marks it again, and the attempt is invalid.
+ *
+ * A file is marked if the tree lists it as changed. Its stamp is its size, mtime and ctime. A stamp is racy if another
+ * write could leave it unchanged, as within one clock tick. A file is silent if it can change without an event or a new
+ * stamp, as through a writable shared mapping. The steps are:
+ *
+ * 1. Examine the marked names (scanner.ts).
+ * 2. Take the stamps of the files that may have a writer, and mark those that have changed (open-files.ts).
+ * 3. Compare the checkpointed pages of SQLite databases (wal-tracker.ts).
+ * 4. Read the program's mappings to find the silent files.
+ * 5. Compare the other marked files with the store, in full.
+ * 6. Compare the new frames of each WAL.
+ * 7. Unless the program is stopped, compare the files with racy stamps a second time.
+ *
+ * Invariants:
+ *
+ * - A valid attempt has the directory as it was at one instant (D2).
+ * - Stamps precede mappings, and mappings precede full comparisons. A write through a mapping that ended before step 4
+ *   is seen in step 5, and one through a mapping that began after step 4 changes a stamp of step 2.
+ * - A silent file is compared only while the program is stopped. Otherwise `run` throws `PauseNeeded` (D12).
+ * - Only a WAL that was read last may change before the validation. The instant is then that of its reading.
+ * - A file whose comparison has not finished is marked, so an attempt can be abandoned at any `yield`.
+ */
 import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import type { Work } from '../common/work.js';
 import type { Database, WalDatabases } from './wal-databases.js';
@@ -37,17 +65,13 @@ export interface AttemptContext {
   readonly databases: WalDatabases;
   readonly reader: FileReader;
   readonly patches: Patches;
-  /** D12: the files that can change without an event or a new stamp, each with the cause. */
+  /** The files that can change without an event or a new stamp, each with the cause (D12). */
   readonly silent: Map<LocalFile, string>;
   /** Lists the program's processes, and then reads their mappings. */
   readonly readMappings: () => Mappings;
   readonly onRead: (file: LocalFile, reading: Reading) => void;
 }
 
-/**
- * One attempt to read everything that has changed (docs/design/replication.md). The order of
- * its steps matters: names, leases and stamps, mappings, contents, and the WALs last.
- */
 export class CaptureAttempt {
   readonly #context: AttemptContext;
   /** Whether the program was stopped before the attempt began. */
@@ -73,6 +97,7 @@ export class CaptureAttempt {
   *run(has_output: boolean): Work<boolean> {
     const { tree, scanner, open, silent } = this.#context;
     const had_changes = findMarked(tree, undefined) !== undefined;
+    // A new wal-index is recognized only once it has a header, so the scanner examines it again after a write.
     for (const file of [...tree.dirty_files, ...silent.keys()]) {
       if (file.links.some(({ name }) => mayBecomeSharedMemory(name))) tree.markLinks(file);
     }
@@ -143,7 +168,10 @@ export class CaptureAttempt {
     return this.#mappings;
   }
 
-  /** D12: a file that stops being silent in this attempt is still compared in it. */
+  /**
+   * Decides again which files are silent. `others` are those of `changed` that need a full comparison. A file whose
+   * mapping is gone may have been written until then, so this attempt still compares it (D12).
+   */
   #findSilent(changed: readonly LocalFile[], others: readonly LocalFile[]): void {
     const { open, silent } = this.#context;
     for (const file of changed) silent.delete(file);
@@ -178,7 +206,8 @@ export class CaptureAttempt {
   *#compareAll(file: LocalFile, source: Source): Work<BigIntStats> {
     const { abilities, open, reader, silent } = this.#context;
     if (file.watch === 0 && !silent.has(file)) this.#coverDirectWrites(file, source);
-    // A dirty page can be written without a fault: after `mprotect`, or through a mapping that the list lacks.
+    // A dirty page can be written without a fault, and so without a new ctime: after `mprotect`, or through a mapping
+    // that the list lacks. After writeback, the next write causes a fault.
     if (this.#mappings !== undefined && open.mayHaveWriter(file) && !silent.has(file)) {
       accessing(source.path, () => writeProtect(abilities, source.fd));
     }
@@ -204,8 +233,9 @@ export class CaptureAttempt {
   }
 
   /**
-   * D7: compares the pages that checkpoints have written. Returns false unless that suffices for `file`. Its
-   * mark is cleared before the WAL is read and its stamp stays, so a later checkpoint invalidates the attempt.
+   * If `file` is a tracked database, compares the pages that checkpoints have written (D7). Returns whether that
+   * suffices. Its mark is cleared before the WAL is read and its stamp stays, so a later checkpoint invalidates the
+   * attempt.
    */
   *#readCheckpoint(file: LocalFile): Work<boolean> {
     const { tree, open, databases, reader, onRead } = this.#context;
@@ -240,8 +270,8 @@ export class CaptureAttempt {
   }
 
   /**
-   * D7: compares the new frames of a WAL. If that is not possible, it compares the whole file, but only if it
-   * `may_compare_all` by the search for silent writers.
+   * Compares the new frames of a WAL (D7). The fallback, a full comparison, is sound only after `#findSilent` has
+   * examined the WAL, which `may_compare_all` states. Without that, the WAL stays marked instead.
    */
   *#readWal({ main, wal, tracker }: Database, may_compare_all: boolean): Work {
     const { tree, open, reader } = this.#context;
@@ -260,7 +290,7 @@ export class CaptureAttempt {
     if (open.isTracked(wal) && is_read) this.#last_wal = wal;
   }
 
-  /** D2: a stamp that is too recent validates nothing, so the file must compare equal a second time. */
+  /** A racy stamp cannot show a write during the comparison, so the file must give the same result twice (D2). */
   *#confirm(file: LocalFile): Work {
     const { tree, patches } = this.#context;
     const { revision } = patches;
@@ -269,9 +299,10 @@ export class CaptureAttempt {
   }
 
   /**
-   * D2: returns a file or directory that may have changed since it was read; undefined if the attempt is valid.
-   * Only an attempt that `is_fresh`, having begun after the last request, may lack later writes: it has the
-   * directory as it was when its last WAL was read.
+   * Returns a file or directory that may have changed since it was read; undefined if the attempt is valid (D2).
+   *
+   * An attempt `is_fresh` if it began during the current request. All writes for which output waits then precede it, so
+   * it may lack later ones, such as new frames in its last WAL. An older attempt may lack none.
    */
   validate(is_fresh: boolean): LocalFile | undefined {
     const is_still_stopped = this.#stop?.isUnbroken() === true;
@@ -281,7 +312,7 @@ export class CaptureAttempt {
   }
 }
 
-/** Returns a node other than `except` that is not known to be as it was read. */
+/** Returns a file other than `except` that is not known to be as it was read. */
 export function findChanged(
   { tree, open, silent }: AttemptContext,
   except?: LocalFile,
@@ -295,7 +326,7 @@ export function findChanged(
   );
 }
 
-/** Returns a reachable node with unread changes, other than `except`. */
+/** Returns a reachable file or directory with unread changes, other than `except`. */
 function findMarked(tree: Tree, except: LocalFile | undefined): LocalFile | undefined {
   for (const files of [tree.dirty_files, tree.dirty_names.keys(), tree.unlisted]) {
     for (const file of files) if (file !== except && tree.relativePath(file) !== undefined) return file;

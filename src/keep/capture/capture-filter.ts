@@ -1,11 +1,11 @@
-import type { Location } from './location.js';
-import type { Scanner, ScannerOptions } from './scanner.js';
-import type { LocalFile } from '../fs/tree.js';
-
 /**
  * Restricts a capture to some files instead of a whole directory. `--keep FILE` uses the same capture as
  * `--keep DIR`, and `DatabaseFilter` supplies the parts that differ. A method that throws ends the epoch.
  */
+import type { Location } from './location.js';
+import type { Scanner, ScannerOptions } from './scanner.js';
+import type { LocalFile } from '../fs/tree.js';
+
 export interface CaptureFilter {
   /** Whether the first commit must include `fenceRecords`. */
   readonly needs_fence: boolean;

@@ -1,3 +1,33 @@
+/**
+ * Finds the changes that the program has made to the primary's directory, and encodes them for the log.
+ *
+ * The program's output may be released only when all its earlier writes are replicated, but paxosd does not intercept
+ * writes. inotify and timestamps show which files have changed, and a comparison with the store, this node's copy of
+ * the replicated state, shows which bytes. The result is a cut: the directory as it was at one instant.
+ *
+ * For example, the program appends to `orders.csv` and responds. An event marks the file, and the node calls `cut`. An
+ * attempt (attempt.ts) compares the file with the store, and is valid if nothing has changed meanwhile. `cut` returns
+ * the new bytes and attributes as chunks. Once the log has them, the node releases the response.
+ *
+ * A call of `cut` is a request. It reads for about `REQUEST_MS` at most, so a cut can take several, with these
+ * outcomes:
+ *
+ * - `complete`: an attempt was valid, or nothing had changed. The chunks, if any, commit the cut.
+ * - `partial`: the next request continues. Large data is staged: sent ahead, to take effect with the commit.
+ * - `blocked`: like `partial`, but a cause such as an unreadable file prevents progress.
+ *
+ * A busy program can invalidate every attempt, or write faster than the log accepts. The result then has `needs_pause`.
+ * The program is paused once the node has sent SIGSTOP, and stopped once `/proc` shows that no thread can run.
+ *
+ * Invariants:
+ *
+ * - Only `complete` allows the release of output. The cut then has every write that preceded that output.
+ * - The store has applied the chunks of one result before the next request, because differences are relative to it.
+ * - A change stays marked until it has been read, so reading can be retried after an error. Staging and committing
+ *   consume the differences, so their errors must end the epoch.
+ *
+ * D1 to D15 in this directory are the rules in docs/design/replication.md.
+ */
 import { basename } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { hasCode, isDiskError } from '../../common/errors.js';
@@ -91,11 +121,17 @@ export interface CaptureOptions {
 
 const MIB = 2 ** 20;
 
-/** D6: the range of the window. The program waits for the log once twice the window is unsent. */
+/**
+ * The range of the window, which is the amount of data that the log accepts in 100 ms. Once twice the window is unsent,
+ * the program is paused until the log has it (D6).
+ */
 export const WINDOW_BYTES = { min: MIB / 2, max: 6 * MIB } as const;
 /** A result has at most this much data, or twice the window. */
 const BATCH_BYTES = 4 * MIB;
-/** D6: a file that is compared again at each cut may grow by this share between two cuts. */
+/**
+ * An upload is compared in full at each cut, which would take quadratic time if it grew by one window per cut. It may
+ * therefore grow by this share of its size between two cuts (D6).
+ */
 export const GROWTH_PER_CUT = 1 / 32;
 
 /** A request returns after this time, so that the node can confirm its epoch. */
@@ -123,7 +159,7 @@ interface RunningAttempt {
   readonly work: Work<boolean>;
 }
 
-/** The state of a cut that has needed more than one check. */
+/** The state of a cut that has needed more than one attempt, or more than one slice of work. */
 interface Progress {
   /** The invalid attempts. */
   attempts: number;
@@ -135,10 +171,6 @@ interface Progress {
   waits: number;
 }
 
-/**
- * Takes cuts of the directory on the primary (docs/design/replication.md). A cut repeats its
- * `CaptureAttempt` until one is valid. The store must have applied the chunks of one result before the next request.
- */
 export class Capture {
   readonly #options: CaptureOptions;
   readonly #tree: Tree;
@@ -170,8 +202,12 @@ export class Capture {
   staged_bytes = 0;
   /** When the last complete cut was requested, in Unix time. A new file that is older was moved in. */
   #complete_ms = Date.now();
+  /** Whether this cut has found a file that was moved in from outside the directory. */
   #has_imports = false;
-  /** D8: whether the log lacks files that may exist nowhere else, and may lack them for long. */
+  /**
+   * Whether the log lacks files that may exist nowhere else, and may lack them for long. A rollback normally discards
+   * unreplicated files as unacknowledged writes. While this is set, it must set them aside instead (D8).
+   */
   has_only_copies = false;
 
   constructor(options: CaptureOptions) {
@@ -242,7 +278,7 @@ export class Capture {
     return 2 * (this.#window_bytes ?? WINDOW_BYTES.min);
   }
 
-  /** D6: whether the files with unread changes have grown by more than the log should get at once. */
+  /** Whether the files with unread changes have grown by more than the log should get at once (D6). */
   get has_backlog(): boolean {
     const limit = Math.max(this.#backlog_bytes, 2 * GROWTH_PER_CUT * this.costs.recompared_bytes);
     return estimateUnreadBytes(this.#tree) >= limit;
@@ -276,7 +312,7 @@ export class Capture {
   }
 
   /**
-   * An attempt has two phases. Reading can be repeated after an error, because a name or file stays marked until it
+   * A request has two phases. Reading can be repeated after an error, because a name or file stays marked until it
    * has been read. The commit cannot: it consumes the differences, and a retry would find nothing to send. It is
    * therefore outside the `try`, and so is the staging of data.
    */
@@ -326,7 +362,10 @@ export class Capture {
     }
   }
 
-  /** Returns whether the mode of one of the node's own directories has caused the error. */
+  /**
+   * Returns whether the error comes from a directory that the node's user owns, but whose mode denies access. If the
+   * program is stopped, this also adds the permission for the next attempt.
+   */
   #gainAccess(error: unknown, is_stopped: boolean): boolean {
     if (!(error instanceof AccessError) || !hasCode(error.cause, 'EACCES')) return false;
     try {
@@ -416,7 +455,10 @@ export class Capture {
     return this.#paused && stopStamp(this.#paused);
   }
 
-  /** Counts an invalid attempt. A file that another process is copying in makes progress, and blocks nothing. */
+  /**
+   * Returns whether the cut is blocked. If attempts keep failing although the program is stopped, another process is
+   * writing. A file that keeps growing is probably being copied in, which will end, so it blocks nothing.
+   */
   #countInvalidAttempt({ stamp }: LocalFile, { is_stopped }: CaptureAttempt): boolean {
     const cut = this.#ensureProgress();
     const now_ms = performance.now();
@@ -430,7 +472,10 @@ export class Capture {
     return cut.attempts >= UNSTABLE.attempts && now_ms - cut.unstable.since_ms > UNSTABLE.ms;
   }
 
-  /** A parent that waits for its stopped child in `vfork` can keep its other threads from stopping. */
+  /**
+   * The program was paused but has not stopped. A parent that waits for its stopped child in `vfork` can keep its other
+   * threads from stopping, so the program is periodically resumed and paused again.
+   */
   async #retryPause(): Promise<Cut> {
     const cut = this.#ensureProgress();
     cut.waits++;
@@ -457,7 +502,8 @@ export class Capture {
       const cut = this.#ensureProgress();
       if (isFull() || performance.now() > end_ms) return undefined;
       await turn();
-      // A large file that is being written would be compared in vain.
+      // A file that is marked again during its comparison invalidates the attempt. If it is large, request a pause now
+      // instead of reading it to the end.
       const is_futile = attempt.current !== undefined && this.#tree.dirty_files.has(attempt.current);
       const is_large = reader.bytes - before >= BATCH_BYTES;
       const may_pause = paused === undefined && !is_held;
@@ -486,7 +532,7 @@ export class Capture {
     return { outcome: 'blocked', chunks, needs_pause: false, reason };
   }
 
-  /** D5: staged data takes effect only with the commit. */
+  /** Ends a request within a cut, and stages a backlog. Staged data takes effect only with the commit (D5). */
   #partial(): Cut {
     const cut = this.#ensureProgress();
     const is_backlog = this.#patches.bytes >= this.#backlog_bytes;
@@ -557,7 +603,7 @@ export class Capture {
     const { tree, store, filter } = this.#options;
     const changes = [...metadataRecords(this.#context, store)];
     const writes = this.#takeData();
-    // A delta is built from the store's bytes, which lack the spooled writes.
+    // A delta is built from the store's bytes, which do not show staged overwrites until the commit.
     const has_deltas = format >= ATTACHMENTS_FORMAT && !has_staged;
     const records = changes.concat(has_deltas ? withDeltas(this.#context, store, writes) : writes);
     if (filter?.needs_fence === true && !store.has_root) {

@@ -1,3 +1,8 @@
+/**
+ * Reports the causes of slow responses on the primary, each with a remedy: files that are repeatedly compared in full,
+ * many files that may be open for writing, and a file system without leases or reliable timestamps. It also measures
+ * repeated comparisons, by which uploads are paced. No result here affects which changes a cut contains.
+ */
 import type { Log } from '../../common/logging.js';
 import type { Abilities } from '../fs/file-system.js';
 import { isDatabase } from '../fs/ignore.js';
@@ -20,7 +25,6 @@ const MAX_REPORTED = 5;
 /** `recompared_bytes` describes the cuts of about this period. */
 const RECENT_MS = 10_000;
 
-/** Finds what slows down responses on the primary. */
 export class Costs {
   readonly #log: Log;
   readonly #files = new Map<string, { count: number; bytes: number; text: string | undefined }>();
@@ -39,7 +43,7 @@ export class Costs {
       .slice(0, MAX_REPORTED);
   }
 
-  /** D6: how much recent cuts have compared in files that are still open, and are likely to compare again. */
+  /** How much recent cuts have compared in files that are still open, and are likely to compare again (D6). */
   get recompared_bytes(): number {
     return performance.now() - this.#recent.at_ms < RECENT_MS ? this.#recent.bytes : 0;
   }

@@ -1,3 +1,11 @@
+/**
+ * Asserts that a cut contains every difference that its comparisons have found.
+ *
+ * On its way to the log, a difference is reduced to byte ranges, joined with others, perhaps staged, and perhaps
+ * rewritten as a delta. This class shares none of that code. It notes the CRC of each block that differs from the
+ * store. Before records leave the capture, it applies them to the store's blocks as a replica will, and requires
+ * those CRCs. A false assertion rejects the cut, which withholds the response and ends the epoch.
+ */
 import { crc32 } from 'node:zlib';
 import { BLOCK_BYTES } from '../../common/block-checksum.js';
 import { assertInvariant } from '../../core/state/invariants.js';
@@ -20,14 +28,6 @@ const UNKNOWN_BYTE = 0xa5;
 
 const scratch = Buffer.allocUnsafeSlow(BLOCK_BYTES);
 
-/**
- * Asserts that a cut contains every difference that its comparisons have found.
- *
- * On its way to the log, a difference is reduced to byte ranges, joined with others, perhaps staged, and perhaps
- * rewritten as a delta. This class shares none of that code. It notes the CRC of each block that differs from the
- * store. Before records leave the capture, it applies them to the store's blocks as a replica will, and requires
- * those CRCs. A false assertion rejects the cut, which withholds the response and ends the epoch.
- */
 export class CutCheck {
   readonly #store: Store;
   readonly #files = new Map<number, Findings>();

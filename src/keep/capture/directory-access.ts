@@ -1,3 +1,10 @@
+/**
+ * Lets a cut enter a directory that the node's user owns, but whose mode denies access, as after `chmod 000`. A grant
+ * temporarily adds the owner's read and search permissions.
+ *
+ * Neither the program nor the replicas should see that mode. The caller therefore grants only while the program is
+ * stopped, and `revoke` restores the mode both on disk and in the attributes that will be logged.
+ */
 import { chmodSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import { PERMISSION_BITS, type Attributes } from '../store/records.js';
@@ -14,7 +21,6 @@ interface Grant {
   readonly mode: number;
 }
 
-/** Lets a cut enter the node's own directories whose mode denies that, while the program is stopped. */
 export class DirectoryAccess {
   readonly #tree: Tree;
   /** Parents precede their children. */
@@ -44,7 +50,7 @@ export class DirectoryAccess {
     this.#grants.push(grant);
   }
 
-  /** Restores the modes, in the directory and in the `attributes` that a scan has collected. Returns the nodes. */
+  /** Restores the modes, in the directory and in the `attributes` that a scan has collected. Returns the files. */
   revoke(attributes: Map<LocalFile, Attributes>): LocalFile[] {
     const files: LocalFile[] = [];
     while (this.#grants.length > 0) {

@@ -1,3 +1,10 @@
+/**
+ * Compares local files with the store, piece by piece, and passes the differences to `Patches` and `CutCheck`.
+ *
+ * Within the compared range, `Patches` receives every block that differs from the store. It also receives every block
+ * with a pending result of an earlier comparison, because the program may have restored the old bytes. A hole is
+ * skipped only where the file, the store and the pending blocks all have no data.
+ */
 import { fstatSync, type BigIntStats } from 'node:fs';
 import { BLOCK_BYTES } from '../../common/block-checksum.js';
 import { nextData } from '../../common/holes.js';
@@ -20,7 +27,6 @@ export interface Source {
   readonly path: string;
 }
 
-/** Compares local files with the store, and records the differences. */
 export class FileReader {
   readonly #store: Store;
   readonly #patches: Patches;

@@ -1,3 +1,31 @@
+/**
+ * The open set: every file that may be open for writing (D11).
+ *
+ * A write through a memory mapping or asynchronous I/O may cause no inotify event, and checking every file before each
+ * response would be too slow. But such a writer must first open the file, which does cause an event. Each attempt
+ * therefore takes the stamps (size, mtime and ctime) of only the files that were opened.
+ *
+ * For example, the program opens a file, maps it, writes, unmaps it and closes it. The open adds the file to the set.
+ * `check` finds a new stamp and marks the file as changed. It also probes the file: it requests a read lease, which
+ * Linux grants only if there is no writer. The lease is granted, so the file leaves the set after its comparison.
+ *
+ * A file in the set has one of these states:
+ *
+ * - `unknown`: a probe is due, for example because the file is new in the set or a writer has closed it.
+ * - `open`: the probe failed or was not possible. The file stays in the set.
+ * - `leased`: it has no writable descriptor, but leases on this file system (overlayfs) miss mappings. It stays until
+ *   the mappings of the stopped program are known not to include it.
+ * - `closed`: it has no writer, and leaves as soon as it has no unread change.
+ *
+ * Invariants:
+ *
+ * - A file outside the set can change only after an event. It therefore leaves only if it has a watch that is older
+ *   than its lease.
+ * - A probe drains the events, takes the stamp and requests the lease, in that order. A write after the stamp then
+ *   comes from a writer that prevents the lease, or whose open is still in the event queue.
+ * - A file that had a writer during its last comparison is compared again before it leaves.
+ * - If `read` throws or is abandoned, the file is marked again.
+ */
 import { chmodSync, closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import type { Work } from '../common/work.js';
@@ -7,12 +35,8 @@ import { accessing, ctimeOf, identityOf, openFile, raw, stampOf } from '../fs/pa
 import type { LocalFile, Tree } from '../fs/tree.js';
 
 interface OpenFile {
-  /**
-   * The result of the last lease probe, or `unknown` if another is due. `leased`: the file has no writable
-   * descriptor, but may have a mapping.
-   */
   state: 'unknown' | 'open' | 'leased' | 'closed';
-  /** Whether any write after the node's stamp was taken changes it. */
+  /** Whether any write after the file's stamp was taken changes it. */
   is_trusted: boolean;
   /** Whether the file had a writable descriptor during its last comparison. */
   is_provisional: boolean;
@@ -27,15 +51,12 @@ const MODE_BITS = 0o7777;
 /** The program is paused when this many files wait for a complete list of its mappings. */
 const MAX_LEASED_FILES = 64;
 
-/**
- * D11: the open set, which holds every file that may be open for writing. Any other file can change only after
- * an event, because every file has its own watch. The files in the set are checked by their timestamps.
- */
 export class OpenFiles {
   readonly #tree: Tree;
   readonly #abilities: Abilities;
   readonly #databases: WalDatabases;
   readonly #files = new Map<LocalFile, OpenFile>();
+  /** See `Tree.opened`. `drain` moves these files into the set. */
   readonly #opened = new Map<LocalFile, boolean>();
   /** The files that have become `leased` since the program was last stopped. */
   readonly #leased = new Set<LocalFile>();
@@ -61,7 +82,7 @@ export class OpenFiles {
     return this.#abilities.timestamps === 'coarse' ? coarseClock() : 0n;
   }
 
-  /** D1: processes the queued events. */
+  /** Processes the queued events, which include those of every system call that has returned (D1). */
   drain(): void {
     const tree = this.#tree;
     const now_ns = this.#now_ns;
@@ -101,7 +122,7 @@ export class OpenFiles {
     return this.#files.get(file)?.is_trusted === false && !this.isTracked(file);
   }
 
-  /** D7: whether the file is part of a database that is open in WAL mode, so that each write causes an event. */
+  /** Whether the file is part of a database that is open in WAL mode, so that each write causes an event (D7). */
   isTracked(file: LocalFile): boolean {
     const database = this.#databases.of(file);
     if (database?.tracker.is_current !== true) return false;
@@ -153,7 +174,10 @@ export class OpenFiles {
     }
   }
 
-  /** A connection to a database that stays open closes the WAL, and the next one must not wait for a lease. */
+  /**
+   * A file that cannot get a watch cannot leave the set, so a probe would be useless. The WAL of a tracked database is
+   * not probed either: connections open and close it often, and an open would have to wait for the lease.
+   */
   #mayProbe(file: LocalFile): boolean {
     const database = this.#databases.of(file);
     if (database === undefined) return file.watch !== 0 || this.#tree.watches.has_capacity;
@@ -193,7 +217,10 @@ export class OpenFiles {
     this.#tree.markLinks(file);
   }
 
-  /** A file that was compared while it had a writer is compared once more, because that may be any process. */
+  /**
+   * The file has no writer now. If it had one at its last comparison, it is compared once more: that writer may have
+   * been a process outside the program, whose mappings the capture does not read.
+   */
   #close(file: LocalFile, entry: OpenFile): void {
     entry.state = 'closed';
     if (entry.is_provisional) this.#markChanged(file);
@@ -280,12 +307,13 @@ export class OpenFiles {
     // The stopped program cannot have mapped the file since `closeUnmapped`.
     if (was_closed && is_stopped && entry.state === 'leased') entry.state = 'closed';
     if (stats === undefined || identityOf(stats) !== file.identity) return false;
-    // Otherwise the stamp must remain older than the reading of the mappings.
+    // While a writer can run, the stamp from `check` stays. A newer one would hide the first write through a mapping
+    // that began after the attempt read the mappings.
     if (entry.state === 'closed' || is_stopped) this.#setStamp(file, entry, stats, now_ns);
     return true;
   }
 
-  /** Opens the node's own file although its mode denies that. The stopped program cannot see the change. */
+  /** Opens a file of the node's user although its mode denies that. The stopped program cannot see the change. */
   #openDenied(file: LocalFile, path: string, mode: number): number | undefined {
     chmodSync(raw(path), mode | OWNER_READ);
     try {
@@ -297,7 +325,7 @@ export class OpenFiles {
     }
   }
 
-  /** D2: returns a file that may have changed since its stamp was taken. `isProven` excuses a racy stamp. */
+  /** Returns a file that may have changed since its stamp was taken (D2). `isProven` excuses a racy stamp. */
   findChanged(except: LocalFile | undefined, isProven: (file: LocalFile) => boolean): LocalFile | undefined {
     const tree = this.#tree;
     for (const file of this.#files.keys()) {

@@ -1,3 +1,27 @@
+/**
+ * Holds the differences between the local files and the store that are not committed yet, in blocks of 4 KiB.
+ *
+ * A file may be compared several times before its cut is valid, and a large cut sends data ahead of its commit. The
+ * replicas must still end with exactly the bytes of the last comparison.
+ *
+ * Normally `compare` receives a changed block once, `take` returns it as a record, and `committed` follows. But suppose
+ * that a block changes from A to B, B is sent ahead, and the program restores A. The store shows A until the commit, so
+ * the block seems unchanged. Unless A is sent too, the commit writes B. A block therefore has these states:
+ *
+ * - Not pending: it equals the store's block, or was not compared.
+ * - Unsent: a copy from its last comparison waits for `take`.
+ * - Spooled: it was sent, and overwrites committed bytes, so the store applies it only at the commit. Another
+ *   comparison makes it unsent as well. A block beyond the committed size is not spooled: the store writes it on
+ *   arrival.
+ *
+ * Invariants:
+ *
+ * - Each comparison of a block replaces the previous result. The caller must therefore pass a pending block to
+ *   `compare` even if it equals the store's.
+ * - A spooled block that is compared again is sent whole, because the store's bytes are not its base.
+ * - Any other block is reduced to its changed ranges only if the store has it as it was logged (logged-blocks.ts).
+ * - No block is unsent after a commit.
+ */
 import { BLOCK_BYTES } from '../../common/block-checksum.js';
 import { assertInvariant } from '../../core/state/invariants.js';
 import { MAX_DATA_BYTES, type DataRecord } from '../store/records.js';
@@ -16,10 +40,6 @@ const WORD_BYTES = 4;
 /** A file that gains this many blocks at once is probably an upload, whose blocks are not worth remembering. */
 const BULK_BLOCKS = 128;
 
-/**
- * The differences between the local files and the store that are not in the log yet. A file may be compared
- * several times before its cut is valid, and each comparison of a block replaces the previous result.
- */
 export class Patches {
   readonly #unsent = new Map<number, Map<number, Patch>>();
   /** The offsets of the blocks that were sent but take effect only with the commit, by inode. */
@@ -140,7 +160,7 @@ function runsOf(patches: ReadonlyMap<number, Patch>): Run[] {
   return runs;
 }
 
-/** Both buffers start on a word boundary. */
+/** Returns the ranges in which two buffers differ. Both must start on a word boundary. */
 export function differences(before: Buffer, after: Buffer): [number, number][] {
   const words = Math.floor(after.length / WORD_BYTES);
   const [a, b] = [before, after].map(({ buffer, byteOffset }) => new Int32Array(buffer, byteOffset, words));

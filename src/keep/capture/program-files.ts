@@ -1,13 +1,15 @@
+/**
+ * Reads from `/proc` whether the program is stopped, and how its processes can change files without inotify events:
+ * through shared mappings, Linux AIO or io_uring (D12). Paths are byte paths.
+ *
+ * A process may exit at any point, and then changes no file. A process that is unreadable or may be hidden never counts
+ * as having no mappings: the result is then incomplete, and any file with a writer may change unseen.
+ */
 import { constants, readdirSync, readFileSync, statSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import { linkTarget } from '../../process/processes.js';
 import { asOwnerIfDenied } from '../fs/file-system.js';
 import { isGone } from '../fs/paths.js';
-
-/**
- * Reads from `/proc` how the program's processes can change files without events (D12). A process may exit at
- * any point, and then changes none. Paths are byte paths.
- */
 
 export interface Mappings {
   /** Whether each shared mapping is writable, by inode number and by path. Either can be wrong on overlayfs. */

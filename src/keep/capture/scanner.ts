@@ -1,3 +1,28 @@
+/**
+ * Updates the primary's tree from the names that have changed, and collects those changes for the log.
+ *
+ * An inotify event may be outdated when it is read, and events can be lost. The scanner therefore does not replay them.
+ * An event only marks a name, and the scanner looks up the file that has this name now. It recognizes files by their
+ * identity (inode number and birth time), so a rename or a hard link sends no contents (D3).
+ *
+ * For example, `mv a b` marks both names. `a` is gone, so its file loses that name and enters `unlinked`. `b` has a
+ * known identity, so the same file gains that name. The commit logs two names, and retains the file because it is still
+ * reachable. The scanner compares no contents; it marks files in `Tree.dirty_files` for the rest of the attempt.
+ *
+ * A directory passes through these states:
+ *
+ * - In `Tree.unlisted`: it is new, or must be read again. It is watched and listed, which marks all its names.
+ * - In `Tree.dirty_names`: the marked names must be examined.
+ * - In neither: its entries in the tree are current, up to the queued events.
+ *
+ * Invariants:
+ *
+ * - A directory is watched before it is listed, so each name is in the listing or causes an event.
+ * - A mark is removed only after its name was examined, so a scan can fail or be abandoned at any point.
+ * - A file that was only moved never counts as deleted. Names are examined through the directory's descriptor, and
+ *   `awaitRenames` follows the loss of a name.
+ * - `names`, `attributes` and `unlinked` accumulate over all attempts of a cut. Only its commit clears them.
+ */
 import { closeSync, constants, fstatSync, opendirSync, readlinkSync, type BigIntStats } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { hasCode } from '../../common/errors.js';
@@ -39,10 +64,9 @@ export function attributesOf(type: FileType, stats: BigIntStats, target = ''): A
   return { type, mode, size: Number(stats.size), mtime_ms, target };
 }
 
-/** Updates the primary's tree from the names that have changed, and collects those changes for the log. */
 export class Scanner {
   readonly #options: ScannerOptions;
-  /** The changes since the last commit: names by directory, attributes, and nodes that have lost a name. */
+  /** The changes since the last commit: names by directory, attributes, and files that have lost a name. */
   readonly names = new Map<LocalFile, Set<string>>();
   readonly attributes = new Map<LocalFile, Attributes>();
   readonly unlinked = new Set<LocalFile>();
@@ -74,7 +98,7 @@ export class Scanner {
   }
 
   /**
-   * Returns false if the directory is not at its path. D3: its names are examined through a descriptor, so a
+   * Returns false if the directory is not at its path. Its names are examined through a descriptor, so a
    * concurrent rename of an ancestor cannot make them appear deleted.
    */
   *#visit(directory: LocalFile): Work<boolean> {
@@ -94,7 +118,7 @@ export class Scanner {
     }
   }
 
-  /** D3: the watch precedes the listing, so that no new name is missed. */
+  /** The watch precedes the listing, so that no new name is missed. */
   #list(directory: LocalFile, fd: number): void {
     const { tree } = this.#options;
     tree.watches.add(directory, fd);
@@ -212,6 +236,7 @@ export class Scanner {
   protected setName(directory: LocalFile, name: string, file: LocalFile | undefined): void {
     const { tree } = this.#options;
     if (directory.entries?.get(name) === file) return;
+    // A directory has only one name, so it loses the previous one.
     for (const link of file?.type === 'directory' ? file.links : []) {
       this.setName(link.directory, link.name, undefined);
       tree.markName(link.directory, link.name);

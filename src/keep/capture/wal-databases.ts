@@ -1,3 +1,10 @@
+/**
+ * Pairs each file `NAME` with `NAME-wal`, and holds the `WalTracker` and `WalDelta` of the pair. Only the names are
+ * examined here; the tracker finds out whether the files are a SQLite database in WAL mode.
+ *
+ * A tracker's state is valid only for the two inodes that it has read. If either is replaced, the pair gets a new
+ * tracker, which has seen no frames.
+ */
 import type { Abilities } from '../fs/file-system.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
 import { WalDelta } from './wal-delta.js';
@@ -13,7 +20,6 @@ export interface Database {
 
 const SUFFIX = '-wal';
 
-/** The files of a tree that may be SQLite databases in WAL mode. */
 export class WalDatabases {
   readonly #tree: Tree;
   readonly #abilities: Abilities;

@@ -1,3 +1,11 @@
+/**
+ * Encodes the new frames of one WAL as differences from the previous version of each page. The result is exact
+ * whatever the file contains: a wrong assumption about its format only makes the delta longer. A page is copied
+ * only if it still has the CRC with which it was logged, and the result is compared with the program's file, so damage
+ * to the primary's store is never part of a delta.
+ *
+ * SQLite writes a whole page to the WAL even if a few bytes have changed, so a delta is usually much smaller.
+ */
 import { crc32 } from 'node:zlib';
 import { FRAME, FRAME_HEADER_BYTES, WAL_HEADER_BYTES } from '../sqlite/wal-frames.js';
 import { DeltaWriter, expandDelta, RESULT, type CopySource, type DeltaBase } from '../store/delta.js';
@@ -31,12 +39,6 @@ interface Image {
   readonly bytes: Buffer;
 }
 
-/**
- * Encodes the new frames of one WAL as differences from the previous version of each page. The result is exact
- * whatever the file contains: a wrong assumption about its format only makes the delta longer. A page is copied
- * only if it still has the CRC with which it was logged, and the result is compared with the program's file, so damage
- * to the primary's store is never part of a delta.
- */
 export class WalDelta {
   /** In the order of their last change. */
   readonly #versions = new Map<number, Version>();

@@ -1,3 +1,34 @@
+/**
+ * Narrows the comparison of a SQLite database in WAL mode, whose two files are replicated like any others (D7).
+ * Otherwise each commit would cost a comparison of the whole WAL, and each checkpoint one of the whole database.
+ *
+ * SQLite appends each changed page to the WAL as a frame, and publishes commits in the wal-index (the `-shm` file). A
+ * checkpoint copies the pages to the database. A reset then starts the WAL again with new salts; the frames between two
+ * resets are a generation. Committed frames do not change within a generation, and a checkpoint writes only pages that
+ * have frames. For example, if a commit adds frames 11 and 12, `scan` compares only those and notes their pages. After
+ * a checkpoint, `checkpointed` returns the pages of frames 1 to 12.
+ *
+ * The tracker takes no lock, so it can miss frames. It has three states:
+ *
+ * - Not `is_current`: no scan has succeeded, or the last has failed. Both files are compared in full.
+ * - Current, but not `#is_complete`: frames may have been missed. Until the next valid cut, a changed database is
+ *   compared in full.
+ * - Current and complete: both comparisons are narrowed.
+ *
+ * Invariants:
+ *
+ * - A scan reads the wal-index, the size, the frames and then the header again. It succeeds only if the salts match,
+ *   and the checksums over the bytes that go to the store end in the checksum of the wal-index.
+ * - `checkpointed` returns pages only if every frame since the last valid cut was seen.
+ *
+ * A reset may truncate frames that the tracker has not seen. To rule that out, it compares the commit frames that it
+ * has found with the increase of SQLite's commit counter. The counter restarts at 0 when SQLite rebuilds the wal-index,
+ * so it is evidence only if neither cause of a rebuild lies between the two samples:
+ *
+ * - A first connection has opened the database. It truncates the wal-index, which changes that file's stamp.
+ * - A writer was killed while it updated the header. Then the first sample has a torn header, or the tracker receives
+ *   `noteClose` after it.
+ */
 import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import type { Work } from '../common/work.js';
 import { FrameChain } from '../sqlite/frame-chain.js';
@@ -67,19 +98,6 @@ class Pages {
   }
 }
 
-/**
- * D7: narrows the comparison of a SQLite database in WAL mode, whose two files are replicated like any others.
- * Committed frames do not change until the WAL is reset, and a checkpoint writes only pages that have frames.
- * The tracker takes no lock, so it can miss frames. It then has the database compared in full.
- *
- * A reset may truncate frames that the tracker has not seen. To rule that out, it compares the commit frames
- * that it has found with the increase of SQLite's commit counter. The counter restarts at 0 when SQLite rebuilds
- * the wal-index, so it is evidence only if neither cause of a rebuild lies between the two samples:
- *
- * - A first connection has opened the database. It truncates the wal-index, which changes that file's stamp.
- * - A writer was killed while it updated the header. Then the first sample has a torn header, or the tracker
- *   receives `noteClose` after it.
- */
 export class WalTracker {
   readonly #index_path: () => string;
   readonly #abilities: Abilities;
@@ -148,6 +166,7 @@ export class WalTracker {
     }
   }
 
+  /** Compares the frames that were added since `before`, or all frames if `sample` is of another generation. */
   *#scanBetween(
     before: Sample | undefined,
     sample: Sample,
@@ -176,12 +195,14 @@ export class WalTracker {
         if (database_size !== 0) commits++;
       },
     });
-    // A commit is published in the wal-index after its last event, so later frames are replicated too.
+    // Publishing a commit in the wal-index causes no event, so no further scan may follow. The frames after the last
+    // published commit are therefore replicated too.
     const { last } = yield* this.#readHeaders(fd, size, sample, pages);
     yield* compare([chain.start, frameOffset(last + 1, page_size)], size, (bytes, at) =>
       chain.add(bytes, at),
     );
-    // A reset rewrites the header before any frame.
+    // A reset rewrites the header before any frame, so an unchanged header shows that none has overwritten these
+    // frames.
     if (this.#pageSizeIf(fd, sample) === undefined || !chain.endsIn(sample.sums)) {
       this.#verified = undefined;
       return undefined;

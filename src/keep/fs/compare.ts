@@ -1,3 +1,8 @@
+/**
+ * Tests whether a local file has the expected contents, for scrubbing, for the checkout and for WAL deltas. These
+ * functions change nothing, and a missing or unreadable file never counts as equal. `differs` reads only up to the size
+ * in the store, so a caller that needs equal sizes must compare them itself.
+ */
 import { closeSync } from 'node:fs';
 import { isDiskError } from '../../common/errors.js';
 import { nextData, nextRead } from '../../common/holes.js';

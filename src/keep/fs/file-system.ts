@@ -1,10 +1,18 @@
+/**
+ * Tests and wraps the kernel features with which the capture avoids comparisons: an unchanged ctime shows that a file
+ * was not written, and a read lease shows that it has no writer.
+ *
+ * Neither holds everywhere. On tmpfs a write through a mapping can leave ctime unchanged, and on overlayfs a lease
+ * misses mappings. Each promotion therefore runs `testFileSystem`, and an ability counts only if that test has observed
+ * it (D13). A missing ability makes the capture slower, but loses no write.
+ */
 import { closeSync, fdatasyncSync, fstatSync, futimesSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { hasCode } from '../../common/errors.js';
 import { writeFullySync } from '../../common/file-io.js';
 import { libc } from '../../common/linux.js';
 
-/** What the capture may conclude from timestamps and leases on one file system (D13). */
+/** The reliability of timestamps and leases on one file system. */
 export interface Abilities {
   /**
    * `exact`: every change after a `stat` gives a new ctime. `coarse`: only once the clock has ticked.
@@ -19,7 +27,7 @@ export interface Abilities {
 
 export const NO_ABILITIES: Abilities = { timestamps: 'unreliable', leases: 'none' };
 
-/** Returns what holds on both file systems. */
+/** Returns the abilities that both file systems have. */
 export function commonAbilities(a: Abilities, b: Abilities): Abilities {
   return {
     timestamps:

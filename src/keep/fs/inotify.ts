@@ -1,3 +1,10 @@
+/**
+ * An inotify queue. Unlike `fs.watch`, it reports opens, closes and overflows, and can be read at any time.
+ *
+ * The kernel queues an event before the system call returns. After `drain`, the caller has therefore received the
+ * events of all completed system calls, or an overflow. This is how a cut finds the writes that preceded a response
+ * (D1).
+ */
 // oxlint-disable-next-line no-restricted-imports -- an inotify queue returns whole events
 import { closeSync, constants, readSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
@@ -28,7 +35,6 @@ const EVENT = { watch: 0, mask: 4, name_bytes: 12, name: 16 } as const;
 const buffer = Buffer.allocUnsafeSlow(64 * 1024);
 const queued = new Int32Array(1);
 
-/** An inotify queue. Unlike `fs.watch`, it reports opens, closes and overflows, and can be read at any time. */
 export class Inotify {
   readonly #fd: number;
   readonly #onEvent: (watch: number, mask: number, name: string) => void;

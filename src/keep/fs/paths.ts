@@ -1,13 +1,15 @@
+/**
+ * File system calls on byte paths. Linux allows any bytes in a name, so this layer holds paths as `latin1`
+ * strings, which preserve them.
+ *
+ * A file counts as absent only after an error that `isGone` accepts. Any other error is thrown, because an unreadable
+ * file must never be replicated as a deletion. This file also defines a file's identity and its stamp.
+ */
 import { closeSync, constants, lstatSync, openSync, readdirSync, type BigIntStats } from 'node:fs';
 import { errorCode, hasCode, isDiskError } from '../../common/errors.js';
 import { readFullySync } from '../../common/file-io.js';
 import { KeepError } from '../common/errors.js';
 import type { FileType } from '../store/records.js';
-
-/**
- * File system calls on byte paths. Linux allows any bytes in a name, so this layer holds paths as `latin1`
- * strings, which preserve them.
- */
 
 /** System calls refuse a path of this length. */
 export const PATH_MAX = 4_096;
@@ -145,7 +147,7 @@ export function birthTimeOf({ birthtimeNs }: BigIntStats): bigint {
   return (has_birth_times ?? testBirthTimes()) ? birthtimeNs : 0n;
 }
 
-/** D3: identifies a file independently of its names. The device is left out, because a reboot can change it. */
+/** Identifies a file independently of its names (D3). The device is left out, because a reboot can change it. */
 export function identityOf(stats: BigIntStats): string {
   return [stats.ino, birthTimeOf(stats), stats.mode >> 12n].join('/');
 }

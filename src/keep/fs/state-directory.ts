@@ -1,3 +1,29 @@
+/**
+ * The records that a node stores about its replicated directory `DIR`, in `DIR.paxosd` or `DIR/.paxosd`.
+ *
+ * After a restart or a demotion, the checkout rolls the directory back to the store (D8). It should not have to compare
+ * every file, and it must not destroy a file that the user has put there. Two records make that possible:
+ *
+ * - `known` lists the files that were equal to replicated contents, each with its stamp (size, mtime and ctime). A file
+ *   whose stamp and replicated version are unchanged is reused without a comparison.
+ * - `marker` lists the periods in which the node maintained the directory. It covers the files whose ctime is in one.
+ *
+ * For example, a primary crashes at 10:00, and the user copies a file into its directory at 10:05. At the restart, the
+ * program's last, unacknowledged write is covered, so it is discarded. The user's file is not, so it is set aside
+ * permanently (checkout/displaced.ts).
+ *
+ * While the directory changes, the marker's last period ends slightly in the future (`touch`). After an orderly stop it
+ * ends at that time (`end`). While the directory may have the only copy of a file, the marker has no periods
+ * (`suspend`).
+ *
+ * Invariants:
+ *
+ * - A missing record is safe: more files are compared or set aside. A record that claims too much is not, so a marker
+ *   that must shrink through `suspend` or `limitDirectoryMarker` is deleted if it cannot be written.
+ * - Each record is flushed under a temporary name and then renamed, so a crash leaves the old or the new one.
+ * - A file is flushed before `known` lists it, and `known` is deleted durably before the program starts. After a power
+ *   failure, a stamp could otherwise be on disk without its contents, or contents without their stamp.
+ */
 import {
   accessSync,
   constants,
@@ -40,7 +66,7 @@ export function statePathOf(directory: string): string {
     if (!pathExists(outer)) accessSync(dirname(directory), constants.W_OK);
     return outer;
   } catch (error) {
-    // A passing error must not select another directory than the one that has the locks and the markers.
+    // A transient error must not select another directory than the one that has the locks and the markers.
     if (isGone(error) || ['EACCES', 'EPERM', 'EROFS'].some((code) => hasCode(error, code))) return inner;
     throw error;
   }
@@ -67,7 +93,7 @@ export interface DirectoryMarker {
   readonly ignore: string;
   /** The periods in which the node watched the directory, in Unix time. */
   readonly periods: readonly (readonly [since_ms: number, until_ms: number])[];
-  /** Absent in release 0.4.0, whose primary could have writes that the store lacked. */
+  /** If this is absent, the directory may have writes that the store lacks. See legacy/missed-writes.ts. */
   readonly version?: 2;
 }
 
@@ -75,7 +101,10 @@ export function isLegacyMarker(marker: DirectoryMarker | undefined): marker is D
   return marker !== undefined && marker.version === undefined;
 }
 
-/** Returns undefined if the marker is missing, torn or unreadable. No file is then reused without a comparison, or discarded. */
+/**
+ * Returns undefined if the marker is missing, torn or unreadable. No file is then reused without a comparison, or
+ * discarded.
+ */
 export function readDirectoryMarker(state_path: string): DirectoryMarker | undefined {
   try {
     const marker = JSON.parse(
@@ -206,7 +235,7 @@ export class MarkerWriter {
   }
 }
 
-/** D8: the files that were equal to replicated contents. Maps an identity to the stamp and `LocalFile.content`. */
+/** The files that were equal to replicated contents. Maps an identity to the stamp and `LocalFile.content`. */
 export type KnownFiles = Map<string, string>;
 
 export function addKnownFiles(known: KnownFiles, tree: Tree, isProven: (file: LocalFile) => boolean): void {

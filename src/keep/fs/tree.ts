@@ -1,3 +1,28 @@
+/**
+ * The local directory as last seen, and the parts of it that inotify has reported changed since.
+ *
+ * Walking a large directory for each response or each commit would be too slow. The tree therefore holds a `LocalFile`
+ * for each file, directory and symbolic link, which connects the local inode (`identity`) with the store's (`id`). The
+ * checkout maintains the tree on a replica and hands it to the capture at promotion, so a failover reads no files.
+ *
+ * An event never changes the names in the tree. It only adds a mark, which the checkout or the capture removes when it
+ * examines the disk. For example, creating `uploads/a` marks the name `a` in `uploads`. The capture then finds the
+ * file, and calls `add` and `setName`. The marks are:
+ *
+ * - `dirty_names`: the name may refer to another file now, or to none.
+ * - `dirty_files`: the contents or attributes of the file may have changed.
+ * - `unlisted`: the directory must be watched and listed, for example because it is new.
+ * - `opened`, only for a capture: the file may have gained or lost a writer.
+ *
+ * Invariants:
+ *
+ * - A local inode has one `LocalFile`, however many names it has.
+ * - A directory's `entries` and its children's `links` agree, because `setName` changes both.
+ * - A file can be unreachable, as between the two halves of a rename. It then has no path, but retains its `id` and its
+ *   marks until `forget`.
+ * - An event that may be a change to a replicated path leaves a mark. If the queue overflows, every directory is marked
+ *   (D4). A superfluous mark costs only time, but a missing one can lose a write.
+ */
 import type { BigIntStats } from 'node:fs';
 import { KeepError } from '../common/errors.js';
 import { ROOT } from '../store/inode-table.js';
@@ -12,14 +37,16 @@ export class LocalFile {
   /** Its inode in the store; 0 if it has none. */
   id: number;
   readonly type: FileType;
+  /** See `identityOf`. */
   readonly identity: string;
   readonly entries: Map<string, LocalFile> | undefined;
+  /** Its size, mtime and ctime when it was last examined. See `stampOf`. */
   stamp: string;
   /** Identifies the replicated contents that the file had at `stamp`; undefined if that is not known. */
   content: string | undefined;
   /** The number of its inotify watch; 0 if it has none. */
   watch = 0;
-  /** A single name is stored without an array, which would double the size of most nodes. */
+  /** A single name is stored without an array, which would double the size of most files. */
   #parent: LocalFile | readonly Link[] = NO_LINKS;
   #name = '';
 
@@ -46,6 +73,7 @@ export class LocalFile {
   }
 }
 
+/** One name of a file, that is, a hard link. */
 export interface Link {
   readonly directory: LocalFile;
   readonly name: string;
@@ -56,10 +84,6 @@ const NO_LINKS: readonly Link[] = [];
 /** Only a tree that is being rearranged has longer chains, which may be cycles. */
 const MAX_DEPTH = 2_048;
 
-/**
- * The local directory as last seen, and the parts of it that inotify has reported changed since. The checkout
- * maintains it on a replica and hands it to the capture at promotion, so a failover reads no files.
- */
 export class Tree {
   /** The byte path of the directory, with links resolved. */
   readonly path: string;
@@ -67,7 +91,7 @@ export class Tree {
   readonly device: bigint;
   ignore: IgnoreRules;
   readonly #by_identity = new Map<string, LocalFile>();
-  /** The result of `scopeOf` for each node that has one. */
+  /** The result of `scopeOf` for each file that has one. */
   readonly #scopes = new WeakMap<LocalFile, string>();
   readonly #by_id = new Map<number, LocalFile>();
   /** The names to examine in each directory. The value is true if an event concerned the name. */
@@ -132,7 +156,7 @@ export class Tree {
     return this.#by_identity.get(this.#keyOf(file)) === file;
   }
 
-  /** Adds a node without a name. A directory is listed later. */
+  /** Adds a file without a name. A directory is listed later. */
   add(id: number, stats: BigIntStats): LocalFile {
     const file = new LocalFile(id, stats);
     const scope = this.scopeOf(stats);
@@ -143,13 +167,13 @@ export class Tree {
     return file;
   }
 
-  /** Separates a node from its inode in the store. */
+  /** Separates a file from its inode in the store. */
   unbind(file: LocalFile): void {
     if (this.#by_id.get(file.id) === file) this.#by_id.delete(file.id);
     file.id = 0;
   }
 
-  /** Sets or removes a name, and returns the node that it referred to before. */
+  /** Sets or removes a name, and returns the file that it referred to before. */
   setName(directory: LocalFile, name: string, file: LocalFile | undefined): LocalFile | undefined {
     const before = directory.entries?.get(name);
     if (before === file) return before;
@@ -164,7 +188,7 @@ export class Tree {
     return before;
   }
 
-  /** Removes a node, and the descendants that have no other name. */
+  /** Removes a file, and the descendants that have no other name. */
   forget(file: LocalFile, onForgotten?: (file: LocalFile) => void): void {
     for (const pending = [file]; pending.length > 0;) {
       const next = pending.pop() as LocalFile;
@@ -183,7 +207,7 @@ export class Tree {
     }
   }
 
-  /** Returns the path relative to the root, with a leading slash; undefined if the node is unreachable. */
+  /** Returns the path relative to the root, with a leading slash; undefined if the file is unreachable. */
   relativePath(file: LocalFile): string | undefined {
     if (file === this.root) return '';
     for (const first of file.links) {
@@ -203,7 +227,7 @@ export class Tree {
     return relative === undefined ? undefined : this.path + relative;
   }
 
-  /** Returns the node's path and status, if it is still at that path. */
+  /** Returns the file's path and status, if it is still at that path. */
   locate(file: LocalFile): { readonly path: string; readonly stats: BigIntStats } | undefined {
     const path = this.pathOf(file);
     if (path === undefined) return undefined;
@@ -241,6 +265,7 @@ export class Tree {
     return [...this.files].filter(({ type, watch }) => type === 'file' && watch === 0);
   }
 
+  /** Turns an inotify event into marks. `file` is undefined after an overflow. */
   protected note(file: LocalFile | undefined, mask: number, name: string): void {
     if (file === undefined) this.#noteOverflow();
     else if (file.entries !== undefined) this.onEvent(this.#noteName(file, mask, name));
@@ -267,7 +292,7 @@ export class Tree {
     return true;
   }
 
-  /** D4: every directory is listed again, and every file is checked as if it had been opened. */
+  /** Events were lost, so every directory is listed again, and every file is checked as if it was opened (D4). */
   #noteOverflow(): void {
     this.has_overflowed = true;
     this.markSubtree(this.root);

@@ -1,3 +1,11 @@
+/**
+ * The inotify watches of a tree. A directory's watch reports changed names. Each file has its own watch, which reports
+ * opens and writes through any of its names, even one outside the directory (D3).
+ *
+ * The kernel limits the number of watches. A directory must have one, so it takes that of a file, or `add` throws. A
+ * file without one is only slower, because its timestamps must be checked instead. That requires that the loss of a
+ * watch is never unnoticed: `watch` becomes 0, and an eviction is reported as `IN.ignored`.
+ */
 import { readFileSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
@@ -28,7 +36,6 @@ class WatchLimitError extends KeepError {
   }
 }
 
-/** The inotify watches of a tree. A directory must have one; a file without one is only slower (D3). */
 export class Watches<File extends Watched> {
   readonly #queue: Inotify;
   readonly #files = new Map<number, File>();
@@ -73,7 +80,7 @@ export class Watches<File extends Watched> {
   }
 
   /**
-   * Starts or renews the watch on a node, given its byte path or a descriptor. It follows the inode. At the
+   * Starts or renews the watch on a file, given its byte path or a descriptor. It follows the inode. At the
    * limit, a file that `is_urgent` takes the watch of an idle file, and a directory that of any file.
    */
   add(file: File, target: string | number, is_urgent = false): void {
@@ -140,7 +147,7 @@ export class Watches<File extends Watched> {
     file.watch = 0;
   }
 
-  /** D1: processes the events of all system calls that have returned. */
+  /** Processes the events of all system calls that have returned (D1). */
   drain(): void {
     this.#queue.drain();
   }

@@ -1,11 +1,3 @@
-import { readdirSync, rmdirSync } from 'node:fs';
-import { join } from 'node:path';
-import { isRealDirectory, PATH_MAX, toBytePath } from '../fs/paths.js';
-import { isLegacyMarker, readDirectoryMarker, statePathOf } from '../fs/state-directory.js';
-import { databaseCount } from '../store/database-layout.js';
-import { ROOT } from '../store/inode-table.js';
-import { MAX_NAME_BYTES, type ChangeRecord } from '../store/records.js';
-
 /**
  * Keeps nodes of release 0.4.0 from becoming the primary of databases that the log has as a directory.
  *
@@ -13,6 +5,13 @@ import { MAX_NAME_BYTES, type ChangeRecord } from '../store/records.js';
  * takes the path for the directory. The fence is a chain of empty directories that is longer than `PATH_MAX`, so
  * that checkout fails on every file system, and a node starts its program only after a complete checkout.
  */
+import { readdirSync, rmdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { isRealDirectory, PATH_MAX, toBytePath } from '../fs/paths.js';
+import { isLegacyMarker, readDirectoryMarker, statePathOf } from '../fs/state-directory.js';
+import { databaseCount } from '../store/database-layout.js';
+import { ROOT } from '../store/inode-table.js';
+import { MAX_NAME_BYTES, type ChangeRecord } from '../store/records.js';
 
 /** The error message of the failed checkout shows this name. */
 const NAME = 'upgrade-paxosd-on-this-node'.padEnd(MAX_NAME_BYTES, '-');
