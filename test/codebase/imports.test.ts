@@ -215,11 +215,8 @@ describe('code base, imports (docs/design/architecture.md)', () => {
   });
 
   it('match the tables in the architecture page', () => {
-    const rows = [
-      ...read('docs/design/architecture.md').matchAll(
-        /^\| `(?:src\/)?([\w/-]+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm,
-      ),
-    ];
+    const [, section = ''] = read('docs/design/architecture.md').split('## Modules');
+    const rows = [...section.matchAll(/^\| `(?:src\/)?([\w/-]+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm)];
     const modules = rows.map(([, module = '', may = '']) => [module, may.split(', ')] as const);
     const documented = {
       core: ['nothing'],
@@ -228,7 +225,7 @@ describe('code base, imports (docs/design/architecture.md)', () => {
     };
     const all = { ...MAY_IMPORT, ...documented, cli: ['any module'] };
     expect({ top: MAY_IMPORT['top'], ...Object.fromEntries(modules) }).to.deep.equal(all);
-    const inner = [...read('docs/design/architecture.md').matchAll(/^\| `(\w+\/\w+)` \| `([^|]+)` \|$/gm)];
+    const inner = [...section.matchAll(/^\| `(\w+\/\w+)` \| `([^|]+)` \|$/gm)];
     expect(
       Object.fromEntries(inner.map(([, module, names = '']) => [module, names.split('`, `')])),
     ).to.deep.equal(SUBDIRECTORIES);

@@ -101,7 +101,8 @@ export class ReplicationPeers {
 
   /** Stops the component that runs the program, once. Returns undefined if this node has none. */
   stopProgram(): Promise<void> | undefined {
-    return (this.#stopping ??= this.#manager?.stop());
+    this.#stopping ??= this.#manager?.stop();
+    return this.#stopping;
   }
 
   /** Call when the leader changes. */

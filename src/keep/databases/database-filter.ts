@@ -15,15 +15,12 @@ import type { LocalFile } from '../fs/tree.js';
 import type { CaptureFilter } from '../capture/capture-filter.js';
 import { DatabaseScanner } from './database-scanner.js';
 import type { Scanner, ScannerOptions } from '../capture/scanner.js';
+import type { UpgradeSettings } from '../legacy/mixed-cluster.js';
 
 /** The settings of `--keep FILE`. */
-export interface FilterSettings {
+export interface FilterSettings extends UpgradeSettings {
   /** The absolute paths of the databases as the user named them. */
   readonly configured_paths: readonly string[];
-  /** Whether the log must contain the fence of legacy/fence.ts. */
-  readonly needs_fence: boolean;
-  /** The file modes on the last primary. See legacy/changeset-checkout.ts. */
-  readonly modes: readonly number[];
 }
 
 /** The state of one database on the primary. */

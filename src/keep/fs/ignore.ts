@@ -13,8 +13,6 @@ import { canIgnoreJournal, plainPattern, sparesJournals } from '../legacy/logged
 import { ANY, expressionOf, splitDatabases, trimmed } from './ignore-patterns.js';
 import { headOf, lstat } from './paths.js';
 
-export { loggedPattern, plainPattern } from '../legacy/logged-patterns.js';
-
 /** Starts the name of a directory that the checkout could only rename (`Unmovable`). A number follows. */
 export const UNMOVABLE_PREFIX = '.paxosd-unmovable-';
 const UNMOVABLE = new RegExp(`(?:^|/)\\${UNMOVABLE_PREFIX}\\d+$`);

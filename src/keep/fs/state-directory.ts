@@ -97,10 +97,6 @@ export interface DirectoryMarker {
   readonly version?: 2;
 }
 
-export function isLegacyMarker(marker: DirectoryMarker | undefined): marker is DirectoryMarker {
-  return marker !== undefined && marker.version === undefined;
-}
-
 /**
  * Returns undefined if the marker is missing, torn or unreadable. No file is then reused without a comparison, or
  * discarded.

@@ -25,7 +25,7 @@ import type {
 } from '../../cluster/members/program-status.js';
 import { contentsOf, type Epochs, type LogContents } from '../common/log-entries.js';
 import { setAsideDirectories } from '../checkout/displaced.js';
-import { IgnoreRules, journalPatterns, loggedPattern, plainPattern } from '../fs/ignore.js';
+import { IgnoreRules, journalPatterns } from '../fs/ignore.js';
 import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../fs/paths.js';
 import {
   extendDirectoryMarker,
@@ -63,6 +63,7 @@ import type { Volume } from './volume-monitor.js';
 import type { Condition } from '../../cluster/common/condition.js';
 import type { EpochEnd, KeepFlags, KeptData } from './mode.js';
 import { AdoptionOffer } from '../legacy/missed-writes.js';
+import { loggedPattern, plainPattern } from '../legacy/logged-patterns.js';
 
 export interface KeptDirectoryOptions {
   /** The absolute path of the `--keep` argument that is or may become the directory, and those of the databases. */

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { IgnoreRules, journalPatterns, loggedPattern } from '../../../src/keep/fs/ignore.js';
+import { IgnoreRules, journalPatterns } from '../../../src/keep/fs/ignore.js';
 import { KeptDirectory, type KeptDirectoryOptions } from '../../../src/keep/program/kept-directory.js';
 import { describeWithReleases, releaseDirectory } from '../../support/releases.js';
 import { usePair } from './support.js';
+import { loggedPattern } from '../../../src/keep/legacy/logged-patterns.js';
 
 function ignored(patterns: string[], paths: string[], is_directory = false): string[] {
   const rules = new IgnoreRules(patterns.map(loggedPattern));
