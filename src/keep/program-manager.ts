@@ -69,7 +69,7 @@ const MEMBERS_MS = 50;
 const QUIET_MEMBERS_MS = 500;
 const MACHINE_MS = 1_000;
 
-/** An eligible replica checks only its volumes in this many consecutive polls while the log is idle. */
+/** While the log is idle, an eligible replica skips this many polls of its machine in a row, except for the volumes. */
 const SKIPPED_MACHINE_POLLS = 4;
 
 /** The interval between checks while waiting for a local condition. */
@@ -205,7 +205,7 @@ export class ProgramManager {
         this.#state.primary?.is_frozen === true
           ? 'paused, because this node cannot reach a majority'
           : this.#epoch?.capture.problem,
-      // Output of 0 bytes is the end of a connection, which needs no epoch check of its own.
+      // The size is given as 1, because 0 would mean the end of a connection, which gets no epoch check of its own.
       gate: (release) => {
         this.#dispatch({ type: 'input', has_bytes: false });
         this.#dispatch({ type: 'output', no: this.#gate.add(release), bytes: 1 });
@@ -448,7 +448,8 @@ export class ProgramManager {
     const isCurrent = (): boolean => this.#state.primary?.epoch === number;
     const onLost = (error: unknown): void => {
       if (!isCurrent()) return;
-      // A wrong `--keep` path needs an operator, so it counts as a failure of the program.
+      // `LostEpochs` is for faults that may end by themselves. A wrong `--keep` path needs an operator, so it only
+      // counts towards the program's failures, as every `lost-track` does.
       const is_wrong_path = error instanceof KeepError && error.code === 'bypassed';
       if (!is_wrong_path) this.#lost.note(describeError(error));
       this.#data.migration.abandon();
@@ -458,9 +459,9 @@ export class ProgramManager {
       // The user's own process may still be serving from the directory, so the first copy is not committed before it exits.
       const is_first_copy =
         mode === 'directory' && this.#contents === 'empty' && this.#state.primary?.stage === 'confirming';
-      const user = is_first_copy ? await this.#lock.portUser() : undefined;
-      if (user === undefined) return undefined;
-      return `the files are copied, but ${user}. Stop that process, and paxosd starts the program in its place`;
+      const port_conflict = is_first_copy ? await this.#lock.portUser() : undefined;
+      if (port_conflict === undefined) return undefined;
+      return `the files are copied, but ${port_conflict}. Stop that process, and paxosd starts the program in its place`;
     };
     const hasOutput = (): boolean => !this.#gate.is_empty || isLeaving(this.#state);
     const hasLeft = (): boolean => this.#state.primary?.stage === 'left';
@@ -584,6 +585,7 @@ export class ProgramManager {
 
   /** An undefined `answer` means that the outcome is unknown. */
   #onResponse(request_id: number, answer: string | undefined): void {
+    // At this point a cycle can add only the ends of connections to the output that it covers.
     const { ends = 0, output = 0 } = this.#state.primary?.cycle ?? {};
     if (answer === undefined) this.#dispatch({ type: 'failed', request_id });
     else {
@@ -593,12 +595,17 @@ export class ProgramManager {
     }
   }
 
-  /** Calls `then` with whether nothing was committed between the capture and the last output. */
-  #withLatest(is_useful: boolean, then: (is_latest: boolean) => void): void {
+  /**
+   * Determines `is_latest` for an event, and passes it to `then`. Output that was buffered after the capture can join
+   * the cycle if the files have not changed since. Checking that costs a request to the replica process, so it is
+   * done only if there is such output and the cycle `may_extend`. Output that arrives during the check voids it.
+   * False is always safe: the output then waits for the next cycle.
+   */
+  #withLatest(may_extend: boolean, then: (is_latest: boolean) => void): void {
     const { primary } = this.#state;
     const epoch = this.#epoch;
     const output = primary?.output;
-    if (!is_useful || !hasOutputSinceCapture(primary) || epoch === undefined) then(false);
+    if (!may_extend || !hasOutputSinceCapture(primary) || epoch === undefined) then(false);
     else void epoch.isLatest().then((is_latest) => then(is_latest && primary?.output === output));
   }
 
@@ -692,7 +699,7 @@ export class ProgramManager {
     if (epoch.mode === 'databases') {
       if (!this.#is_stopping) migration.poll(candidates, (to) => this.#switchOver(to));
     } else if (epoch.capture.problem !== undefined) {
-      // Without the directory, the next epoch can serve the databases again.
+      // If a migration's copy is blocked, the epoch ends, so that the service resumes with only the databases.
       const is_abandoned = migration.abandon();
       if (is_abandoned) return this.#dispatch({ type: 'lost-track' });
     }
@@ -703,6 +710,7 @@ export class ProgramManager {
     const { health } = epoch;
     const failure = health?.takeFailure();
     if (failure !== undefined) this.#recover(failure);
+    // The timeout is doubled below, so the second test makes this happen once per run.
     if (health?.is_overdue !== true || this.#start_timeout_ms !== health.timeout_ms) return;
     this.#failure = `the program did not become ready within ${health.timeout_ms} ms (--start-timeout-ms): ${health.problem}`;
     this.#start_timeout_ms *= 2;
@@ -813,7 +821,7 @@ export class ProgramManager {
   #publish(): void {
     const { primary, session } = this.#state;
     this.#updateServing();
-    // A failure of the program lasts until it serves here again. One of the capture expires by itself.
+    // A failure of the program lasts until it serves here again. A warning of `LostEpochs` expires instead.
     if (hasFailed(this.#state) && this.#lost.warning === undefined) this.#failure ??= this.#stats.problem;
     const ineligible = this.#ineligible ?? this.#epoch?.capture.fault;
     this.#peers?.publish({
@@ -829,7 +837,7 @@ export class ProgramManager {
     });
   }
 
-  /** While the primary changes, a load balancer must keep sending requests to the nodes that hold them. */
+  /** Whether the proxy queues requests until there is a new primary. The node then stays ready for its load balancer. */
   get #holdsRequests(): boolean {
     if (!this.#proxy.is_holding || this.#peers?.primary !== undefined) return false;
     return this.#peers?.members.some(({ is_present, is_failing }) => is_present && !is_failing) === true;

@@ -71,7 +71,7 @@ export class Scanner {
   readonly attributes = new Map<LocalFile, Attributes>();
   readonly unlinked = new Set<LocalFile>();
   /** The directories that need `awaitRenames`, even if the attempt that found this is interrupted. */
-  protected readonly has_lost_names = new WeakSet<LocalFile>();
+  protected readonly directories_with_lost_names = new WeakSet<LocalFile>();
 
   constructor(options: ScannerOptions) {
     this.#options = options;
@@ -140,10 +140,10 @@ export class Scanner {
       names.delete(name);
       yield;
     }
-    if (this.has_lost_names.has(directory)) {
+    if (this.directories_with_lost_names.has(directory)) {
       accessing(tree.pathOf(directory) ?? tree.path, () => awaitRenames(fd));
     }
-    this.has_lost_names.delete(directory);
+    this.directories_with_lost_names.delete(directory);
     if (names.size === 0) tree.dirty_names.delete(directory);
   }
 
@@ -245,7 +245,7 @@ export class Scanner {
     this.names.set(directory, (this.names.get(directory) ?? new Set<string>()).add(name));
     if (before === undefined) return;
     this.unlinked.add(before);
-    this.has_lost_names.add(directory);
+    this.directories_with_lost_names.add(directory);
   }
 }
 

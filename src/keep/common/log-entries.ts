@@ -34,15 +34,15 @@ export interface Epochs {
   readonly session: number;
   /** The sequence number of the last chunk accepted in this epoch. */
   readonly no: number;
-  /** The number of trailing chunks whose changeset is incomplete. */
+  /** The number of trailing chunks whose transaction is incomplete. */
   readonly unfinished: number;
-  /** Whether any changeset has completed. Only then do the replicas contain a database. */
+  /** Whether any transaction has completed. Only then do the replicas contain a database. */
   readonly has_files: boolean;
-  /** The number of databases, fixed by the first epoch. */
+  /** The number of databases of `changesets`, fixed by the first epoch. See `databasesIn`. */
   readonly files: number;
   /** Whether the entry format of this epoch is `tree`. Despite the name, this includes `--keep FILE`. */
   readonly is_directory?: true;
-  /** Whether a changeset in that format has completed. From then on, every epoch must have it. */
+  /** Whether a transaction in that format has completed. From then on, every epoch must have it. */
   readonly has_tree?: true;
   /** The number of databases, if the tree has the layout of `--keep FILE`. `Replica.state` adds it from the store. */
   readonly databases?: number | undefined;
@@ -120,14 +120,14 @@ export interface Promotion {
   readonly entry_format?: EntryFormat;
 }
 
-/** A piece of a changeset. Most changesets have only one. */
+/** A piece of a transaction. Most transactions have only one. */
 export interface Chunk {
   readonly epoch: number;
   /** The sequence number, from 1 in each epoch. */
   readonly no: number;
-  /** Whether this chunk completes the changeset. */
+  /** Whether this chunk completes the transaction. */
   readonly is_last: boolean;
-  /** The index of the database (default: 0). One changeset may span several databases. */
+  /** The index of the database (default: 0). One transaction may span several databases. */
   readonly file?: number;
   /** In base64url, so that each character costs one byte in a log value, or the name of an attachment. */
   readonly content: string;
@@ -145,7 +145,7 @@ export type Action =
   | { readonly type: 'begin' }
   /** Append the chunk to the spool, which is on disk because it can be as large as the database. */
   | ({ readonly type: 'keep' } & FileChunk)
-  /** Apply the spooled chunks and this one as a single changeset. */
+  /** Apply the spooled chunks and this one as a single transaction. */
   | ({ readonly type: 'apply' } & FileChunk);
 
 export interface Applied {
@@ -156,7 +156,7 @@ export interface Applied {
   readonly action: Action | undefined;
 }
 
-/** A parsed response. A rejection (`superseded`) names the current epoch and its primary. */
+/** A parsed response. Any rejection is `superseded`, and names the current epoch and its primary. */
 export type LogResponse =
   | { readonly type: 'accepted'; readonly epoch: number }
   | { readonly type: 'superseded'; readonly epoch: number; readonly node: number };
@@ -177,7 +177,7 @@ const PART_END = '"}';
 const EPOCH_CHECK = new RegExp(`^\\{"holds":${NUMBER}\\}$`);
 const ACCEPTED = new RegExp(`^\\{"counts":${NUMBER}\\}$`);
 const SUPERSEDED = new RegExp(`^\\{"over":${NUMBER},"node":${NUMBER}\\}$`);
-const NO_CONTENT = /[^\w-]/;
+const NOT_BASE64URL = /[^\w-]/;
 
 /** The response to any other value. It is replicated state, so its text must not change. */
 const FOREIGN = JSON.stringify({
@@ -195,7 +195,7 @@ export function formatChunk({ epoch, no, is_last, content, file = 0 }: Chunk): s
   return `{"hold":${epoch},"no":${no},${which}"${is_last ? 'pages' : 'part'}":"${content}"}`;
 }
 
-/** Formats a request that checks whether `epoch` is current. Any other epoch yields the current one. */
+/** Formats a request that checks whether `epoch` is current. If it is not, the response names the one that is. */
 export function formatEpochCheck(epoch: number): string {
   return `{"holds":${epoch}}`;
 }
@@ -221,7 +221,7 @@ export function parseChunk(text: string): Chunk | undefined {
   const which = file === undefined ? {} : { file: Number(file) };
   const part = { epoch: Number(epoch), no: Number(no), is_last: word === 'pages', content, ...which };
   const is_exact = Number.isSafeInteger(part.epoch) && Number.isSafeInteger(part.no);
-  return is_exact && (!NO_CONTENT.test(content) || isAttachmentName(content)) ? part : undefined;
+  return is_exact && (!NOT_BASE64URL.test(content) || isAttachmentName(content)) ? part : undefined;
 }
 
 /** Returns undefined if `text` is not a response to a replication entry. */
@@ -296,6 +296,7 @@ function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
     no: epochs.no + 1,
     unfinished: is_last ? 0 : epochs.unfinished + 1,
     has_files: epochs.has_files || is_last,
+    // This can only set the flag, because `flagsOf` omits a false one.
     ...flagsOf({ has_tree: epochs.is_directory && is_last }),
   };
   return { epochs: next, answer: counts(next), action: { type: is_last ? 'apply' : 'keep', content, file } };

@@ -41,7 +41,7 @@ import type { DatabaseTree } from './database-tree.js';
 import { DatabaseLock } from './database-lock.js';
 import type { Displaced } from '../checkout/displaced.js';
 import { FileWriter } from '../checkout/file-writer.js';
-import type { Updater } from '../checkout/follower.js';
+import type { Updater } from '../checkout/scheduler.js';
 import { equalsIgnoringCtime, identityOf, shown, stampOf, toBytePath } from '../fs/paths.js';
 import type { KnownFiles, MarkerWriter } from '../fs/state-directory.js';
 import type { LocalFile } from '../fs/tree.js';

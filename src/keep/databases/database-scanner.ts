@@ -1,6 +1,6 @@
 /**
- * The scanner of `--keep FILE`. It lists no directory, and examines only the marked names of the databases and their
- * journals, so no other file is replicated. A name stays marked until it has been examined without an error.
+ * The scanner of `--keep FILE`. It knows the possible names of the databases and their journals, and examines only
+ * those, so no other file is replicated. A name stays in `dirty_names` until it has been examined without an error.
  */
 import { closeSync, constants } from 'node:fs';
 import type { Work } from '../common/work.js';
@@ -33,8 +33,11 @@ export class DatabaseScanner extends Scanner {
       else this.noteFile({ directory: root, name }, path, stats, has_event);
       names.delete(name);
     }
-    if (this.has_lost_names.has(root)) for (const path of tree.directories.keys()) awaitRenamesIn(path);
-    this.has_lost_names.delete(root);
+    // A missing file may be in the middle of a rename, whose event must arrive before it counts as deleted.
+    if (this.directories_with_lost_names.has(root)) {
+      for (const path of tree.directories.keys()) awaitRenamesIn(path);
+    }
+    this.directories_with_lost_names.delete(root);
     tree.dirty_names.delete(root);
     yield;
   }

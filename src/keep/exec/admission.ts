@@ -1,8 +1,8 @@
 /**
  * Decides whether a command of `paxosd exec` may use the program's files now. Only the primary's writes are
  * replicated, so a command starts only there, once the files are in place, and neither during a switchover nor
- * alongside the pre-start command. The program itself need not work, because the command may be the migration that
- * it lacks.
+ * alongside the pre-start command. The program itself need not work, because the command may be the schema
+ * migration that it lacks.
  */
 import { formatAddress } from '../../core/types/address.js';
 import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
@@ -17,6 +17,7 @@ export function admission(
 ): Admission {
   const wait = (text: string): Admission => ({ type: 'wait', text });
   if (primary === undefined) {
+    // This node is a replica. Only a primary reports the epoch in which its program runs, or the program's health.
     const self = peers?.members.find(({ node }) => node === peers.self);
     const other = peers?.members.find(
       (member) => member !== self && member.is_present && (member.runs > 0 || member.health !== undefined),

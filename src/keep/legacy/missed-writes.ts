@@ -14,7 +14,7 @@ import type { Epochs } from '../common/log-entries.js';
 import type { Log } from '../../common/logging.js';
 import type { ReplicationMember } from '../../cluster/members/program-status.js';
 
-/** A marker extends at most this far beyond a crash. */
+/** A node records the end of its marker's period in advance, so after a crash that end is at most this much too late. */
 const MAX_LEASE_MS = 10_000;
 
 /** Whether release 0.4.0 wrote the marker. A file that differs from the store is then not proven redundant. */
@@ -35,7 +35,7 @@ export class AdoptionOffer {
     try {
       this.#is_open &&= isLegacyMarker(readDirectoryMarker(statePathOf(resolvePath())));
     } catch {
-      // The directory may have writes that no replica has, until its marker shows otherwise.
+      // An error proves nothing. The offer stays open, because the directory may have writes that no replica has.
     }
     return this.#is_open;
   }
@@ -78,11 +78,13 @@ export function logAdoptionComplete(log: Log): void {
 
 /** Returns why the directory may have less than the store, or undefined if it is as its program left it. */
 function whyNotIntact(tree: Tree, marker: DirectoryMarker): string | undefined {
+  // The marker records which directory the node watched, with which ignore patterns, and until when.
   const until_ms = marker.periods.at(-1)?.[1];
   if (until_ms === undefined || marker.top !== tree.root.identity || marker.ignore !== tree.ignore.key) {
     return 'it was not completely replicated, was replaced, or has other --keep-ignore patterns';
   }
-  if (until_ms - MAX_LEASE_MS < Date.now() - 1_000 * uptime()) {
+  const boot_ms = Date.now() - 1_000 * uptime();
+  if (until_ms - MAX_LEASE_MS < boot_ms) {
     return 'the machine has restarted, which can lose writes that were not flushed';
   }
   const paths = [tree.path];

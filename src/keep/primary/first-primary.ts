@@ -3,6 +3,15 @@
  *
  * Usually one machine has the user's data and the others have none, so that one is chosen. If no member has data,
  * any may start. If several have data that may differ, none is chosen until the user has decided.
+ *
+ * A member's report describes its files in two fields. `file` has a digest for each database, separated by commas,
+ * which is empty if the member lacks that database. `directory` is absent without `--keep DIR`, and otherwise:
+ *
+ *     missing   the path does not exist, and may become a database or a directory
+ *     empty     the directory has nothing to replicate
+ *     files     it has files
+ *     adopt     the user has chosen it with `--keep-adopt`
+ *     copying   a migration has already chosen it
  */
 import { formatAddress } from '../../core/types/address.js';
 import type { ReplicationMember } from '../../cluster/members/program-status.js';
@@ -64,7 +73,7 @@ export function databaseSources(voters: readonly ReplicationMember[]): Sources {
       `the number of --keep flags differs: ${one}, and ${other}. Use the same flags on all nodes`,
     );
   }
-  // `file` lists a digest for each database, which is empty if the member does not have it.
+
   const owners = voters.filter(({ file }) => /[^,]/.test(file));
   const other = owners.find(({ file }) => file !== owners[0]?.file);
   if (owners[0] !== undefined && other !== undefined) {

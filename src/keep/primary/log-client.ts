@@ -3,8 +3,8 @@
  * failures. The primary is usually the leader; in that case an in-process client takes over the session after
  * the first response.
  *
- * The log accepts chunks only from the session that the promotion named, so a change of client retains the session,
- * and happens only while the network client has no pending request or the in-process client is being closed.
+ * The log accepts chunks only from the session that the promotion named, so a change of client retains the session.
+ * The network client is replaced only while it has no pending request.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Client } from 'paxosd/client';
@@ -26,7 +26,7 @@ export class LogClient {
   readonly #onSession: (session: number) => void;
   #client: Client | InProcessClient;
   /** The number of pending requests of the network client. */
-  #open = 0;
+  #pending = 0;
   #session = 0;
   #closed = false;
 
@@ -39,7 +39,7 @@ export class LogClient {
     this.#newClient = newClient;
     this.#onSession = onSession;
     this.#client = newClient();
-    void this.#introduce(this.#client);
+    void this.#awaitSession(this.#client);
   }
 
   /** `onSession` is called with each new session, which all later requests use. */
@@ -55,18 +55,18 @@ export class LogClient {
     return new LogClient(node, newClient, onSession);
   }
 
-  async #introduce(client: Client): Promise<void> {
+  async #awaitSession(client: Client): Promise<void> {
     for (;;) {
       await openSession(client);
       if (this.#closed || client !== this.#client) return;
-      this.#poll();
+      this.#reportSession();
       if (client.session !== undefined) return;
       await Promise.all([this.#renewCredentials(), pause(RETRY_MS)]);
     }
   }
 
   /** Reports a change of session. */
-  #poll(): void {
+  #reportSession(): void {
     const { session } = this.#client;
     if (session === undefined || session.id === this.#session) return;
     this.#session = session.id;
@@ -91,7 +91,7 @@ export class LogClient {
     try {
       this.#client = this.#newClient(client.session);
     } catch {
-      // The client file is unreadable. The closed client retains the session until the next attempt.
+      // The credentials file is unreadable. The closed client retains the session until the next attempt.
       return this.#renewCredentials().then(() => undefined);
     }
     return this.#requestOverSocket(this.#client, text, read);
@@ -103,15 +103,15 @@ export class LogClient {
   }
 
   async #requestOverSocket(client: Client, text: string, read: boolean): Promise<string | undefined> {
-    this.#open++;
+    this.#pending++;
     const answer = await (read ? client.read(text) : client.request(text)).catch(() => undefined);
-    this.#open--;
+    this.#pending--;
     if (this.#closed) return answer?.value;
     if (answer === undefined) void this.#renewCredentials();
-    this.#poll();
+    this.#reportSession();
     const { session } = client;
-    if (session === undefined) void this.#introduce(client);
-    else if (answer !== undefined && this.#open === 0 && this.#node.leads) {
+    if (session === undefined) void this.#awaitSession(client);
+    else if (answer !== undefined && this.#pending === 0 && this.#node.leads) {
       client.close();
       this.#client = this.#node.ownClient(session);
     }

@@ -43,7 +43,7 @@ export interface DirectoryStatus {
   /** On a replica: whether the directory has been equal to the store, and why it cannot be updated. */
   readonly is_ready: boolean;
   readonly problem?: string | undefined;
-  /** See `Follower.is_conflict`. */
+  /** See `CheckoutScheduler.is_conflict`. */
   readonly is_conflict?: boolean | undefined;
   /** On the primary: the files that are expensive to compare, and the progress of a large cut. */
   readonly costly: readonly string[];

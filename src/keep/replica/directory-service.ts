@@ -3,10 +3,10 @@
  * files. Changes flow in one direction at a time: on a replica from the store to the files, and on the primary from
  * the files to the log. A `Session` is one period of watching the files:
  *
- *     no session ── follow ──► Follower ── promote ──► Capture ── next epoch, or release ──► no session
+ *     no session ── follow ──► CheckoutScheduler ── promote ──► Capture ── next epoch, or release ──► no session
  *
  * A promotion retains the session's `Tree`, its record of which local files equal the store, so that a failover need
- * not read the whole directory. The first primary has no follower, because its files are to fill the store. When a
+ * not read the whole directory. The first primary has no scheduler, because its files are to fill the store. When a
  * session ends, the files that are proven equal are remembered for the next one as the known files.
  *
  * With `--keep FILE`, the settings have a `filter`. The session then uses a `DatabaseTree`, a `DatabaseCheckout` and
@@ -14,7 +14,7 @@
  *
  * Invariants:
  *
- * - A session never has both a follower and a capture. If it had a follower, the capture starts only after the files
+ * - A session never has both a scheduler and a capture. If it had a scheduler, the capture starts only after the files
  *   equal the store, and while the replica is still in the epoch of the promotion.
  * - A cut compares the files with the store, so it starts only when the store has all chunks of the previous cuts.
  * - After a cut has failed, every later cut of the epoch fails too, so no further output is released.
@@ -38,7 +38,7 @@ import { DatabaseFilter, type DatabaseState } from '../databases/database-filter
 import { DatabaseTree } from '../databases/database-tree.js';
 import { Displaced } from '../checkout/displaced.js';
 import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '../fs/file-system.js';
-import { Follower } from '../checkout/follower.js';
+import { CheckoutScheduler } from '../checkout/scheduler.js';
 import { IgnoreRules } from '../fs/ignore.js';
 import { stampOf, toBytePath } from '../fs/paths.js';
 import { ProgramProcesses } from '../capture/program-processes.js';
@@ -72,13 +72,13 @@ export interface DirectoryServiceOptions {
   readonly onDamaged: (error: DamagedReplicaError) => void;
 }
 
-/** The use of the directory, first by a follower and after a promotion by a capture. */
+/** The use of the directory, first by a scheduler and after a promotion by a capture. */
 interface Session {
   readonly settings: DirectorySettings;
   readonly tree: Tree;
   readonly marker: MarkerWriter;
   readonly displaced: Displaced;
-  follower: Follower | undefined;
+  scheduler: CheckoutScheduler | undefined;
   primary: Primary | undefined;
   /** When the known files were last saved, in Unix time, and whether any has changed since. */
   saved_ms: number;
@@ -157,18 +157,18 @@ export class DirectoryService implements Methods, ReplicaListener {
     else if (session !== undefined && commit !== undefined) {
       session.marker.owner = { ...session.marker.owner, entry: this.#options.replica.store.contents.entry };
       session.is_unsaved = true;
-      if (session.follower === undefined) session.marker.coverAll();
+      if (session.scheduler === undefined) session.marker.coverAll();
       else if (commit.has_settings && session.settings.filter === undefined) {
         session.tree.ignore = rulesOf(this.#options.replica.store.ignore, session.settings);
       }
-      session.follower?.onCommit(commit);
+      session.scheduler?.onCommit(commit);
     }
     this.#onApplied?.();
   }
 
-  #isOver({ primary, follower, settings }: Session): boolean {
+  #isOver({ primary, scheduler, settings }: Session): boolean {
     if (primary !== undefined) return primary.epoch !== this.#options.replica.epochs.epoch;
-    return follower !== undefined && !this.#canCheckOut(settings);
+    return scheduler !== undefined && !this.#canCheckOut(settings);
   }
 
   /** Whether the store has a tree with the layout of these settings. */
@@ -191,10 +191,10 @@ export class DirectoryService implements Methods, ReplicaListener {
   /** A disk can damage data without any event. This checks one stored file against its checksum and its local copy (D10). */
   *#scrub(id: number, onUnverified: (error: unknown) => void): Work {
     yield* this.#options.replica.store.contents.verify(id);
-    const { primary, follower } = this.#session ?? {};
+    const { primary, scheduler } = this.#session ?? {};
     try {
-      yield* primary?.capture.audit(id) ?? follower?.checkout.audit(id) ?? [];
-      follower?.schedule();
+      yield* primary?.capture.audit(id) ?? scheduler?.checkout.audit(id) ?? [];
+      scheduler?.schedule();
     } catch (error) {
       if (error instanceof DamagedReplicaError) throw error;
       // The program may give a file a mode that denies reading.
@@ -222,7 +222,7 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   /** Resolves when a replica's directory equals its store. */
   async settle(): Promise<void> {
-    await this.#session?.follower?.settle();
+    await this.#session?.scheduler?.settle();
   }
 
   /** Returns a session that follows the store, or one with an empty tree whose files the store is to get. */
@@ -230,8 +230,8 @@ export class DirectoryService implements Methods, ReplicaListener {
     const { replica } = this.#options;
     const { path, filter, databases } = settings;
     const present = this.#session;
-    // A promotion that has failed leaves its follower stopped.
-    if (present?.follower?.is_stopped === false && isInPlace(present, settings)) return present;
+    // A promotion that has failed leaves its scheduler stopped.
+    if (present?.scheduler?.is_stopped === false && isInPlace(present, settings)) return present;
     this.#close();
     this.#ended = undefined;
     replica.finish();
@@ -266,18 +266,18 @@ export class DirectoryService implements Methods, ReplicaListener {
     this.#has_known_databases = filter !== undefined;
     if (is_own) loadKnownFiles(known, state_path);
     const displaced = new Displaced(state_path, tree, earlier, this.#log);
-    const follower =
+    const scheduler =
       is_replacing || !this.#canCheckOut(settings)
         ? undefined
-        : this.#newFollower(settings, { tree, known, marker, displaced });
+        : this.#newScheduler(settings, { tree, known, marker, displaced });
     const unsaved = { saved_ms: 0, flushed_ms: 0, is_unsaved: true, saving: undefined };
-    return { settings, tree, marker, displaced, follower, primary: undefined, ...unsaved };
+    return { settings, tree, marker, displaced, scheduler, primary: undefined, ...unsaved };
   }
 
-  #newFollower(
+  #newScheduler(
     settings: DirectorySettings,
     parts: Pick<Session, 'tree' | 'marker' | 'displaced'> & { readonly known: KnownFiles },
-  ): Follower {
+  ): CheckoutScheduler {
     const { replica, onDamaged } = this.#options;
     const { tree } = parts;
     const options = { ...parts, store: replica.store, log: this.#log };
@@ -285,7 +285,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       tree instanceof DatabaseTree
         ? new DatabaseCheckout({ ...options, tree })
         : new Checkout({ ...options, work_path: toBytePath(join(settings.state_path, 'work')) });
-    return new Follower({
+    return new CheckoutScheduler({
       ...parts,
       checkout,
       onDamaged,
@@ -299,17 +299,17 @@ export class DirectoryService implements Methods, ReplicaListener {
     const end_ms = performance.now() + CLOSE_MS;
     while (replica.epochs.epoch === settings.epoch) {
       const session = this.#open(settings, true);
-      const { follower } = session;
+      const { scheduler } = session;
       // Otherwise the local files would replace the cluster's.
-      if (follower === undefined && settings.filter !== undefined && replica.log_contents !== 'empty') {
+      if (scheduler === undefined && settings.filter !== undefined && replica.log_contents !== 'empty') {
         throw new Error('cannot check out the databases: --keep differs from the flags of the other nodes');
       }
       session.displaced.is_promoting = true;
       try {
-        if (follower !== undefined) await this.#prepare();
+        if (scheduler !== undefined) await this.#prepare();
         if (replica.epochs.epoch !== settings.epoch || session !== this.#session || session.primary) break;
-        follower?.checkout.restrict(settings.filter?.modes);
-        follower?.stop();
+        scheduler?.checkout.restrict(settings.filter?.modes);
+        scheduler?.stop();
         return session;
       } catch (error) {
         if (error instanceof DamagedReplicaError) this.#options.onDamaged(error);
@@ -344,7 +344,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   #startCapture(session: Session, settings: DirectorySettings & { readonly epoch: number }): void {
     const { replica } = this.#options;
     const { epoch, databases, ignore } = settings;
-    const { tree, marker, follower } = session;
+    const { tree, marker, scheduler } = session;
     this.#promotions++;
     revokeKnownFiles(settings.state_path);
     const filter =
@@ -359,7 +359,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       databases: databases.map(toBytePath),
       configured_path: toBytePath(settings.configured_path),
       abilities: this.#testFileSystem(settings),
-      is_replacing: follower === undefined && replica.store.has_root,
+      is_replacing: scheduler === undefined && replica.store.has_root,
       processes: () => processes.list(),
       log: this.#log,
     });
@@ -375,11 +375,11 @@ export class DirectoryService implements Methods, ReplicaListener {
       backlog_timer: undefined,
       failure: undefined,
     };
-    session.follower = undefined;
+    session.scheduler = undefined;
     session.primary = primary;
     tree.onEvent = (is_relevant) => {
       // Until the first commit, every file in the directory is the user's only copy.
-      if (follower !== undefined || this.#isInStore(settings)) marker.touch();
+      if (scheduler !== undefined || this.#isInStore(settings)) marker.touch();
       if (is_relevant) this.#noteEvent(primary);
     };
   }
@@ -545,16 +545,16 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   #statusOf(session: Session | undefined): DirectoryStatus {
     const { store } = this.#options.replica;
-    const { tree, follower, primary } = session ?? {};
+    const { tree, scheduler, primary } = session ?? {};
     return {
       files: Math.max(0, store.table.size - 1),
       bytes: store.bytes,
       ignore: store.ignore,
       watches: tree?.watches.size ?? 0,
       max_watches: tree?.watches.limit ?? null,
-      is_ready: primary !== undefined || follower?.is_ready === true,
-      problem: follower?.problem,
-      is_conflict: follower?.is_conflict,
+      is_ready: primary !== undefined || scheduler?.is_ready === true,
+      problem: scheduler?.problem,
+      is_conflict: scheduler?.is_conflict,
       costly: primary?.capture.costs.warnings ?? [],
       staged_bytes: primary?.capture.staged_bytes ?? 0,
       copy: session && copyProgress(session, store, this.#isInStore(session.settings)),
@@ -564,7 +564,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   /** Saves the known files. The program must not be running: see `revokeKnownFiles`. */
   #save(session: Session): Promise<void> {
     const is_possible =
-      !this.#has_failed_flush && this.#isInStore(session.settings) && session.follower?.is_ready !== false;
+      !this.#has_failed_flush && this.#isInStore(session.settings) && session.scheduler?.is_ready !== false;
     if (session.is_unsaved && is_possible) {
       session.saving ??= this.#saveNow(session).finally(() => (session.saving = undefined));
     }
@@ -613,13 +613,13 @@ export class DirectoryService implements Methods, ReplicaListener {
     const session = this.#session;
     if (session === undefined) return;
     this.#session = undefined;
-    const { tree, follower, primary, marker } = session;
+    const { tree, scheduler, primary, marker } = session;
     if (primary !== undefined) this.#ended = session;
     try {
       // This marks the files that an abandoned attempt has not finished.
       primary?.capture.close();
       addKnownFiles(this.#known, tree, provenIn(session));
-      follower?.stop();
+      scheduler?.stop();
     } finally {
       tree.close();
     }
@@ -629,7 +629,7 @@ export class DirectoryService implements Methods, ReplicaListener {
 }
 
 function copyProgress(
-  { tree, primary, follower }: Session,
+  { tree, primary, scheduler }: Session,
   store: Store,
   is_replicated: boolean,
 ): CopyProgress | undefined {
@@ -637,7 +637,7 @@ function copyProgress(
     const { staged_bytes: done_bytes, local_bytes: total_bytes } = primary.capture;
     return { kind: 'adoption', done_bytes, total_bytes };
   }
-  if (follower?.is_ready !== false) return undefined;
+  if (scheduler?.is_ready !== false) return undefined;
   let done_bytes = 0;
   for (const { id, content } of tree.files) {
     if (content !== undefined && content !== MIXED) done_bytes += store.table.get(id)?.size ?? 0;

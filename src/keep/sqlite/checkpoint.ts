@@ -28,11 +28,11 @@ export async function checkpointIfClosed(path: string): Promise<void> {
 }
 
 /**
- * As `checkpointIfClosed`, for the open database `db`, which the caller must close next. It stops when `mayWrite`
- * returns false or another file has replaced the database, and checks both before each slice of work.
+ * As `checkpointIfClosed`, for the open database `db`, which stays locked until the caller closes it. It stops when
+ * `mayWrite` returns false or another file has replaced the database, and checks both before each slice of work.
  */
 export async function checkpointIfLast(path: string, db: number, mayWrite: () => boolean): Promise<void> {
-  // SQLite discards the WAL of an empty file.
+  // SQLite discards the WAL of an empty file, so copying its frames would create a database that SQLite never had.
   const mayContinue = (): boolean => mayWrite() && isAt(path, db) && fstatSync(db).size > 0;
   if (!mayContinue() || !tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) return;
   const wal = openToUse(`${path}-wal`, constants.O_RDONLY);

@@ -21,7 +21,10 @@ export interface DatabaseFiles {
   readonly wal?: string | undefined;
 }
 
-/** The committed frames of a WAL, which take precedence over the main file. */
+/**
+ * The committed frames of a WAL, which take precedence over the main file. `pages` has the page number of each frame,
+ * and `size` is the size of the database in pages.
+ */
 export type Overlay = Pick<CommittedFrames, 'page_size' | 'size' | 'pages'>;
 
 export function filesAt(path: string): DatabaseFiles {
@@ -78,7 +81,10 @@ function* asEmptyBlocks<T>(work: Work<T>): Generator<Buffer, T> {
   }
 }
 
-/** Whether the database at `path` has the committed state of `other` and, unless `is_lenient`, nothing else. */
+/**
+ * Whether the database at `path` has the committed state of `other`. Unless `is_lenient`, its main file must also be
+ * accounted for: it must equal either that state or the main file of `other`.
+ */
 export function* haveEqualCommits(path: string, other: DatabaseFiles, is_lenient = false): Work<boolean> {
   if (!(yield* areEqual(filesAt(path), other))) return false;
   if (is_lenient) return true;

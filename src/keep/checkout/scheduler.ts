@@ -3,8 +3,9 @@
  * `Updater`. Passes repeat until the directory equals the store, and a failed one is retried after a second. A
  * promotion calls `settle` instead of waiting for the timer.
  *
- * At most one pass runs at a time. The marker, which allows a later rollback to discard files, is extended to the
- * whole directory only after a pass has checked every name, because until then a file may be the user's only copy.
+ * At most one pass runs at a time. The directory marker (fs/state-directory.ts) allows a later checkout to discard
+ * files. It is extended to the whole directory only after a pass has checked every name, because
+ * until then a file may be the user's only copy.
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { describeError, hasCode } from '../../common/errors.js';
@@ -23,32 +24,36 @@ const RETRY_MS = 1_000;
 
 /** Makes local files equal to the store. See `Checkout`. */
 export interface Updater {
+  /** Whether no name or file is marked for an update. */
   readonly is_current: boolean;
+  /** Whether every file in the directory has been checked, although later commits may be pending. */
   readonly has_all_names: boolean;
   onCommit(commit: Commit): void;
   update(): Work;
+  /** Marks the files that could not be moved away, so that the next pass tries again. */
   retryUnmovable(): void;
+  /** Compares the local copy of one inode with the store, for the scrub. */
   audit(id: number): Work;
   /** Prepares the files for the program. For `modes`, see legacy/changeset-checkout.ts. */
   restrict(modes?: readonly number[]): void;
   close?(): void;
 }
 
-export interface FollowerOptions extends Pick<CheckoutOptions, 'tree' | 'known'> {
+export interface CheckoutSchedulerOptions extends Pick<CheckoutOptions, 'tree' | 'known'> {
   readonly checkout: Updater;
   readonly marker: MarkerWriter;
   readonly onFull: () => void;
   readonly onDamaged: (error: DamagedReplicaError) => void;
 }
 
-export class Follower {
-  readonly #options: FollowerOptions;
+export class CheckoutScheduler {
+  readonly #options: CheckoutSchedulerOptions;
   readonly checkout: Updater;
   readonly #stopped = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #pass: Promise<void> | undefined;
   #passed_ms = -Infinity;
-  /** Whether the directory has been equal to the store at least once. */
+  /** Whether an earlier pass has checked every name. */
   #was_complete = false;
   /** Whether a promotion would examine only the latest changes. */
   is_ready = false;
@@ -57,7 +62,7 @@ export class Follower {
   /** Whether the cause of `problem` is another process, which may be gone by the time of a failover. */
   is_conflict = false;
 
-  constructor(options: FollowerOptions) {
+  constructor(options: CheckoutSchedulerOptions) {
     this.#options = options;
     this.checkout = options.checkout;
     options.tree.onEvent = (is_relevant) => {
@@ -121,9 +126,10 @@ export class Follower {
     }
     if (!this.checkout.has_all_names) return;
     // After a failed write, the next pass succeeds by merely scheduling the file's replacement. The problem is
-    // therefore cleared only when no such name is pending.
+    // therefore cleared only here, where no replacement is pending.
     this.problem = undefined;
     // The first pass causes an event for each file that it writes, so the next one examines them all again.
+    // The replica is ready after that second pass, or as soon as nothing is marked.
     this.is_ready ||= this.#was_complete || this.checkout.is_current;
     this.#was_complete = true;
     known.clear();
