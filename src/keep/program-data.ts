@@ -343,7 +343,8 @@ export class ProgramData {
   /** Why this replica is not ready, although it would be promoted if it were the only candidate. */
   get checkout_wait(): Condition | undefined {
     if (this.#is_primary || this.#options.peers()?.primary === undefined) return undefined;
-    // A primary serves only after it has committed its files, so a replica that lacks that commit is behind.
+    // A primary commits its files before it serves, so a replica without that commit counts as behind. With
+    // `--keep FILE`, that includes the time until the program creates its first database.
     const behind: Condition = { code: 'catching-up', text: 'its replica is catching up' };
     const expects_tree = entryFormatOf(this.#epochs) === 'tree';
     switch (this.#contents) {

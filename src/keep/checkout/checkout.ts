@@ -16,9 +16,10 @@
  *
  * - *Redundant*: it holds no data, or it is *proven* to have only replicated contents, because its stamp (size, mtime
  *   and ctime) is unchanged since it was written from the store or compared with it. It is deleted.
- * - *Foreign*: it or a directory above it changed while this node was not watching, or it is ignored. It may be the
- *   user's only copy, so it is set aside in `before-N`, where paxosd never deletes it.
- * - Any other file changed while this node was watching, so the log has all of its acknowledged writes. It moves to
+ * - *Foreign*: it or a directory above it changed outside the periods in which this node was watching before this
+ *   checkout began, or it is ignored. It may be the user's only copy, so it is set aside in `before-N`, where paxosd
+ *   never deletes it.
+ * - Any other file changed in one of those periods, so the log has all of its acknowledged writes. It moves to
  *   `discarded`, which the next rollback replaces (displaced.ts).
  *
  * Invariants:

@@ -5,10 +5,10 @@
  * for ever would fill the disk, because each failover can leave some. They therefore have two destinations in the
  * node's state directory:
  *
- * - `discarded` is for files that last changed while this node watched the directory. For example, a primary crashes
- *   after its program has written to `app.db`, but before that write is replicated. No client has seen the write, so
- *   the file is retained only as a precaution. Each `Displaced` replaces the previous `discarded` when it first needs
- *   one, and reclaim-space.ts may delete from it earlier.
+ * - `discarded` is for files that last changed while this node watched the directory, before the current checkout
+ *   began. For example, a primary crashes after its program has written to `app.db`, but before that write is
+ *   replicated. No client has seen the write, so the file is retained only as a precaution. Each `Displaced` replaces
+ *   the previous `discarded` when it first needs one, and reclaim-space.ts may delete from it earlier.
  * - `before-N` is for all other files, which are *set aside*. For example, a user copies `notes.txt` into the
  *   directory while the node is stopped. A warning names the place, and only the user deletes it.
  *

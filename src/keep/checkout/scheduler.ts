@@ -4,8 +4,8 @@
  * promotion calls `settle` instead of waiting for the timer.
  *
  * At most one pass runs at a time. The directory marker (fs/state-directory.ts) allows a later checkout to discard
- * files. It is extended to the whole directory only after a pass has checked every name, because
- * until then a file may be the user's only copy.
+ * files. It is extended to the whole directory only after a pass has checked every name, because until then a file may
+ * be the user's only copy.
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { describeError, hasCode } from '../../common/errors.js';

@@ -23,8 +23,8 @@
 import { isAttachmentName } from '../../snapshots/attachments.js';
 
 /**
- * The state that results from applying the log. The names of its fields are stored in snapshots. Other files do not
- * read its three flags, but use `contentsOf` and `entryFormatOf`.
+ * The state that results from applying the log. The names of its fields are stored in snapshots. Outside `legacy`,
+ * other files do not read its three flags, but use `contentsOf` and `entryFormatOf`.
  */
 export interface Epochs {
   /** 0 before the first promotion. */
@@ -52,7 +52,7 @@ export interface Epochs {
  * The kind of data that the log has committed. It changes only in this order, and may skip steps.
  *
  * - `empty`: nothing. The first primary's local files will become the cluster's.
- * - `changesets`: the databases of `--keep FILE` in the legacy format, which the next promotion converts.
+ * - `changesets`: the databases of `--keep FILE` in the legacy format, until an upgraded primary converts them.
  * - `databases`: the databases of `--keep FILE`.
  * - `directory`: the directory of `--keep DIR`.
  */
@@ -255,9 +255,9 @@ export function respondToEpochCheck(epochs: Epochs, value: string): string {
 }
 
 /**
- * Epoch e + 1 starts only while the epoch is e, so of two competing promotions only the first succeeds (R1).
- * Repeating the entry of the current epoch succeeds without effect.
- * A node with a different number of databases than the log cannot be promoted.
+ * Epoch e + 1 starts only while the epoch is e, so of two competing promotions only the first succeeds (R1). Repeating
+ * the entry of the current epoch succeeds without effect. A node with a different number of databases than the log
+ * cannot be promoted.
  */
 function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
   const { epoch, node, session } = promotion;

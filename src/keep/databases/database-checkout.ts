@@ -14,8 +14,8 @@
  * 3. If a file is still unproven, remove the whole database from its path (`#displace`).
  * 4. Update, create or delete each file, and admit readers again.
  *
- * Step 3 has three outcomes. A database with the same commits as the store is deleted. One whose unproven files
- * changed while this node was watching has only unacknowledged commits beyond the log, and becomes
+ * Step 3 has three outcomes. A database with the same commits as the store is deleted. One whose unproven files changed
+ * while this node was watching, before this checkout began, has only unacknowledged commits beyond the log, and becomes
  * `DATABASE.discarded`. Any other may be the user's only copy, and becomes `DATABASE.before-N`.
  *
  * Invariants:

@@ -46,7 +46,7 @@ export class LocalFile {
   content: string | undefined;
   /** The number of its inotify watch; 0 if it has none. */
   watch = 0;
-  /** A single name is stored without an array, which would double the size of most files. */
+  /** A single name is stored without an array, which would double the size of most of these objects. */
   #parent: LocalFile | readonly Link[] = NO_LINKS;
   #name = '';
 

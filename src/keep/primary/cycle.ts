@@ -22,7 +22,7 @@
  * Two shortcuts preserve this:
  *
  * - If the caller shows that nothing was committed since the capture (`is_latest`), the first condition also holds
- *   for the output that was buffered meanwhile.
+ *   for the output that was buffered meanwhile. The end of a connection carries no data, and then needs no new check.
  * - The second condition does not depend on the capture. While requests only read, the epoch check starts early,
  *   with the input or with the capture, and runs in parallel with them.
  */

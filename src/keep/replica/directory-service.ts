@@ -528,7 +528,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     });
   }
 
-  /** The periodic work of a session. The node requests the status every second, so this needs no timer. */
+  /** The periodic work of a session. The node requests the status every one to five seconds, so this needs no timer. */
   #maintain(session: Session, { pids, entry }: Parameters<Methods['status']>[0]): void {
     const { store } = this.#options.replica;
     const { settings, tree, marker, primary } = session;

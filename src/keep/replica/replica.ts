@@ -2,9 +2,9 @@
  * The state machine that every node, including the primary, builds from the log. It decides with `applyEntry` whether
  * an entry is accepted, and writes the accepted chunks to the store.
  *
- * A client is waiting for the response to each entry. `answer` therefore only validates the entry, and `finish` writes
- * it afterwards. That is safe because the entry is already durable in the log: each start of the process discards the
- * store, and rebuilds it from a snapshot and the log.
+ * A client is waiting for the response to each entry. `answer` therefore leaves the writing of file contents to
+ * `finish`. That is safe because the entry is already durable in the log: each start of the process discards the store,
+ * and rebuilds it from a snapshot and the log.
  *
  * The node learns of a promotion from the epoch file, which this class replaces when an epoch begins or the kind of
  * contents changes.

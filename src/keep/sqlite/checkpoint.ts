@@ -16,7 +16,7 @@ import { ALL_OF_DATABASE } from './locks.js';
 import { isAt } from './paths.js';
 import { scanWal } from './wal-index-recovery.js';
 
-/** Does nothing if the database is missing, or if a process has it open. */
+/** Does nothing if the database is missing, or if a connection holds SQLite's lock on it. */
 export async function checkpointIfClosed(path: string): Promise<void> {
   const db = openToUse(path, constants.O_RDWR);
   if (db === undefined) return;

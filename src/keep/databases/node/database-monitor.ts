@@ -20,8 +20,9 @@
  *
  * - No cut is allowed while a database exists and is `unpinned`.
  * - Only use by the program sets `is_opened`. A migration command may use the right path while the program does not.
- * - Until the program has opened every database, waiting output first causes a search for a stray. A stray blocks
- *   the cut while the right database is missing, and ends the epoch if that exists.
+ * - Until the program has opened a database, waiting output first causes a search for a stray. Until it has opened all
+ *   of them, the search is repeated at most once a second. A stray blocks the cut while the right database is missing,
+ *   and ends the epoch if that exists.
  */
 import { openFilesOf } from '../../../process/processes.js';
 import { KeepError } from '../../common/errors.js';
