@@ -13,9 +13,12 @@
  * With a rollback journal, the shared lock alone keeps writers out of the main file, so they cannot commit until the
  * copy ends. A journal that a crash has left causes an error, because the main file may then be partly written.
  *
+ * A program can disable these locks or use others, as with the VFS `unix-dotfile`. The copy then fails if it finds that
+ * the pages have changed (`unlessChanged`), and leaves the WAL alone, because it could not keep that program out.
+ *
  * Invariants:
  *
- * - The copy has exactly the transactions that were committed at one instant during the call.
+ * - If the program uses the locks, the copy has exactly the transactions that were committed at one instant.
  * - `TARGET` appears only when it is complete, durable and confirmed. An existing file is not replaced.
  * - Only one backup at a time writes to `TARGET.part`.
  * - The committed state and the journal mode of the source do not change.
@@ -38,7 +41,7 @@ import { describeError, hasCode } from '../../common/errors.js';
 import { isAccessible, unlessInaccessible } from '../../common/path-errors.js';
 import { pathExists, readFullySync, writeFullySync } from '../../common/file-io.js';
 import { tryClaim, tryLockRange, unlockRange } from '../../journal/native-lock.js';
-import { attach, detach, withRetry, type Attached } from './attach.js';
+import { attach, detach, isIndexUsed, withRetry, type Attached } from './attach.js';
 import { committedBlocks, filesAt, type Overlay } from './committed-state.js';
 import {
   findJournal,
@@ -58,7 +61,8 @@ export interface BackupHooks {
   readonly confirm?: () => Promise<void>;
   /**
    * Runs when a copy that may have kept a WAL in place has released its locks, even after a failure. A connection
-   * that closed meanwhile was not the last one, and has left its checkpoint to the copy.
+   * that closed meanwhile was not the last one, and has left its checkpoint to the copy. It does not run unless a
+   * connection has used the shared wal-index, which only those with SQLite's standard locks do.
    */
   readonly beforeClose?: (path: string, db: number) => Promise<void>;
 }
@@ -76,6 +80,7 @@ export async function backUpDatabase(
   const db = openDatabase(path);
   let attached: Attached | undefined;
   let may_have_wal = false;
+  let is_index_shared = false;
   try {
     const rights = fstatSync(db).mode & 0o777;
     if (isAccessible(target)) throw exists(target);
@@ -83,23 +88,57 @@ export async function backUpDatabase(
     await withRetry(() => lockShared(path, db));
     if (readMode(path, db) === 'rollback') {
       requireNoCrash(path, db);
-      return await writeNew(target, rights, committedBlocks({ main: path }), confirm);
+      const blocks = unlessChanged(path, db, versionOf(db), committedBlocks({ main: path }));
+      return await writeNew(target, rights, blocks, confirm);
     }
     may_have_wal = true;
+    is_index_shared = pathExists(`${path}-shm`);
     const connection = await withRetry(() => attach(path));
     attached = connection;
     const overlay = await withRetry(() => holdCommits(path, connection));
-    return await writeNew(target, rights, committedBlocks(filesAt(path), overlay), confirm);
+    const { salts } = connection.index;
+    const { pages, page_size } = overlay;
+    const hasFrames = (): boolean =>
+      pages.length === 0 || readPageNumbers(`${path}-wal`, pages.length, page_size, salts) !== undefined;
+    const blocks = unlessChanged(path, db, versionOf(db), committedBlocks(filesAt(path), overlay), hasFrames);
+    return await writeNew(target, rights, blocks, confirm);
   } finally {
     try {
       // In this order, because `detach` deletes the wal-index only if no other descriptor has a lock.
       if (may_have_wal) unlockRange(db, SHARED);
-      if (attached !== undefined) detach(path, attached);
-      if (may_have_wal) await beforeClose?.(path, db);
+      if (attached !== undefined) {
+        try {
+          is_index_shared ||= isIndexUsed(attached);
+        } finally {
+          detach(path, attached);
+        }
+      }
+      if (is_index_shared) await beforeClose?.(path, db);
     } finally {
       closeSync(db);
     }
   }
+}
+
+function versionOf(db: number): string {
+  const { size, mtimeNs } = fstatSync(db, { bigint: true });
+  return `${size} ${mtimeNs}`;
+}
+
+/** Yields `blocks`, and then throws if the main file or the needed frames have changed despite the locks. */
+function* unlessChanged(
+  path: string,
+  db: number,
+  version: string,
+  blocks: Iterable<Buffer>,
+  hasFrames = (): boolean => true,
+): Generator<Buffer> {
+  yield* blocks;
+  if (versionOf(db) === version && hasFrames()) return;
+  throw new KeepError(
+    'in-use',
+    `cannot copy ${path}: it was changed by a process that does not use SQLite's standard locks. Stop the program for the copy, or use "paxosd backup".`,
+  );
 }
 
 function exists(target: string): KeepError {

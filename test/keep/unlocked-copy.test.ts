@@ -1,0 +1,79 @@
+import { expect } from 'chai';
+import { execFileSync } from 'node:child_process';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { awaitTick } from '../../src/keep/fs/file-system.js';
+import { backUpDatabase } from '../../src/keep/sqlite/online-backup.js';
+import { needsPython } from '../support/python.js';
+import { useSqlite } from './support.js';
+
+const PROGRAM = `import os, sqlite3, sys
+db = sqlite3.connect(sys.argv[1], uri=True, isolation_level=None)
+db.executescript(sys.argv[2])
+os._exit(0)`;
+
+/** Runs `sql` and exits without closing the database, so that a WAL remains. */
+function run(uri: string, sql: string): void {
+  execFileSync('python3', ['-c', PROGRAM, uri, sql]);
+}
+
+function runUnlocked(path: string, sql: string): void {
+  run(`file:${path}?vfs=unix-none`, `pragma locking_mode=exclusive; ${sql}`);
+}
+
+describe("keep, an online backup of a database whose program ignores SQLite's locks", () => {
+  needsPython();
+  const sqlite = useSqlite();
+  const { openSync } = fs;
+  const install = (open: unknown): void => {
+    Object.assign(fs, { openSync: open });
+    syncBuiltinESMExports();
+  };
+  afterEach(() => install(openSync));
+
+  /** Runs `act` when the backup has its locks and is about to read. */
+  function duringBackup(act: () => void): void {
+    install((...args: Parameters<typeof openSync>) => {
+      if (String(args[0]).endsWith('.part')) {
+        awaitTick();
+        act();
+      }
+      return openSync(...args);
+    });
+  }
+
+  async function wouldCheckpoint(path: string): Promise<boolean> {
+    let is_called = false;
+    const beforeClose = (): Promise<void> => {
+      is_called = true;
+      return Promise.resolve();
+    };
+    await backUpDatabase(path, sqlite.path(), { beforeClose });
+    return is_called;
+  }
+
+  it('does not checkpoint it, because the program could commit meanwhile', async () => {
+    const path = sqlite.path();
+    runUnlocked(path, 'pragma journal_mode=wal; create table t (n)');
+    expect(await wouldCheckpoint(path)).to.equal(false);
+  });
+
+  it('checkpoints once a connection has used the shared wal-index', async () => {
+    for (const sql of ['insert into t values (1)', 'select * from t']) {
+      const path = sqlite.path();
+      runUnlocked(path, 'pragma journal_mode=wal; create table t (n)');
+      duringBackup(() => run(`file:${path}`, sql));
+      expect(await wouldCheckpoint(path), sql).to.equal(true);
+    }
+  });
+
+  for (const mode of ['wal', 'delete']) {
+    it(`fails if the program writes the main file meanwhile (journal_mode=${mode})`, async () => {
+      const [path, target] = [sqlite.path(), sqlite.path()];
+      runUnlocked(path, `pragma journal_mode=${mode}; create table t (n)`);
+      duringBackup(() => runUnlocked(path, 'insert into t values (1); pragma wal_checkpoint'));
+      expect(String(await backUpDatabase(path, target).catch(String))).to.include('Stop the program');
+      expect(fs.existsSync(target)).to.equal(false);
+    });
+  }
+});
