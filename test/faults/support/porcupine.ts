@@ -32,10 +32,11 @@ const BUILD_VARIABLE = 'PAXOSD_TEST_PORCUPINE';
 
 let built: Porcupine | undefined;
 
+/** Runs Go with a lock on `directory`, so that parallel workers do not all compile the standard library. */
 function go(directory: string, ...words: readonly string[]): { status: number | null; text: string } {
   // Without cgo, no C compiler is needed. Without VCS stamping, the owner of the checkout is irrelevant.
   const env = { ...process.env, CGO_ENABLED: '0', GOFLAGS: '-buildvcs=false -mod=readonly' };
-  const { status, stderr, error } = spawnSync('go', words, {
+  const { status, stderr, error } = spawnSync('flock', [directory, 'go', ...words], {
     cwd: directory,
     env,
     encoding: 'utf8',
