@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { NewDirectory, removeInterruptedRestore } from '../../src/backup/new-directory.js';
 import { rebuild } from '../../src/backup/rebuild.js';
@@ -17,6 +16,7 @@ import { Snapshots } from '../../src/snapshots/snapshots.js';
 import { decree } from '../journal/support.js';
 import { addresses } from '../support/make.js';
 import { paxosd, runToEnd } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 const AGENTS = addresses(3);
 const SELF = AGENTS[0]!;
@@ -28,13 +28,11 @@ const DECREES = NAMES.map((part, i) => decree(JSON.stringify({ hold: 1, no: i + 
 const ignore = (): void => undefined;
 
 describe('attachments in copies of a data directory', () => {
-  let top: string;
-  beforeEach(async () => (top = await mkdtemp(join(tmpdir(), 'paxosd-copies-'))));
-  afterEach(() => rm(top, { recursive: true }));
+  const top = useTempDirectory();
 
   /** Creates a member's directory in which entry 1 is chosen, and entry 2 only accepted. */
   async function member(index: number): Promise<string> {
-    const directory = join(top, `member-${index}`);
+    const directory = join(top(), `member-${index}`);
     await initialise(directory, { self: AGENTS[index]!, agents: AGENTS });
     const callbacks = { onRecord: ignore, onDurable: ignore, onFailure: ignore, log: ignore };
     const journal = await openJournal({ directory, agents: AGENTS, ...callbacks });
@@ -58,7 +56,7 @@ describe('attachments in copies of a data directory', () => {
 
   /** Returns the attachments of the verified result. */
   async function recover(...directories: string[]): Promise<string[]> {
-    const target = join(top, 'new');
+    const target = join(top(), 'new');
     const sources = await Promise.all(directories.map((directory) => readRecoverySource(directory)));
     await rebuild(sources, SELF, target).finally(() => Promise.all(sources.map((one) => one.close())));
     const result = await readRecoverySource(target);
@@ -82,7 +80,7 @@ describe('attachments in copies of a data directory', () => {
       expect(await recover(directory).catch(describeError)).to.include(
         `cannot copy the attachment of entry ${i + 1}: ${path} is missing. Add the data directory of another member`,
       );
-      expect(await readdir(top)).to.deep.equal(['member-0']);
+      expect(await readdir(top())).to.deep.equal(['member-0']);
     });
   }
 
@@ -115,7 +113,7 @@ describe('attachments in copies of a data directory', () => {
   });
 
   it('appends no entry before its attachment', async () => {
-    const made = await NewDirectory.make(join(top, 'new'), { self: SELF, agents: [SELF] });
+    const made = await NewDirectory.make(join(top(), 'new'), { self: SELF, agents: [SELF] });
     try {
       made.append(RAISE);
       expect(() => made.append(DECREES[0]!)).to.throw('cannot copy entry 1 without its attachment');
@@ -125,7 +123,7 @@ describe('attachments in copies of a data directory', () => {
   });
 
   it('removes those that a killed restore has moved into the data directory', async () => {
-    const directory = join(top, 'data');
+    const directory = join(top(), 'data');
     await mkdir(attachmentsPath(directory), { recursive: true });
     await initialise(join(directory, 'data.part'), { self: SELF, agents: [SELF] });
     await removeInterruptedRestore(directory);

@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { NewDirectory } from '../../src/backup/new-directory.js';
@@ -12,18 +11,17 @@ import { MAX_ROUND_JUMP } from '../../src/core/types/limits.js';
 import { firstMembers, indexOf } from '../../src/core/types/membership.js';
 import { CLIENT_IDS_PER_ROUND } from '../../src/core/types/message.js';
 import { journalPath } from '../../src/journal/segment.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 const SELF = { address: '127.0.0.1', port: '7001' };
 /** As after many restores. */
 const ROUND = round(MAX_ROUND_JUMP / 2);
 
 describe('recovering from a one-off backup that lacks its end', () => {
-  let root: string;
-  beforeEach(async () => (root = await mkdtemp(join(tmpdir(), 'paxosd-incomplete-'))));
-  afterEach(() => rm(root, { recursive: true }));
+  const root = useTempDirectory();
 
   it('starts above the rounds that issued its session ids', async () => {
-    const [backup, target] = [join(root, 'backup'), join(root, 'target')];
+    const [backup, target] = [join(root(), 'backup'), join(root(), 'target')];
     const joined = { id: 2, membership: firstMembers([SELF]) };
     const identity = { self: SELF, agents: [SELF], joined, is_backup: true, segment_bytes: 4096 } as const;
     const made = await NewDirectory.make(backup, identity, indexOf({ id: 1 }));

@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
 import { readBackupKey } from '../../src/backup/continuous/envelope.js';
@@ -8,18 +7,17 @@ import { infoKey, newTimelineId } from '../../src/backup/continuous/layout.js';
 import { CredentialSource } from '../../src/object-store/credentials.js';
 import { describeError } from '../../src/common/errors.js';
 import { paxosd, runToEnd } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { textVariants, utf16Variants } from '../support/text-variants.js';
 
 const SECRET = '0123456789abcdef'.repeat(2);
 
 describe('the files with the backup key and the S3 credentials', () => {
-  let directory: string;
+  const directory = useTempDirectory();
   let file: string;
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-key-files-'));
-    file = join(directory, 'secret');
+  beforeEach(() => {
+    file = join(directory(), 'secret');
   });
-  afterEach(() => rm(directory, { recursive: true }));
 
   async function keyIn(contents: string | Buffer): Promise<string> {
     await writeFile(file, contents);
@@ -64,9 +62,10 @@ describe('the files with the backup key and the S3 credentials', () => {
   });
 
   it('cause the advice to create a key only if the store has no backup', async () => {
-    const store = join(directory, 'backup');
+    const store = join(directory(), 'backup');
     const errorOf = async (...words: string[]): Promise<string> =>
-      (await runToEnd(paxosd(...words, '--data-dir', join(directory, 'data'), '--backup-key', file))).stderr;
+      (await runToEnd(paxosd(...words, '--data-dir', join(directory(), 'data'), '--backup-key', file)))
+        .stderr;
     await mkdir(store);
     expect(await errorOf('start', '--backup-to', store)).to.include('Create a key');
     const description = join(store, infoKey(newTimelineId(Date.now())));

@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { mkdtemp, mkdir, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdtemp, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { rehearse, type Rehearsal } from '../../src/backup/rehearsal.js';
 import { SnapshotRoundTrip } from '../../src/backup/snapshot-round-trip.js';
@@ -15,6 +14,7 @@ import { disk } from '../../src/journal/storage.js';
 import { appPath, nameOf, nodePath, snapshotsPath, writeNodePart } from '../../src/snapshots/files.js';
 import { addresses, config } from '../support/make.js';
 import { urlOf } from '../support/project.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 /**
  * An application that adds `step` to a counter, and from 3 responds with `word`. `saved` is the expression that it
@@ -47,74 +47,76 @@ await runApp(
 );
 `;
 
-let root = '';
-
-async function program(name: string, text: string): Promise<string> {
-  const file = join(root, `${name}.mjs`);
-  await writeFile(file, text);
-  return `node ${file}`;
-}
-
-/** Creates a backup with these requests. If `first` is positive, it starts with a snapshot of the count `counted`. */
-async function backup(values: readonly (string | Decree)[], first = 0, counted = 0): Promise<RecoverySource> {
-  const directory = await mkdtemp(join(root, 'backup-'));
-  const state = newAgent(config(0, 1));
-  const snapshots: string[] = [];
-  if (first > 0) {
-    const name = nameOf(entry(first), '00000000');
-    snapshots.push(name);
-    await mkdir(snapshotsPath(directory));
-    await writeFile(appPath(directory, name), String(counted));
-    const configuration = { cluster: 'c', format: 2 };
-    const snapshot = {
-      entry: entry(first),
-      configuration,
-      sessions: [],
-      floor: 0,
-      answers: [],
-    };
-    await writeNodePart(disk, nodePath(directory, name), { snapshot, app_bytes: 0, parts: [] });
-    restore(state, new JournalSummaryBuilder(), snapshot);
-  }
-  const stored = values.map((value, i) => {
-    const request = { id: clientId(1), no: requestNumber(i + 1), noset: false };
-    const decree = typeof value === 'string' ? decreeOf(request, value) : value;
-    const at = { entry: entry(first + i), round: round(0) };
-    recover(state, { verdict: 'accepted', ...at, owner: agentIndex(0), decree });
-    return { ...at, decree };
-  });
-  recover(state, { verdict: 'committed', committed: entry(first + values.length) });
-  const read: RecoverySource['read'] = (from, limit) =>
-    Promise.resolve(stored.slice(from - first, from - first + (limit?.entries ?? stored.length)));
-  const identity = { self: addresses(1)[0]!, agents: addresses(1), journal: 'j', cluster: 'c' };
-  const entries = async function* () {
-    yield await read(entry(first));
-  };
-  return {
-    attachments: { run: () => Promise.resolve() },
-    directory,
-    identity,
-    state,
-    snapshots,
-    read,
-    entries,
-    close: async () => {},
-  };
-}
-
 async function rehearsed(source: RecoverySource, app: string, against: string): Promise<Rehearsal> {
   return rehearse({ backup: source, app, against, timeout_ms: 10_000, log: () => undefined });
 }
 
 describe('a rehearsal', () => {
+  const root = useTempDirectory('suite');
+
+  async function program(name: string, text: string): Promise<string> {
+    const file = join(root(), `${name}.mjs`);
+    await writeFile(file, text);
+    return `node ${file}`;
+  }
+
+  /** Creates a backup with these requests. If `first` is positive, it starts with a snapshot of the count `counted`. */
+  async function backup(
+    values: readonly (string | Decree)[],
+    first = 0,
+    counted = 0,
+  ): Promise<RecoverySource> {
+    const directory = await mkdtemp(join(root(), 'backup-'));
+    const state = newAgent(config(0, 1));
+    const snapshots: string[] = [];
+    if (first > 0) {
+      const name = nameOf(entry(first), '00000000');
+      snapshots.push(name);
+      await mkdir(snapshotsPath(directory));
+      await writeFile(appPath(directory, name), String(counted));
+      const configuration = { cluster: 'c', format: 2 };
+      const snapshot = {
+        entry: entry(first),
+        configuration,
+        sessions: [],
+        floor: 0,
+        answers: [],
+      };
+      await writeNodePart(disk, nodePath(directory, name), { snapshot, app_bytes: 0, parts: [] });
+      restore(state, new JournalSummaryBuilder(), snapshot);
+    }
+    const stored = values.map((value, i) => {
+      const request = { id: clientId(1), no: requestNumber(i + 1), noset: false };
+      const decree = typeof value === 'string' ? decreeOf(request, value) : value;
+      const at = { entry: entry(first + i), round: round(0) };
+      recover(state, { verdict: 'accepted', ...at, owner: agentIndex(0), decree });
+      return { ...at, decree };
+    });
+    recover(state, { verdict: 'committed', committed: entry(first + values.length) });
+    const read: RecoverySource['read'] = (from, limit) =>
+      Promise.resolve(stored.slice(from - first, from - first + (limit?.entries ?? stored.length)));
+    const identity = { self: addresses(1)[0]!, agents: addresses(1), journal: 'j', cluster: 'c' };
+    const entries = async function* () {
+      yield await read(entry(first));
+    };
+    return {
+      attachments: { run: () => Promise.resolve() },
+      directory,
+      identity,
+      state,
+      snapshots,
+      read,
+      entries,
+      close: async () => {},
+    };
+  }
+
   let old = '';
   let renamed = '';
   before(async () => {
-    root = await mkdtemp(join(tmpdir(), 'paxosd-rehearsal-'));
     old = await program('old', counter(1, 'many'));
     renamed = await program('renamed', counter(1, 'lots'));
   });
-  after(() => rm(root, { recursive: true, force: true }));
 
   it('compares the responses of two versions to all requests in a backup', async () => {
     const found = await rehearsed(await backup(['a', 'b', 'c', 'd']), renamed, old);

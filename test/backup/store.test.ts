@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { CredentialSource } from '../../src/object-store/credentials.js';
@@ -10,12 +9,11 @@ import { openStore } from '../../src/object-store/open-store.js';
 import { bucketUrl, S3Store } from '../../src/object-store/s3-store.js';
 import type { Fault, FaultProxy } from '../support/fault-proxy.js';
 import { describeWithMinio, Minio, NO_RETRIES, S3_ENV } from '../support/minio.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { checkOperations, failure } from './store-operations.js';
 
 describe('object store', () => {
-  let directory: string;
-  beforeEach(async () => (directory = await mkdtemp(join(tmpdir(), 'paxosd-store-'))));
-  afterEach(() => rm(directory, { recursive: true }));
+  const directory = useTempDirectory();
 
   it('parses URLs into a canonical form', () => {
     const url = 's3://acme/a/b?endpoint=http://127.0.0.1:9&region=auto';
@@ -48,28 +46,28 @@ describe('object store', () => {
   });
 
   it('stores objects in a directory', async () => {
-    const path = join(directory, 'new/backup');
+    const path = join(directory(), 'new/backup');
     expect([await createStoreDirectory(path), await createStoreDirectory(path)]).to.deep.equal([true, false]);
     await checkOperations(openStore(path, {}));
   });
 
   it('treats a missing directory as unreachable, and does not create it or a missing timeline', async () => {
-    const missing = openStore(join(directory, 'missing'), {});
+    const missing = openStore(join(directory(), 'missing'), {});
     const body = Buffer.from('x');
     const requests = [
       missing.list(''),
       missing.get('a'),
       missing.put('a/b', body),
-      openStore(directory, {}).put('timeline/log/1', body),
+      openStore(directory(), {}).put('timeline/log/1', body),
     ];
     for (const { message } of await Promise.all(requests.map(failure))) {
       expect(message).to.include('is mounted');
     }
-    expect(await readdir(directory)).to.deep.equal([]);
+    expect(await readdir(directory())).to.deep.equal([]);
   });
 
   it('loads credentials from variables, a file or a command, in that order', async () => {
-    const file = join(directory, 'credentials');
+    const file = join(directory(), 'credentials');
     const profile = (name: string): string =>
       `[${name}]\r\naws_access_key_id = ${name}\naws_secret_access_key=s\n`;
     await writeFile(file, profile('default') + profile('other'));
@@ -168,7 +166,7 @@ describe('object store', () => {
     });
 
     it('reloads credentials that the store rejects', async () => {
-      const file = join(directory, 'credentials');
+      const file = join(directory(), 'credentials');
       const { PAXOSD_S3_ACCESS_KEY_ID: AccessKeyId, PAXOSD_S3_SECRET_ACCESS_KEY: SecretAccessKey } = S3_ENV;
       await writeFile(file, JSON.stringify({ AccessKeyId, SecretAccessKey: 'outdated' }));
       const store = openStore(minio.url('rotated', proxy), { PAXOSD_S3_CREDENTIALS_FILE: file });
@@ -182,7 +180,7 @@ describe('object store', () => {
     });
 
     it('signs with a session token, and repeats a rejected request with renewed credentials', async () => {
-      const file = join(directory, 'credentials');
+      const file = join(directory(), 'credentials');
       const [first, second] = [await minio.assumeRole(), await minio.assumeRole()];
       await writeFile(file, JSON.stringify(first));
       const store = openStore(minio.url('temporary', proxy), { PAXOSD_S3_CREDENTIALS_FILE: file });

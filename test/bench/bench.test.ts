@@ -1,8 +1,7 @@
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { chmod, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { chmod, readdir, readFile } from 'node:fs/promises';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
@@ -17,6 +16,7 @@ import { TINY } from '../../bench/scale.js';
 import { until } from '../../bench/wait.js';
 import type { Address } from '../../src/index.js';
 import { itSlow } from '../support/depth.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 /** Runs the benchmarks at their smallest scale, and checks their counts and reports but not their speed. */
 
@@ -53,21 +53,15 @@ async function requestsInLog(node: Address, entries: number): Promise<string[]> 
 
 describe('bench', function () {
   this.timeout(TIMEOUT_MS);
-  let directory: string;
-
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-bench-'));
-  });
-
-  afterEach(() => rm(directory, { recursive: true, force: true }));
+  const directory = useTempDirectory();
 
   function options(more: Partial<BenchOptions>): BenchOptions {
     return {
       scale: TINY,
       only: [],
       peers: [],
-      data_dir: join(directory, 'data'),
-      out_dir: join(directory, 'out'),
+      data_dir: join(directory(), 'data'),
+      out_dir: join(directory(), 'out'),
       profile: false,
       command: 'bench',
       startProgress: () => SILENT,
@@ -77,8 +71,8 @@ describe('bench', function () {
 
   async function report(more: Partial<BenchOptions>): Promise<string> {
     const path = await runBench(options(more));
-    expect(path).to.equal(join(directory, 'out', 'results.md'));
-    expect(await readdir(join(directory, 'data')), 'leftover cluster data').to.deep.equal([]);
+    expect(path).to.equal(join(directory(), 'out', 'results.md'));
+    expect(await readdir(join(directory(), 'data')), 'leftover cluster data').to.deep.equal([]);
     const text = await readFile(path, 'utf8');
     expect(text).to.not.match(/NaN|Infinity|undefined/);
     return text;
@@ -89,7 +83,7 @@ describe('bench', function () {
     let generator: Generator;
 
     beforeEach(async () => {
-      cluster = await BenchCluster.start({ nodes: 3, directory });
+      cluster = await BenchCluster.start({ nodes: 3, directory: directory() });
       generator = new Generator();
     });
 
@@ -193,7 +187,7 @@ describe('bench', function () {
     'compares a replicated program with PostgreSQL (needs postgresql, psycopg2 and wrk)',
     async function () {
       // PostgreSQL refuses to run as root, and its own user must reach the data.
-      await chmod(directory, 0o711);
+      await chmod(directory(), 0o711);
       const text = await report({ only: ['postgres'] });
       if (text.includes('Skipped: ')) return this.skip();
       const rows = text.match(
@@ -235,9 +229,9 @@ describe('bench', function () {
 
   it('reports that etcd is not installed', async () => {
     const { PATH } = process.env;
-    process.env['PATH'] = directory;
+    process.env['PATH'] = directory();
     try {
-      expect(await startEtcd(directory)).to.match(/no etcd is on the PATH; install it/);
+      expect(await startEtcd(directory())).to.match(/no etcd is on the PATH; install it/);
     } finally {
       process.env['PATH'] = PATH;
     }

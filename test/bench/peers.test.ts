@@ -1,6 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Generator } from '../../bench/generator.js';
@@ -11,6 +10,7 @@ import { runBench } from '../../bench/run.js';
 import { TINY } from '../../bench/scale.js';
 import { EVERY, itSlow } from '../support/depth.js';
 import { isOnPath, PROJECT } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 /** Checks that the Go servers with which the benchmark compares paxosd build and respond. */
 
@@ -36,13 +36,7 @@ function tool(name: string, words: readonly string[], module: string): string {
 
 describe('benchmark peers', function () {
   this.timeout(BUILD_TIMEOUT_MS);
-  let directory: string;
-
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-peers-'));
-  });
-
-  afterEach(() => rm(directory, { recursive: true, force: true }));
+  const directory = useTempDirectory();
 
   /** Runs `use` with the servers of a library, and stops them afterwards. */
   async function withPeer(
@@ -51,7 +45,7 @@ describe('benchmark peers', function () {
   ): Promise<void> {
     const generator = new Generator();
     try {
-      const peer = await RaftPeer.start(library, directory, { scale: TINY, generator });
+      const peer = await RaftPeer.start(library, directory(), { scale: TINY, generator });
       try {
         await use(peer);
       } finally {
@@ -64,7 +58,7 @@ describe('benchmark peers', function () {
 
   it('report that Go is not installed', async () => {
     const { PATH } = process.env;
-    process.env['PATH'] = directory;
+    process.env['PATH'] = directory();
     try {
       await withPeer(DRAGONBOAT, (missing) => {
         expect(missing).to.match(
@@ -81,8 +75,8 @@ describe('benchmark peers', function () {
       scale: TINY,
       only,
       peers,
-      data_dir: join(directory, 'data'),
-      out_dir: join(directory, 'out'),
+      data_dir: join(directory(), 'data'),
+      out_dir: join(directory(), 'out'),
       profile: false,
       command: 'bench',
       startProgress: () => SILENT,

@@ -1,8 +1,8 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { profileSection } from '../../bench/profile.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 const frame = (functionName: string): object => ({ functionName, url: '', lineNumber: 0 });
 
@@ -19,16 +19,14 @@ const PROFILE = {
 };
 
 describe('profileSection', () => {
-  let directory: string;
+  const directory = useTempDirectory('suite');
 
   before(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-profile-'));
-    await writeFile(join(directory, 'node.cpuprofile'), JSON.stringify(PROFILE));
+    await writeFile(join(directory(), 'node.cpuprofile'), JSON.stringify(PROFILE));
   });
-  after(() => rm(directory, { recursive: true }));
 
   it('attributes the busy time of a process to its functions', async () => {
-    const { tables } = await profileSection(directory);
+    const { tables } = await profileSection(directory());
     expect(tables[0]?.headings[0]).to.equal('node.cpuprofile: 5 ms busy');
     expect(tables[0]?.rows).to.deep.equal([
       ['work', '60.0 %', '3'],
@@ -37,12 +35,12 @@ describe('profileSection', () => {
   });
 
   it('omits samples from before the load', async () => {
-    const { tables } = await profileSection(directory, 12.5);
+    const { tables } = await profileSection(directory(), 12.5);
     expect(tables[0]?.rows).to.deep.equal([['work', '100.0 %', '3']]);
   });
 
   it('lists a process that was idle during the load', async () => {
-    const { tables } = await profileSection(directory, 99);
+    const { tables } = await profileSection(directory(), 99);
     expect(tables[0]?.rows).to.deep.equal([]);
   });
 });

@@ -1,22 +1,20 @@
 import { expect } from 'chai';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkKeepFlags } from '../../src/cli/arguments/keep-flags.js';
 import { IgnoreRules } from '../../src/keep/fs/ignore.js';
 import { KeptDirectory, type KeptDirectoryOptions } from '../../src/keep/program/kept-directory.js';
 import { PAXOSD, runToEnd } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('cli: --keep-ignore', () => {
-  let top = '';
-  before(() => (top = mkdtempSync(join(tmpdir(), 'paxosd-ignore-'))));
-  after(() => rmSync(top, { recursive: true, force: true }));
+  const top = useTempDirectory('suite');
 
   const check = (keep: string, value: string) => (): void =>
-    checkKeepFlags({ keep: [join(top, keep)], keepIgnore: [value], run: 'true', front: [] });
+    checkKeepFlags({ keep: [join(top(), keep)], keepIgnore: [value], run: 'true', front: [] });
   const directoryWith = (...patterns: string[]): KeptDirectory =>
     new KeptDirectory({
-      path: top,
+      path: top(),
       replica_dir: '/missing/kept',
       databases: [],
       patterns,
@@ -60,7 +58,7 @@ describe('cli: --keep-ignore', () => {
   });
 
   it('treats the values as paths with --keep FILE, even before the database exists', () => {
-    writeFileSync(join(top, 'app.db'), '');
+    writeFileSync(join(top(), 'app.db'), '');
     check('app.db', '!cache[1].db')();
     check('missing.db', '/srv/[a,b]/cache.db')();
     expect(check('missing', '!orders.log')).to.throw('negation');
@@ -68,9 +66,9 @@ describe('cli: --keep-ignore', () => {
   });
 
   it('rejects an invalid pattern with the same error in start, cluster and config check', async () => {
-    const [keep, file] = [join(top, 'data/'), join(top, 'node.yaml')];
+    const [keep, file] = [join(top(), 'data/'), join(top(), 'node.yaml')];
     writeFileSync(file, `data-dir: a\nrun: sleep 1\nkeep: ${keep}\nfront: 1=2\nkeep-ignore: ['!a']\n`);
-    const flags = ['--data-dir', join(top, 'node'), '--run', 'sleep 1', '--keep', keep, '--front', '1=2'];
+    const flags = ['--data-dir', join(top(), 'node'), '--run', 'sleep 1', '--keep', keep, '--front', '1=2'];
     for (const args of [
       ['start', ...flags, '--keep-ignore', '!a'],
       ['cluster', '--nodes', '1', '--base-port', '7001', ...flags, '--keep-ignore', '!a'],

@@ -1,13 +1,13 @@
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { onStopSignals, ignoreOtherSignals } from '../../src/cli/terminal/signals.js';
 import { isOnPath, paxosd, Program, PROJECT } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 const run = promisify(execFile);
 
@@ -24,16 +24,10 @@ function program(file: string, first: string): string {
 }
 
 describe('cli: signals', () => {
-  let directory: string;
-
-  before(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-signals-'));
-  });
-
-  after(() => rm(directory, { recursive: true }));
+  const directory = useTempDirectory('suite');
 
   function end(first: string): Promise<{ stdout: string; signal?: string }> {
-    const text = program(join(directory, 'file'), first);
+    const text = program(join(directory(), 'file'), first);
     return run(process.execPath, ['--input-type=module', '--eval', text], { cwd: PROJECT }).catch(
       (error: unknown) => error as { stdout: string; signal: string },
     );

@@ -1,7 +1,6 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { paxosd, Program, runToEnd, type End } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 /** The processes of each suite, which are killed when the test process exits. */
 const started: (() => readonly Program[])[] = [];
@@ -27,20 +26,16 @@ export function useSandbox(): {
   readonly path: (...parts: string[]) => string;
   readonly launch: (args: readonly string[], env?: NodeJS.ProcessEnv) => Program;
 } {
-  let directory = '';
+  const directory = useTempDirectory();
   let programs: Program[] = [];
   started.push(() => programs);
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-cli-'));
-  });
   afterEach(async () => {
     await Promise.all(programs.map((program) => program.end('SIGTERM')));
     programs = [];
-    await rm(directory, { recursive: true, force: true });
   });
   return {
-    directory: () => directory,
-    path: (...parts) => join(directory, ...parts),
+    directory,
+    path: (...parts) => join(directory(), ...parts),
     launch: (args, env = {}) => {
       const program = new Program(args.join(' '), paxosd(...args), { env });
       programs.push(program);

@@ -1,8 +1,6 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { FakeNode } from './fake-node.js';
 import { buildJavaExample } from './java.js';
 import { describeLanguage, JAVA, LANGUAGES, type Language } from './languages.js';
@@ -104,21 +102,19 @@ const SDKS: readonly Sdk[] = [
 describe('compatibility of the application SDK types', () => {
   for (const { language, older, lock, build } of SDKS) {
     describeLanguage(language, () => {
-      let directory: string;
+      const directory = useTempDirectory();
       let node: FakeNode;
 
       beforeEach(async () => {
-        directory = mkdtempSync(join(tmpdir(), 'paxosd-app-'));
         node = await FakeNode.start();
       });
       afterEach(async () => {
         await node.stop();
-        rmSync(directory, { recursive: true });
       });
 
       /** Builds and runs the application, and checks its ClientApp message and its response to each entry. */
       const play = async (source: string, hello: object, exchanges: [entry: object, response: object][]) => {
-        const command = build(source, directory);
+        const command = build(source, directory());
         const flags = ['-paxos_addr=127.0.0.1', `-paxos_port=${node.port}`];
         const program = new RunningProgram({ ...language, command: () => command }, 'driver', flags);
         const connection = await node.accept();

@@ -1,7 +1,5 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { PROJECT } from '../support/project.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { buildJavaExample } from './java.js';
 import { describeLanguage, LANGUAGES } from './languages.js';
 import { BUILD_TIMEOUT_MS } from './native.js';
@@ -38,16 +36,14 @@ export function describeInlineApps(
 ): void {
   describe(title, function () {
     this.timeout(BUILD_TIMEOUT_MS);
-    let directory = '';
+    const directory = useTempDirectory('suite');
     let program: RunningProgram | undefined;
-    before(() => (directory = mkdtempSync(join(tmpdir(), 'paxosd-inline-'))));
     afterEach(() => program?.kill());
-    after(() => rmSync(directory, { recursive: true }));
 
     for (const [name, source] of Object.entries(sources) as [Name, string][]) {
       const language = LANGUAGES.find((one) => one.name.toLowerCase() === name)!;
       const start = (port: number): RunningProgram => {
-        const command = COMMANDS[name](source, directory);
+        const command = COMMANDS[name](source, directory());
         const env = { PAXOS_ADDR: '127.0.0.1', PAXOS_PORT: String(port) };
         return (program = new RunningProgram({ ...language, command: () => command }, 'kvapp', [], env));
       };

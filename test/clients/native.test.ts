@@ -1,9 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { FakeNode } from './fake-node.js';
 import { describeLanguage, LANGUAGES, type Language } from './languages.js';
 import { BUILD_TIMEOUT_MS, buildExample, GO, runTool, RUST } from './native.js';
@@ -50,20 +48,18 @@ for (const { build, block, checks } of [
     describe(`the examples of clients/${build.directory}/README.md`, function () {
       this.timeout(BUILD_TIMEOUT_MS);
       const examples = codeBlocks(readText(`clients/${build.directory}/README.md`), block);
-      let directory: string;
+      const directory = useTempDirectory();
       let node: FakeNode;
 
       beforeEach(async () => {
-        directory = mkdtempSync(join(tmpdir(), 'paxosd-example-'));
         node = await FakeNode.start();
       });
       afterEach(async () => {
         await node.stop();
-        rmSync(directory, { recursive: true });
       });
 
       const run = (source: string, ...args: readonly string[]): RunningProgram => {
-        const program = buildExample(build, source, directory);
+        const program = buildExample(build, source, directory());
         const example: Language = { ...language, command: () => [program] };
         return new RunningProgram(example, 'driver', args);
       };

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   pathExists,
@@ -11,21 +10,20 @@ import {
   writeFullySync,
 } from '../../src/common/file-io.js';
 import { useSystemFaults } from '../support/system-faults.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('file reads and writes', () => {
   const faults = useSystemFaults();
   const bytes = randomBytes(1_000);
+  const directory = useTempDirectory();
   let path: string;
   let fd: number;
 
   beforeEach(() => {
-    path = join(mkdtempSync(join(tmpdir(), 'paxosd-file-io-')), 'file');
+    path = join(directory(), 'file');
     fd = openSync(path, 'w+');
   });
-  afterEach(() => {
-    closeSync(fd);
-    rmSync(join(path, '..'), { recursive: true });
-  });
+  afterEach(() => closeSync(fd));
 
   for (const offset of [0, null]) {
     for (const read of [readFully, readFullySync]) {

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { itWith } from '../support/it-with.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { codeBlocks, readText } from './markdown.js';
 
 /** A mock SDK that lets the test call the program's functions. */
@@ -43,19 +43,17 @@ def run_app(handle, save, load, first):
 `;
 
 describe('docs, the database of docs/applications.md', () => {
-  let directory = '';
-  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'paxosd-'))));
-  afterEach(() => rmSync(directory, { recursive: true }));
+  const directory = useTempDirectory();
 
   itWith('python3')('stays intact when loading a snapshot is interrupted', () => {
     const program = codeBlocks(readText('docs/applications.md'), 'python').find((text) =>
       text.includes('bank.db'),
     );
-    writeFileSync(join(directory, 'bank.py'), program ?? '');
-    writeFileSync(join(directory, 'paxosd_client.py'), MOCK_SDK);
+    writeFileSync(join(directory(), 'bank.py'), program ?? '');
+    writeFileSync(join(directory(), 'paxosd_client.py'), MOCK_SDK);
     const run = (mode: string): string => {
       const { stdout, stderr, signal } = spawnSync('python3', ['-B', 'bank.py', mode], {
-        cwd: directory,
+        cwd: directory(),
         encoding: 'utf8',
       });
       return signal ?? stdout.trim() + stderr;

@@ -1,5 +1,4 @@
-import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { BUILD_TIMEOUT_MS, GO, RUST } from '../clients/native.js';
@@ -9,6 +8,7 @@ import { registryEnvironment } from '../support/environment.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
 import { packedFile } from '../support/packed.js';
 import { isOnPath, runToEnd } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { readText, section } from './markdown.js';
 import { PageReader, type Substitutions } from './page-reader.js';
 
@@ -57,33 +57,27 @@ const NPM_ENV = { npm_config_prefer_offline: 'true', npm_config_loglevel: 'error
 
 describe('the tutorials', function () {
   this.timeout(PAGE_TIMEOUT_MS);
-  let directory: string;
+  const directory = useTempDirectory();
   let reader: PageReader | undefined;
   /** Contains the repository to install from, and the npm wrappers. */
-  let shared: string;
+  const shared = useTempDirectory('suite');
 
   before(async () => {
-    shared = await mkdtemp(join(tmpdir(), 'paxosd-around-'));
-    await makeRepository(shared);
-  });
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-tutorial-'));
+    await makeRepository(shared());
   });
   afterEach(async () => {
     await reader?.stop();
-    await rm(directory, { recursive: true });
   });
-  after(() => rm(shared, { recursive: true }));
 
   /** Executes a page, substituting only the repository address and the ports. */
   async function read(page: string, env: NodeJS.ProcessEnv = {}, more: Substitutions = []): Promise<void> {
     const [base = 0, second, third, http, , , front = 0, , , program] = await freePorts(10);
     reader = new PageReader(page, {
-      directory,
+      directory: directory(),
       env: { ...NPM_ENV, ...registryEnvironment(), ...env },
       timeout_ms: BUILD_TIMEOUT_MS,
       substitutions: [
-        ['git+https://HOST/paxosd.git', `git+file://${shared}/package`],
+        ['git+https://HOST/paxosd.git', `git+file://${shared()}/package`],
         ['--base-port 7001', `--base-port ${base} --http-base-port ${http}`],
         ['7001,7002,7003', [base, second, third].join(',')],
         ...more,
@@ -104,8 +98,8 @@ describe('the tutorials', function () {
       async () => {
         // Reuse the Rust build output of other tests.
         const target = env['CARGO_TARGET_DIR'];
-        if (target !== undefined) await symlink(target, join(directory, 'target'));
-        const PATH = `${await npmOf(npm, shared)}:${process.env['PATH'] ?? ''}`;
+        if (target !== undefined) await symlink(target, join(directory(), 'target'));
+        const PATH = `${await npmOf(npm, shared())}:${process.env['PATH'] ?? ''}`;
         const { text, exported } = routeOf(name);
         await read(text, { ...env, ...exported, PATH });
       },

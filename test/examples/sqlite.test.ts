@@ -1,12 +1,11 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
 import { EVERY, itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { PROJECT } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { useRuns, type AppRun } from './app-run.js';
 import { Example } from './readme.js';
 
@@ -17,16 +16,10 @@ const IS_NEW_PYTHON = spawnSync('python3', ['-c', 'from sqlite3 import SQLITE_TO
 
 (IS_NEW_PYTHON ? describe : describe.skip)('examples: the store on SQLite (with Python 3.11)', function () {
   this.timeout(TEST_TIMEOUT_MS);
-  let directory: string;
+  const directory = useTempDirectory();
   const startApp = useRuns();
   const start = (file = 'store.db'): Promise<AppRun> =>
-    startApp('python3', 'examples/sqlite/store.py', join(directory, file));
-
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-examples-'));
-  });
-
-  afterEach(() => rm(directory, { recursive: true }));
+    startApp('python3', 'examples/sqlite/store.py', join(directory(), file));
 
   it('rejects nondeterministic, forbidden and invalid statements without changing the database', async () => {
     const store = await start();
@@ -132,9 +125,9 @@ const IS_NEW_PYTHON = spawnSync('python3', ['-c', 'from sqlite3 import SQLITE_TO
     await one.handle('create table t (n integer)');
     await one.handle('insert into t values (1), (2), (3)');
     await one.handle('delete from t where n < 3');
-    expect(await one.save(join(directory, 'saved'))).to.equal('');
+    expect(await one.save(join(directory(), 'saved'))).to.equal('');
     const other = await start('other.db');
-    expect(await other.load(join(directory, 'saved'))).to.equal('');
+    expect(await other.load(join(directory(), 'saved'))).to.equal('');
     other.next = one.next;
     expect(await other.read('select rowid as id, n from t')).to.equal('[{"id": 3, "n": 3}]');
     expect(await other.read('delete from t')).to.equal('error: attempt to write a readonly database');

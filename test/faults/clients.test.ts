@@ -1,7 +1,6 @@
 import { expect } from 'chai';
-import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { chmod, rm, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodeKvRequest, type Answer } from '../../clients/typescript/index.js';
@@ -11,6 +10,7 @@ import type { Cluster, TestNode } from '../support/cluster.js';
 import { withToken, withTokenInFirst } from '../support/keyed.js';
 import { eventually, gone, isOnPath, PROJECT, type Program } from '../support/process.js';
 import { errorCode } from '../support/process-wire.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { STABLE_LEADER_FLAGS } from './network/support.js';
 import { History } from './support/history.js';
 import { checkedTitle } from './support/porcupine.js';
@@ -122,11 +122,7 @@ describe(
     const cluster = useClusters();
     const itWithBash = BASH ? it : it.skip;
     const itSlowWithBash = EVERY ? itWithBash : (): void => undefined;
-    let directory: string;
-    beforeEach(async () => {
-      directory = await mkdtemp(join(tmpdir(), 'paxosd-clients-'));
-    });
-    afterEach(() => rm(directory, { recursive: true, force: true }));
+    const directory = useTempDirectory();
 
     itSlowWithBash(
       'row 27: memory stays bounded when a client and a log subscriber read one byte per second',
@@ -161,7 +157,7 @@ describe(
     itSlowWithBash(
       'row 27: memory stays bounded and entries are still chosen when the application reads one byte per second',
       async () => {
-        const { command, quick } = await slowApp(directory);
+        const { command, quick } = await slowApp(directory());
         await writeFile(quick, '');
         // A node stops an application that has not responded within the request timeout.
         const flags = [...STABLE_LEADER_FLAGS, '--request-timeout-ms', String(FAULTS_TIMEOUT_MS)];

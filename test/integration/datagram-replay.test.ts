@@ -1,15 +1,14 @@
 import { expect } from 'chai';
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createAgent, initialise, type Address, type Agent } from '../../src/index.js';
 import { makeKeyFile } from '../../src/keys/key-file.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { SeededRandom } from '../support/random.js';
 import { eventually } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 const MEMBERS = 3;
 
@@ -102,14 +101,14 @@ class ReplayingRelay {
 
 describe('integration: members with a key whose datagrams are replayed', function () {
   this.timeout(60_000);
-  let directory: string;
+  const directory = useTempDirectory();
   let relay: ReplayingRelay;
   const agents: Agent[] = [];
 
   const start = async (i: number): Promise<void> => {
     agents[i] = createAgent({
-      data_dir: join(directory, String(i)),
-      key: join(directory, 'cluster.key'),
+      data_dir: join(directory(), String(i)),
+      key: join(directory(), 'cluster.key'),
       heartbeat_ms: 50,
       leader_timeout_ms: 400,
     });
@@ -126,18 +125,16 @@ describe('integration: members with a key whose datagrams are replayed', functio
   };
 
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-repeated-'));
-    await makeKeyFile(join(directory, 'cluster.key'));
+    await makeKeyFile(join(directory(), 'cluster.key'));
     relay = new ReplayingRelay();
     await relay.listen();
     for (const [i, self] of relay.places.entries()) {
-      await initialise(join(directory, String(i)), { self, listen: relay.homes[i]!, agents: relay.places });
+      await initialise(join(directory(), String(i)), { self, listen: relay.homes[i]!, agents: relay.places });
     }
   });
   afterEach(async () => {
     await Promise.all(agents.splice(0).map((agent) => agent.stop()));
     relay.close();
-    await rm(directory, { recursive: true, force: true });
   });
 
   it('replace a partitioned leader, drop datagrams sent to an earlier incarnation, and seal every datagram uniquely', async () => {

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
 import { backUp, succeed } from '../support/restoring.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 /** Responds with WORD and the number of requests. The second argument lists its features and defects. */
 const APP = `import { readFileSync, writeFileSync } from 'node:fs';
@@ -27,16 +27,14 @@ await runApp(handle, { ...(traits.includes('state') && { state }), ...(traits.in
 describe('integration: rollouts that go wrong', function () {
   this.timeout(2 * TEST_TIMEOUT_MS);
   const cluster = useClusters();
-  let directory = '';
+  const directory = useTempDirectory('suite');
   before(() => {
-    directory = mkdtempSync(join(tmpdir(), 'paxosd-rollout-'));
-    mkdirSync(join(directory, 'app'));
-    writeFileSync(join(directory, 'app/app.mjs'), APP);
+    mkdirSync(join(directory(), 'app'));
+    writeFileSync(join(directory(), 'app/app.mjs'), APP);
   });
-  after(() => rmSync(directory, { recursive: true }));
 
   const app = (word: string, traits = 'none'): string =>
-    `'${process.execPath}' '${directory}/app/app.mjs' ${word} ${traits}`;
+    `'${process.execPath}' '${directory()}/app/app.mjs' ${word} ${traits}`;
 
   async function request(all: Cluster, value = 'next'): Promise<string> {
     const client = all.client();

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { itSlow } from '../support/depth.js';
 import { paxosd, PROJECT, runToEnd } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 /** These files use every kind of connection. `npm run test:keyed` runs all tests except `LEFT_OUT`. */
 const SOME = ['handover', 'snapshot-objects'];
@@ -51,21 +51,17 @@ function exclusionFlags(): string[] {
 
 describe('integration: with a key', function () {
   this.timeout(TIMEOUT_MS);
-  let directory: string;
+  const directory = useTempDirectory();
   let running: ChildProcess | undefined;
 
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-keyed-'));
-  });
-  afterEach(async () => {
+  afterEach(() => {
     running?.kill();
-    await rm(directory, { recursive: true, force: true });
   });
 
   (IS_ALL ? it : itSlow)(`these test files also pass, and log no secret: ${FILES.join(', ')}`, async () => {
     const reporter = IS_ALL ? 'spec' : 'dot';
     const [PAXOSD_KEY_FILE, PAXOSD_CLIENT] = ['cluster.key', 'tests.client'].map((name) =>
-      join(directory, name),
+      join(directory(), name),
     ) as [string, string];
     expect((await runToEnd(paxosd('key', 'new', PAXOSD_KEY_FILE))).code).to.equal(0);
     const words = ['key', 'client', 'tests', '--role', 'operate', '--key', PAXOSD_KEY_FILE];

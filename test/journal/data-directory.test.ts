@@ -1,18 +1,7 @@
 import { execFile, spawn } from 'node:child_process';
-import {
-  mkdir,
-  mkdtemp,
-  readdir,
-  readFile,
-  rename,
-  rm,
-  symlink,
-  truncate,
-  writeFile,
-} from 'node:fs/promises';
+import { mkdir, readdir, readFile, rename, rm, symlink, truncate, writeFile } from 'node:fs/promises';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { tmpdir } from 'node:os';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import type { Address } from '../../src/core/types/address.js';
@@ -30,20 +19,17 @@ import { openJournal, type Journal } from '../../src/journal/journal.js';
 import { lockDirectory } from '../../src/journal/lock.js';
 import { identityPath, journalPath, lockPath, segmentPath } from '../../src/journal/segment.js';
 import { disk, withRetry } from '../../src/journal/storage.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { systemError } from './memory-storage.js';
 import { accepted, AGENTS, IDENTITY, refusal, SELF } from './support.js';
 import { urlOf } from '../support/project.js';
 
 const SMALL = 4096;
 
-let base = '';
-beforeEach(async () => {
-  base = await mkdtemp(join(tmpdir(), 'paxosd-journal-'));
-});
-afterEach(() => rm(base, { recursive: true, force: true }));
+const base = useTempDirectory();
 
 const member = async (): Promise<string> => {
-  const directory = join(base, 'data');
+  const directory = join(base(), 'data');
   await initialise(directory, { self: SELF, agents: AGENTS, segment_bytes: SMALL });
   return directory;
 };
@@ -58,7 +44,7 @@ function open(directory: string, agents = AGENTS, recovered: JournalRecord[] = [
 
 describe('a member\'s data directory (spec.md, "Durability")', () => {
   it('is created with its parent directories, and can be opened, written and reopened', async () => {
-    const directory = join(base, 'a', 'b', 'data');
+    const directory = join(base(), 'a', 'b', 'data');
     const agents = [...AGENTS].reverse();
     await initialise(directory, { self: SELF, agents });
     const identity = await readIdentity(directory);
@@ -76,7 +62,7 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
   });
 
   it('keeps the old content of a small file when writing its replacement fails partway', async () => {
-    const file = join(base, 'small');
+    const file = join(base(), 'small');
     await writeFile(file, 'old');
     const program = `
       import { disk } from '${urlOf('dist/src/journal/storage.js').href}';
@@ -92,11 +78,11 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
     const { stdout } = await promisify(execFile)('sh', words);
     expect(stdout).to.include(`${file} can't be written: EFBIG`).and.to.include('Free disk space');
     expect(await readFile(file, 'utf8')).to.equal('old');
-    expect(await readdir(base)).to.deep.equal(['small']);
+    expect(await readdir(base())).to.deep.equal(['small']);
   });
 
   it('reopens with the longest member names and the longest cluster history', async () => {
-    const directory = join(base, 'data');
+    const directory = join(base(), 'data');
     const names = Array.from({ length: 31 }, (_, i) => `${String(i).padStart(2, '0')}${'n'.repeat(251)}`);
     const agents = names.map((address) => ({ address, port: '65535' }));
     const [self] = agents as [Address];
@@ -117,8 +103,8 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
 
   it('gets a unique journal id', async () => {
     const first = await readIdentity(await member());
-    await initialise(join(base, 'other'), { self: SELF, agents: AGENTS, segment_bytes: SMALL });
-    expect((await readIdentity(join(base, 'other'))).journal).not.to.equal(first.journal);
+    await initialise(join(base(), 'other'), { self: SELF, agents: AGENTS, segment_bytes: SMALL });
+    expect((await readIdentity(join(base(), 'other'))).journal).not.to.equal(first.journal);
   });
 
   it('is not created in a non-empty directory or in place of a file', async () => {
@@ -128,7 +114,7 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
     expect(again.code).to.equal('not-empty');
     expect(again.message).to.include('identity.json, journal').and.to.include('paxosd start');
     expect(await readFile(identityPath(directory), 'utf8')).to.equal(before);
-    const full = join(base, 'full');
+    const full = join(base(), 'full');
     await mkdir(full);
     for (let n = 0; n < 8; n++) await writeFile(join(full, `file${n}`), '');
     const other = await refusal(initialise(full, { self: SELF, agents: AGENTS }));
@@ -140,7 +126,7 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
   });
 
   it('is created in a directory that holds only lost+found and a lock file', async () => {
-    const directory = join(base, 'disk');
+    const directory = join(base(), 'disk');
     await mkdir(join(directory, 'lost+found'), { recursive: true });
     await (await lockDirectory(directory)).release();
     await initialise(directory, { self: SELF, agents: AGENTS, segment_bytes: SMALL });
@@ -148,7 +134,7 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
   });
 
   it('is created by exactly one of several concurrent calls', async () => {
-    const directory = join(base, 'data');
+    const directory = join(base(), 'data');
     const tries = Array.from({ length: 5 }, () =>
       initialise(directory, { self: SELF, agents: AGENTS, segment_bytes: SMALL }),
     );
@@ -172,7 +158,9 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
 
   it('is not created for an invalid member list', async () => {
     const rejects = async (self: Address, agents: readonly Address[], text: string): Promise<void> => {
-      const error = await initialise(join(base, 'x'), { self, agents }).catch((why: unknown) => why as Error);
+      const error = await initialise(join(base(), 'x'), { self, agents }).catch(
+        (why: unknown) => why as Error,
+      );
       expect(error?.message).to.include(text);
     };
     await rejects({ address: '9.9.9.9', port: '1' }, AGENTS, 'not among the agents');
@@ -182,7 +170,7 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
   });
 
   it('is not opened if the identity or the journal is missing', async () => {
-    for (const directory of [base, join(base, 'nowhere')]) {
+    for (const directory of [base(), join(base(), 'nowhere')]) {
       const error = await refusal(open(directory));
       expect(error).to.include({ code: 'missing', file: identityPath(directory) });
       expect(error.message).to.include('paxosd init').and.to.include('must not vote');
@@ -254,7 +242,7 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
 
   it('validates and stores the name of a rebuilt cluster', async () => {
     const cluster = '8c1f0a5e6d7b4c3f9e2d1a0b5c4d3e2f';
-    const directory = join(base, 'data');
+    const directory = join(base(), 'data');
     const wrong = initialise(directory, { self: SELF, agents: AGENTS, cluster: 'ours' });
     expect(await wrong.catch(String)).to.match(
       /^RangeError: "ours" is not a valid name for a rebuilt cluster/,
@@ -285,7 +273,7 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
       ['a directory', (path) => mkdir(path)],
     ];
     for (const [kind, make] of makers) {
-      const directory = join(base, kind.replaceAll(' ', '-'));
+      const directory = join(base(), kind.replaceAll(' ', '-'));
       await initialise(directory, { self: SELF, agents: AGENTS, segment_bytes: SMALL });
       const replace = async (path: string, use: () => Promise<unknown>): Promise<void> => {
         const text = await readFile(path).catch(() => undefined);
@@ -369,7 +357,7 @@ describe('the lock of a data directory (spec.md, "Durability")', () => {
   });
 
   it('suggests `paxosd init` if the directory does not exist', async () => {
-    const error = await refusal(lockDirectory(join(base, 'nowhere')));
+    const error = await refusal(lockDirectory(join(base(), 'nowhere')));
     expect(error.message).to.include("doesn't exist").and.to.include('paxosd init');
   });
 });

@@ -1,12 +1,10 @@
 import { expect } from 'chai';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { entry } from '../../src/core/types/ids.js';
 import type { JournalRecord } from '../../src/core/types/record.js';
 import { initialise } from '../../src/journal/identity.js';
 import { openJournal, type Journal } from '../../src/journal/journal.js';
 import { disk, type Storage } from '../../src/journal/storage.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { accepted, AGENTS, SELF } from './support.js';
 
 const ENTRIES = 100_000;
@@ -37,16 +35,14 @@ function watched(onRead: (bytes: number) => void): Storage {
 }
 
 describe('a large journal (spec.md, "Durability")', () => {
-  let directory = '';
+  const directory = useTempDirectory('suite');
   before(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-journal-'));
-    await initialise(directory, { self: SELF, agents: AGENTS, segment_bytes: SEGMENT_BYTES });
+    await initialise(directory(), { self: SELF, agents: AGENTS, segment_bytes: SEGMENT_BYTES });
   });
-  after(() => rm(directory, { recursive: true, force: true }));
 
   const open = (onRecord: (record: JournalRecord) => void, options = {}): Promise<Journal> =>
     openJournal({
-      directory,
+      directory: directory(),
       agents: AGENTS,
       segment_bytes: SEGMENT_BYTES,
       onRecord,

@@ -1,9 +1,8 @@
 import { expect } from 'chai';
-import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { mkdir, readFile } from 'node:fs/promises';
 import { createSegment, journalPath, segmentPath, type FillPace } from '../../src/journal/segment.js';
 import { disk, type Storage, type StorageFile } from '../../src/journal/storage.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { accepted, endOf, newDisk, Opened, segment } from './support.js';
 
 const PART_BYTES = 256 * 1024;
@@ -38,14 +37,11 @@ function watched(done: string[]): Storage {
 }
 
 describe('journal: preparing a segment', () => {
-  let directory: string;
+  const directory = useTempDirectory();
 
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-'));
-    await mkdir(journalPath(directory));
+    await mkdir(journalPath(directory()));
   });
-
-  afterEach(() => rm(directory, { recursive: true }));
 
   /** Records the pauses between parts. */
   function recordingPace(done: string[], due: () => number): FillPace {
@@ -59,10 +55,10 @@ describe('journal: preparing a segment', () => {
   it('flushes and pauses after each part', async () => {
     const done: string[] = [];
     const pace = recordingPace(done, () => 0);
-    await createSegment(watched(done), directory, 1, 2 * PART_BYTES + 10, [Buffer.from('head')], pace);
+    await createSegment(watched(done), directory(), 1, 2 * PART_BYTES + 10, [Buffer.from('head')], pace);
     const part = [`write ${PART_BYTES}`, 'flush', 'rest'];
     expect(done).to.deep.equal(['write 4', ...part, ...part, 'write 6', 'flush all']);
-    const bytes = await readFile(segmentPath(directory, 1));
+    const bytes = await readFile(segmentPath(directory(), 1));
     expect(bytes.equals(Buffer.concat([Buffer.from('head'), Buffer.alloc(2 * PART_BYTES + 6)]))).to.equal(
       true,
     );
@@ -72,14 +68,14 @@ describe('journal: preparing a segment', () => {
     const done: string[] = [];
     const due = [0, 0, 4 * PART_BYTES, 5 * PART_BYTES];
     const pace = recordingPace(done, () => due.shift() ?? 7 * PART_BYTES);
-    await createSegment(watched(done), directory, 1, 7 * PART_BYTES, [], pace);
+    await createSegment(watched(done), directory(), 1, 7 * PART_BYTES, [], pace);
     const parts = [`write ${PART_BYTES}`, 'flush', 'rest', `write ${3 * PART_BYTES}`, 'flush'];
     expect(done).to.deep.equal([...parts, `write ${3 * PART_BYTES}`, 'flush all']);
   });
 
   it('writes the segment in one operation if no pace is given', async () => {
     const done: string[] = [];
-    await createSegment(watched(done), directory, 1, 2 * PART_BYTES);
+    await createSegment(watched(done), directory(), 1, 2 * PART_BYTES);
     expect(done).to.deep.equal([`write ${2 * PART_BYTES}`, 'flush all']);
   });
 

@@ -1,13 +1,11 @@
-import { mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdtempSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 /** Returns a function that creates empty directories, which are removed after each test. */
 export function useDirectories(): () => string {
-  let top: string;
-  beforeEach(() => (top = mkdtempSync(join(tmpdir(), 'paxosd-disk-'))));
-  afterEach(() => rmSync(top, { recursive: true }));
-  return () => mkdtempSync(join(top, 'data-'));
+  const top = useTempDirectory();
+  return () => mkdtempSync(join(top(), 'data-'));
 }
 
 /** The files in `directory` that this process has open. */

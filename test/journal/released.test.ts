@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { copyFile, mkdir, mkdtemp, readFile, rm, truncate } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { copyFile, mkdir, readFile, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KvStore } from '../../clients/typescript/kv.js';
 import { newAgent, recover } from '../../src/core/agent.js';
@@ -12,27 +11,25 @@ import { printJournal } from '../../src/journal/print.js';
 import { journalPath, segmentPath, SEGMENT_BYTES } from '../../src/journal/segment.js';
 import { config } from '../support/make.js';
 import { urlOf } from '../support/project.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 const RELEASED = urlOf('test/journal/released/');
 
 describe('a data directory of release 0.1.0 (test/journal/released/README.md)', () => {
-  let directory: string;
+  const directory = useTempDirectory();
 
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-released-'));
-    await mkdir(journalPath(directory));
-    await copyFile(new URL('identity.json', RELEASED), join(directory, 'identity.json'));
-    await copyFile(new URL('0000000001.log', RELEASED), segmentPath(directory, 1));
-    await truncate(segmentPath(directory, 1), SEGMENT_BYTES);
+    await mkdir(journalPath(directory()));
+    await copyFile(new URL('identity.json', RELEASED), join(directory(), 'identity.json'));
+    await copyFile(new URL('0000000001.log', RELEASED), segmentPath(directory(), 1));
+    await truncate(segmentPath(directory(), 1), SEGMENT_BYTES);
   });
 
-  afterEach(() => rm(directory, { recursive: true }));
-
   async function open(): Promise<{ journal: Journal; state: ReturnType<typeof newAgent> }> {
-    const { agents, self } = membersOf(await readIdentity(directory));
+    const { agents, self } = membersOf(await readIdentity(directory()));
     const state = newAgent({ ...config(self, agents.length), agents });
     const journal = await openJournal({
-      directory,
+      directory: directory(),
       agents,
       onRecord: (record) => recover(state, record),
       onDurable: () => undefined,
@@ -43,7 +40,7 @@ describe('a data directory of release 0.1.0 (test/journal/released/README.md)', 
   }
 
   it('opens completely and is not modified', async () => {
-    const before = await readFile(segmentPath(directory, 1));
+    const before = await readFile(segmentPath(directory(), 1));
     const { journal, state } = await open();
     expect(state.learner.committed).to.equal(2);
     expect(state.acceptor.length).to.equal(3);
@@ -57,12 +54,12 @@ describe('a data directory of release 0.1.0 (test/journal/released/README.md)', 
       { ok: true, value: 'blé 𝄞' },
     ]);
     await journal.close();
-    expect((await readFile(segmentPath(directory, 1))).equals(before)).to.equal(true);
-    expect(await readIdentity(directory)).not.to.have.property('format');
+    expect((await readFile(segmentPath(directory(), 1))).equals(before)).to.equal(true);
+    expect(await readIdentity(directory())).not.to.have.property('format');
   });
 
   it('is printed as valid', async () => {
-    const printing = printJournal(directory);
+    const printing = printJournal(directory());
     let next = await printing.next();
     while (next.done !== true) next = await printing.next();
     expect(next.value).to.include({ ok: true, groups: 5, entries: 3, committed: 2 });
@@ -72,6 +69,6 @@ describe('a data directory of release 0.1.0 (test/journal/released/README.md)', 
     const { journal } = await open();
     await journal.compact(entry(2));
     await journal.close();
-    expect(await readIdentity(directory)).to.include({ format: 2 });
+    expect(await readIdentity(directory())).to.include({ format: 2 });
   });
 });

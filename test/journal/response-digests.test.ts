@@ -1,23 +1,21 @@
 import { expect } from 'chai';
-import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { entry } from '../../src/core/types/ids.js';
 import { ResponseDigests } from '../../src/journal/response-digests.js';
 import { disk } from '../../src/journal/storage.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { MemoryStorage } from './memory-storage.js';
 
 describe('journal, response digests', () => {
-  let directory = '';
+  const directory = useTempDirectory();
   const notes: string[] = [];
   const open = (): Promise<ResponseDigests> =>
-    ResponseDigests.open(disk, directory, (_level, code) => void notes.push(code));
+    ResponseDigests.open(disk, directory(), (_level, code) => void notes.push(code));
 
-  beforeEach(async () => {
+  beforeEach(() => {
     notes.length = 0;
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-'));
   });
-  afterEach(() => rm(directory, { recursive: true }));
 
   it('keeps digests across a restart, except those that were cut', async () => {
     const first = await open();
@@ -37,7 +35,7 @@ describe('journal, response digests', () => {
     const record = await open();
     for (const at of [5, 1_000_000, 3_000_000, 6]) record.set(entry(at), at);
     await record.close();
-    expect((await stat(join(directory, 'answers'))).size).to.be.at.most(4 * 1024 * 1024);
+    expect((await stat(join(directory(), 'answers'))).size).to.be.at.most(4 * 1024 * 1024);
     const again = await open();
     expect(again.get(entry(3_000_000))).to.equal(3_000_000);
     expect(again.end).to.equal(3_000_001);
@@ -56,7 +54,7 @@ describe('journal, response digests', () => {
 
   it('leaves no file open if it is closed while opening', async () => {
     const storage = new MemoryStorage();
-    const record = await ResponseDigests.open(storage, directory, () => undefined);
+    const record = await ResponseDigests.open(storage, directory(), () => undefined);
     const prepared = record.prepare();
     await record.close();
     await prepared;
@@ -67,7 +65,7 @@ describe('journal, response digests', () => {
     const record = await open();
     for (let at = 0; at < 3_000; at++) record.set(entry(at), 5);
     await record.close();
-    const path = join(directory, 'answers');
+    const path = join(directory(), 'answers');
     const bytes = await readFile(path);
     bytes.writeUInt8(1, 5_000);
     await writeFile(path, bytes.subarray(0, -1));
@@ -77,7 +75,7 @@ describe('journal, response digests', () => {
 
   it('logs once and does not throw if the file cannot be written', async () => {
     const record = await open();
-    await mkdir(join(directory, 'answers'));
+    await mkdir(join(directory(), 'answers'));
     for (const at of [1, 2]) {
       record.set(entry(at), 5);
       await record.write();

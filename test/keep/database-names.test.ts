@@ -1,21 +1,17 @@
 import { expect } from 'chai';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { useSystemFaults } from '../support/system-faults.js';
 import { DatabaseNames, hasReplicated } from '../../src/keep/databases/node/database-names.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('keep, database names', () => {
   const useFaults = useSystemFaults();
-  let directory = '';
-  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'paxosd-names-'))));
-  afterEach(() => rmSync(directory, { recursive: true }));
-  const names = (...paths: string[]): DatabaseNames => new DatabaseNames(directory, paths);
+  const directory = useTempDirectory();
+  const names = (...paths: string[]): DatabaseNames => new DatabaseNames(directory(), paths);
 
   it('must keep their order and spelling once they are confirmed', () => {
-    expect([names('b.db', 'a.db').fault, hasReplicated(directory)]).to.deep.equal([undefined, false]);
+    expect([names('b.db', 'a.db').fault, hasReplicated(directory())]).to.deep.equal([undefined, false]);
     names('a.db', 'b.db').confirm();
-    expect([names('a.db', 'b.db').fault, hasReplicated(directory)]).to.deep.equal([undefined, true]);
+    expect([names('a.db', 'b.db').fault, hasReplicated(directory())]).to.deep.equal([undefined, true]);
     for (const wrong of [names('b.db', 'a.db'), names('new/b.db', 'new/a.db'), names('a.db', 'c.db')]) {
       expect(wrong.fault).to.match(/has replicated a\.db, b\.db, in that order\..*--keep-renamed/);
     }
@@ -25,7 +21,7 @@ describe('keep, database names', () => {
     names('a.db', 'b.db').confirm();
     useFaults().arm({ kind: 'EIO', is_lasting: true, skipped: 0 });
     expect(() => names('b.db', 'a.db').fault).to.throw('order.json');
-    expect(() => hasReplicated(directory)).to.throw('EIO');
+    expect(() => hasReplicated(directory())).to.throw('EIO');
   });
 
   it('may move to another directory', () => {

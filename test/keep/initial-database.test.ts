@@ -1,5 +1,4 @@
-import { copyFileSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { useSystemFaults } from '../support/system-faults.js';
@@ -10,20 +9,19 @@ import {
 } from '../../src/keep/databases/node/initial-database.js';
 import { eventually } from '../support/process.js';
 import { needsPython } from '../support/python.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { useSqlite } from './support.js';
 
 describe('keep, an initial database', () => {
-  let directory = '';
-  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'paxosd-first-'))));
-  afterEach(() => rmSync(directory, { recursive: true }));
+  const directory = useTempDirectory();
 
   const { signal } = new AbortController();
   const digest = (name: string, abort_signal = signal): Promise<string> =>
-    digestOf(join(directory, name), abort_signal);
+    digestOf(join(directory(), name), abort_signal);
 
   it('has a digest of its contents, which is empty for a missing or empty file', async () => {
     for (const [name, text] of Object.entries({ one: 'a', same: 'a', other: 'b', empty: '' })) {
-      writeFileSync(join(directory, name), text);
+      writeFileSync(join(directory(), name), text);
     }
     const [one, same, other] = [await digest('one'), await digest('same'), await digest('other')];
     expect(one).to.match(/^[0-9a-f]{16}$/);
@@ -32,7 +30,7 @@ describe('keep, an initial database', () => {
   });
 
   it('is rejected above 8 GiB, and its digest can be aborted', async () => {
-    const path = join(directory, 'large');
+    const path = join(directory(), 'large');
     writeFileSync(path, '');
     // The file is sparse.
     truncateSync(path, MAX_FIRST_BYTES);

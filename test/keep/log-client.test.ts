@@ -1,5 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
@@ -10,23 +9,23 @@ import type { ReplicationPeers } from '../../src/cluster/members/replication-pee
 import { itSlow } from '../support/depth.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 const peersOf = ({ keepers: replication }: Agent): ReplicationPeers =>
   replication ?? expect.fail('the agent has not started');
 
 /** Without an application, the response to a value is the value itself. */
 describe('keep, the log client of a node', () => {
-  let directory = '';
+  const directory = useTempDirectory();
   let agents: Agent[] = [];
   let own: Agent;
   let log_client: LogClient;
   let sessions: number[] = [];
 
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-line-'));
     const all = (await freePorts(3)).map((port) => ({ address: '127.0.0.1', port: String(port) }));
-    for (const self of all) await initialise(join(directory, self.port), { self, agents: all });
-    agents = all.map(({ port }) => createAgent({ data_dir: join(directory, port) }));
+    for (const self of all) await initialise(join(directory(), self.port), { self, agents: all });
+    agents = all.map(({ port }) => createAgent({ data_dir: join(directory(), port) }));
     await Promise.all(agents.map((agent) => agent.start()));
     own = await leader();
     sessions = [];
@@ -37,7 +36,6 @@ describe('keep, the log client of a node', () => {
   afterEach(async () => {
     log_client.close();
     await Promise.all(agents.map((agent) => agent.stop()));
-    await rm(directory, { recursive: true, force: true });
   });
 
   const leader = (): Promise<Agent> =>
@@ -98,18 +96,17 @@ describe('keep, the log client of a node', () => {
 });
 
 describe('keep, the log client of a node with a cluster key', () => {
-  let directory = '';
+  const directory = useTempDirectory();
   let agent: Agent;
   let log_client: LogClient;
   let session = 0;
-  const key = (): string => join(directory, 'cluster.key');
+  const key = (): string => join(directory(), 'cluster.key');
 
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-line-'));
     const self = { address: '127.0.0.1', port: String((await freePorts(1))[0]) };
-    await initialise(join(directory, 'node'), { self, agents: [self] });
+    await initialise(join(directory(), 'node'), { self, agents: [self] });
     await makeKeyFile(key());
-    agent = createAgent({ data_dir: join(directory, 'node'), key: key() });
+    agent = createAgent({ data_dir: join(directory(), 'node'), key: key() });
     await agent.start();
     log_client = await LogClient.open(peersOf(agent), (id) => (session = id));
     await eventually('a response', () => log_client.request('first'));
@@ -118,7 +115,6 @@ describe('keep, the log client of a node with a cluster key', () => {
   afterEach(async () => {
     log_client.close();
     await agent.stop();
-    await rm(directory, { recursive: true, force: true });
   });
 
   /** Forces a reconnection, which needs the credentials file, by using the session from another client. */

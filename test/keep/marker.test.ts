@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { closeSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync } from 'node:fs';
 import { join } from 'node:path';
 import { freshnessOf } from '../../src/keep/program/freshness.js';
 import {
@@ -10,11 +9,12 @@ import {
   writeMarker,
   type EpochState,
 } from '../../src/keep/program/marker.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('keep, the marker of a database', () => {
+  const directory = useTempDirectory();
   let path = '';
-  beforeEach(() => (path = join(mkdtempSync(join(tmpdir(), 'paxosd-marker-')), 'data.db')));
-  afterEach(() => rmSync(join(path, '..'), { recursive: true }));
+  beforeEach(() => (path = join(directory(), 'data.db')));
 
   async function freshness(state: EpochState, is_only_copy = false): Promise<string> {
     writeMarker(path, { journal: 'j', epoch: 1, entry: 1, state, is_only_copy, lock: markerPath(path) });

@@ -1,17 +1,7 @@
 import { expect } from 'chai';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  chmodSync,
-  closeSync,
-  mkdtempSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, closeSync, openSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { taggedFor, newProcessTag } from '../../src/process/process-tags.js';
 import { ProcessTree } from '../../src/process/process-tree.js';
@@ -22,6 +12,7 @@ import { Program } from '../../src/keep/program/supervisor.js';
 import { AppPipes } from '../../src/process/app-pipes.js';
 import { eventually, findOnPath, gone, isAlive, isOnPath } from '../support/process.js';
 import { needsPython } from '../support/python.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 /** Listens, and records its pid and port. On SIGTERM it exits once the file `may-exit` exists. */
 const SERVER = `
@@ -52,19 +43,18 @@ const WRAPPERS: Readonly<Record<string, (server: string) => string>> = {
 
 describe('keep, the supervisor', () => {
   needsPython();
-  let directory = '';
+  const directory = useTempDirectory();
   let lock = 0;
   let program: Program;
   let ended: string[] = [];
   let codes: string[] = [];
-  const database = (): string => join(directory, 'data.db');
-  const server = (): string => `/usr/bin/env python3 ${directory}/server.py`;
+  const database = (): string => join(directory(), 'data.db');
+  const server = (): string => `/usr/bin/env python3 ${directory()}/server.py`;
 
   beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), 'paxosd-program-'));
-    chmodSync(directory, 0o777);
-    writeFileSync(join(directory, 'server.py'), SERVER, { mode: 0o644 });
-    lock = openSync(join(directory, 'held'), 'w');
+    chmodSync(directory(), 0o777);
+    writeFileSync(join(directory(), 'server.py'), SERVER, { mode: 0o644 });
+    lock = openSync(join(directory(), 'held'), 'w');
     program = new Program('true', database(), () => {});
     [ended, codes] = [[], []];
   });
@@ -72,7 +62,6 @@ describe('keep, the supervisor', () => {
     program.endEpoch();
     program.clear(true);
     closeSync(lock);
-    rmSync(directory, { recursive: true, force: true });
   });
 
   async function start(command: string, supervision?: Supervision): Promise<void> {
@@ -81,21 +70,21 @@ describe('keep, the supervisor', () => {
     await program.start(lock, (reason) => own_ended.push(reason));
   }
 
-  const has = (name: string): boolean => readdirSync(directory).includes(name);
+  const has = (name: string): boolean => readdirSync(directory()).includes(name);
   const until = (description: string, isTrue: () => boolean): Promise<true> =>
     eventually(description, () => isTrue() || undefined);
   const end = (): Promise<string> => eventually('the run to end', () => ended[0]);
 
   function listening(): Promise<{ pid: number; port: number }> {
     return eventually('the server to listen', () => {
-      const text = has('listening') ? readFileSync(join(directory, 'listening'), 'utf8') : '';
+      const text = has('listening') ? readFileSync(join(directory(), 'listening'), 'utf8') : '';
       const [, pid, port] = /^(\d+) (\d+)\n/.exec(text) ?? [];
       return port === undefined ? undefined : { pid: Number(pid), port: Number(port) };
     });
   }
 
   (isOnPath('setsid') ? it : it.skip)('finds a daemon that is in an exec when its parent exits', async () => {
-    const script = join(directory, 'daemon');
+    const script = join(directory(), 'daemon');
     writeFileSync(script, '[ -n "$1" ] || { echo; exec >/dev/null; }\nexec /bin/sh "$0" again\n');
     for (let run = 0; run < 20; run++) {
       await start(`sh -c '(setsid sh ${script} 2>/dev/null &) | read line'`);
@@ -143,7 +132,7 @@ describe('keep, the supervisor', () => {
         program.stop();
         await until('SIGTERM', () => has('stopping'));
         expect(ended).to.deep.equal([]);
-        writeFileSync(join(directory, 'may-exit'), '');
+        writeFileSync(join(directory(), 'may-exit'), '');
         await end();
         expect([has('stopped'), isAlive(pid)]).to.deep.equal([true, false]);
       });
@@ -189,14 +178,14 @@ describe('keep, the supervisor', () => {
   });
 
   it('starts the program only after the pre-start command has succeeded', async () => {
-    const pre_start = `sh -c 'until test -e ${directory}/code; do sleep 0.01; done; exit $(cat ${directory}/code)'`;
+    const pre_start = `sh -c 'until test -e ${directory()}/code; do sleep 0.01; done; exit $(cat ${directory()}/code)'`;
     await start(server(), { stop_timeout_ms: 50, pre_start });
     expect(program.is_pre_start).to.equal(true);
     expect(program.pids()).to.include(program.pid);
-    execFileSync('sh', ['-c', 'echo 3 >next && mv next code'], { cwd: directory });
+    execFileSync('sh', ['-c', 'echo 3 >next && mv next code'], { cwd: directory() });
     expect(await end()).to.match(/^was not started: the pre-start command .* exited with code 3$/);
     expect(has('listening')).to.equal(false);
-    writeFileSync(join(directory, 'code'), '0');
+    writeFileSync(join(directory(), 'code'), '0');
     await start(server(), { stop_timeout_ms: 50, pre_start });
     expect((await listening()).pid).to.equal(program.pid);
   });
@@ -218,12 +207,12 @@ describe('keep, the supervisor', () => {
   it("hides the node's credentials from its children", async () => {
     process.env['PAXOSD_S3_SECRET_ACCESS_KEY'] = 'made-up';
     try {
-      await start(`sh -c 'env >${directory}/env'`);
+      await start(`sh -c 'env >${directory()}/env'`);
     } finally {
       delete process.env['PAXOSD_S3_SECRET_ACCESS_KEY'];
     }
     await end();
-    expect(readFileSync(join(directory, 'env'), 'utf8'))
+    expect(readFileSync(join(directory(), 'env'), 'utf8'))
       .to.include('PAXOSD_KEPT=')
       .and.not.include('PAXOSD_S3_');
   });
@@ -249,7 +238,7 @@ describe('keep, the supervisor', () => {
         expect(listener.isProgram()).to.equal(undefined);
         expect(program.clear(true)).to.equal(false);
         expect(program.pids()).to.deep.equal([pid]);
-        await new Program('true', join(directory, 'other.db'), () => {}).start(lock, (why) =>
+        await new Program('true', join(directory(), 'other.db'), () => {}).start(lock, (why) =>
           other.push(why),
         );
       });

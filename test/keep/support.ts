@@ -1,10 +1,9 @@
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { runToEnd } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 /**
  * Executes SQL from JSON lines with Python's sqlite3, as an ordinary program that is unaware of the
@@ -101,21 +100,19 @@ interface Sqlite {
 }
 
 export function useSqlite(): Sqlite {
-  let directory = '';
+  const directory = useTempDirectory('suite');
   let program: SqlProgram | undefined;
   const others: SqlProgram[] = [];
   let count = 0;
   before(() => {
-    directory = mkdtempSync(join(tmpdir(), 'paxosd-keep-'));
     program = new SqlProgram();
   });
   after(async () => {
     for (const one of [program, ...others]) await one?.kill();
-    rmSync(directory, { recursive: true, force: true });
   });
   return {
     get directory() {
-      return directory;
+      return directory();
     },
     get program() {
       if (program === undefined) throw new Error('The program is available only while tests run.');
@@ -126,7 +123,7 @@ export function useSqlite(): Sqlite {
       others.push(other);
       return other;
     },
-    path: () => join(directory, `${++count}.db`),
+    path: () => join(directory(), `${++count}.db`),
   };
 }
 

@@ -5,26 +5,24 @@ import {
   mkdirSync,
   openSync,
   closeSync,
-  mkdtempSync,
-  rmSync,
   symlinkSync,
   truncateSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { UnreplicatedFiles } from '../../src/keep/program/unreplicated-files.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 const MINUTE_MS = 60_000;
 
 describe('keep: the warning about unreplicated data', () => {
-  let directory: string;
+  const directory = useTempDirectory();
   let lines: string[];
   let pids: number[];
   let unreplicated: UnreplicatedFiles;
-  const file = (name: string): string => join(directory, name);
+  const file = (name: string): string => join(directory(), name);
 
   /** Writes a file with a modification time `after_ms` in the future. */
   function write(name: string, after_ms = 1_000, bytes = 1): void {
@@ -49,7 +47,6 @@ describe('keep: the warning about unreplicated data', () => {
   }
 
   beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), 'paxosd-unkept-'));
     lines = [];
     pids = [];
     unreplicated = new UnreplicatedFiles({
@@ -64,7 +61,6 @@ describe('keep: the warning about unreplicated data', () => {
   });
   afterEach(() => {
     unreplicated.ended();
-    rmSync(directory, { recursive: true });
   });
 
   it('covers outbound calls at the first start, and each file written next to the database once', async () => {
@@ -123,7 +119,7 @@ describe('keep: the warning about unreplicated data', () => {
 
   it('continues the search after an entry that is not a regular file', async () => {
     unreplicated.started(false);
-    symlinkSync(directory, file('link'));
+    symlinkSync(directory(), file('link'));
     const later = new Date(Date.now() + MINUTE_MS);
     lutimesSync(file('link'), later, later);
     write('upload');
@@ -161,7 +157,7 @@ describe('keep: the warning about unreplicated data', () => {
       run: 'notes.py',
       pids: () => pids,
       files: [],
-      ignored: [directory, file('cache.db')],
+      ignored: [directory(), file('cache.db')],
       names: [],
       replica_dir: file('node/kept'),
       log: (_level, _code, text) => lines.push(text),

@@ -1,15 +1,13 @@
 import { expect } from 'chai';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DEADLINE_POLLS, POLLS_PER_PROBE, VolumeMonitor } from '../../src/keep/program/volume-monitor.js';
 import { eventually } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('keep: the volume monitor', () => {
-  let top = '';
-  before(() => (top = mkdtempSync(join(tmpdir(), 'paxosd-volume-'))));
-  after(() => rmSync(top, { recursive: true }));
+  const top = useTempDirectory('suite');
 
   /** Monitors two databases on one device. `onCall` receives each system call of the probe. */
   function monitorWith(onCall: (call: string) => Promise<void> | undefined): [VolumeMonitor, string[]] {
@@ -21,7 +19,7 @@ describe('keep: the volume monitor', () => {
       close: async () => onCall('close'),
     };
     const monitor = new VolumeMonitor({
-      volumes: () => ['a.db', 'b.db'].map((name) => ({ name, directory: top })),
+      volumes: () => ['a.db', 'b.db'].map((name) => ({ name, directory: top() })),
       log: (level, code) => logged.push(`${level} ${code}`),
       create: async () => (await onCall('create'), file as unknown as FileHandle),
     });
@@ -29,10 +27,10 @@ describe('keep: the volume monitor', () => {
   }
 
   it('leaves no file, and accepts a directory that does not exist yet', async () => {
-    const volumes = [top, join(top, 'missing')].map((directory) => ({ name: directory, directory }));
+    const volumes = [top(), join(top(), 'missing')].map((directory) => ({ name: directory, directory }));
     const monitor = new VolumeMonitor({ volumes: () => volumes, log: () => undefined });
     await monitor.poll();
-    expect([monitor.problem, readdirSync(top)]).to.deep.equal([undefined, []]);
+    expect([monitor.problem, readdirSync(top())]).to.deep.equal([undefined, []]);
   });
 
   it('flushes a healthy device once in several polls', async () => {

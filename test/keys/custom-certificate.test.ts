@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { authorityCertificate, nodeCertificate } from '../../src/keys/certificate.js';
 import {
@@ -9,6 +8,7 @@ import {
   type CertificateWatch,
 } from '../../src/keys/custom-certificate.js';
 import { Inbox } from '../net/support.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { newKey } from './support.js';
 
 const DAY_MS = 24 * 3_600_000;
@@ -18,19 +18,17 @@ const NOW_MS = Date.UTC(2027, 0);
 const company = newKey();
 
 describe('keys, custom certificates', () => {
-  let directory = '';
+  const directory = useTempDirectory();
   let files: { readonly cert: string; readonly key: string };
   let events: Inbox<string>;
   let now_ms: number;
   let poll: () => void;
 
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-given-'));
-    files = { cert: join(directory, 'db.pem'), key: join(directory, 'db.key') };
+  beforeEach(() => {
+    files = { cert: join(directory(), 'db.pem'), key: join(directory(), 'db.key') };
     events = new Inbox('events');
     now_ms = NOW_MS;
   });
-  afterEach(() => rm(directory, { recursive: true }));
 
   const write = async (name: string, from_ms = NOW_MS): Promise<void> => {
     const { cert, key } = nodeCertificate(company, [name], from_ms);

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { mkdtemp, rm, writeFile, readFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
 import { watchFiles } from '../../src/keys/file-watch.js';
 import { beginRotation, finishRotation } from '../../src/keys/key-file.js';
 import { watchKeyring } from '../../src/keys/keyring-watch.js';
 import { Inbox } from '../net/support.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('keys, watched files', () => {
   /** Polls a file once for each of these contents, and returns the events. An Error makes the read fail. */
@@ -63,14 +63,10 @@ describe('keys, watched files', () => {
 });
 
 describe('keys, a watched key file', () => {
-  let directory = '';
-  before(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-watch-'));
-  });
-  after(() => rm(directory, { recursive: true }));
+  const directory = useTempDirectory('suite');
 
   it('reloads the file during a key rotation, unless it lacks the active key', async () => {
-    const path = join(directory, 'cluster.key');
+    const path = join(directory(), 'cluster.key');
     await writeFile(path, newKeyLine(), { mode: 0o600 });
     const events = new Inbox<string>('events');
     let poll = (): void => undefined;

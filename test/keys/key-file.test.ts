@@ -1,25 +1,23 @@
 import { expect } from 'chai';
 import { spawnSync } from 'node:child_process';
-import { chmod, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { chmod, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { newKeyLine, readKeyLine } from '../../src/keys/cluster-key.js';
 import { beginRotation, finishRotation, makeKeyFile, readKeyring, revoke } from '../../src/keys/key-file.js';
 import { parseKeyring } from '../../src/keys/keyring.js';
 import { withoutSecrets } from '../../src/common/secrets.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { textVariants, utf16Variants } from '../support/text-variants.js';
 
 /** A fixed key. Its derived keys must never change, or nodes of different releases could not communicate. */
 const KNOWN = 'pxk1.66687aad.AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA';
 
 describe('keys, the key file', () => {
-  let directory = '';
+  const directory = useTempDirectory();
   let path = '';
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-keys-'));
-    path = join(directory, 'cluster.key');
+  beforeEach(() => {
+    path = join(directory(), 'cluster.key');
   });
-  afterEach(() => rm(directory, { recursive: true }));
 
   async function refusal(act: Promise<unknown>): Promise<string> {
     const error: unknown = await act.then(
@@ -54,7 +52,7 @@ describe('keys, the key file', () => {
     const text = await readFile(path, 'utf8');
     expect(await refusal(makeKeyFile(path))).to.include(`${path} already exists`);
     expect(await readFile(path, 'utf8')).to.equal(text);
-    expect(await refusal(makeKeyFile(join(directory, 'a', 'b')))).to.include('no such directory');
+    expect(await refusal(makeKeyFile(join(directory(), 'a', 'b')))).to.include('no such directory');
   });
 
   it('rejects a key with any character changed, removed or added', () => {
@@ -109,12 +107,12 @@ describe('keys, the key file', () => {
 
   it('must be a regular file of limited size, or a link to one', async () => {
     await write(KNOWN);
-    const link = join(directory, 'link');
+    const link = join(directory(), 'link');
     await symlink(path, link);
     expect((await readKeyring(link)).keys).to.have.length(1);
-    expect(await refusal(readKeyring(directory))).to.equal(`${directory} is not a file`);
-    expect(await refusal(readKeyring(join(directory, 'none')))).to.include(': no such file');
-    const fifo = join(directory, 'fifo');
+    expect(await refusal(readKeyring(directory()))).to.equal(`${directory()} is not a file`);
+    expect(await refusal(readKeyring(join(directory(), 'none')))).to.include(': no such file');
+    const fifo = join(directory(), 'fifo');
     if (spawnSync('mkfifo', [fifo]).status === 0) {
       expect(await refusal(readKeyring(fifo))).to.include('is not a file');
     }
@@ -126,7 +124,7 @@ describe('keys, the key file', () => {
     for (const act of [readKeyring, makeKeyFile]) {
       expect(await refusal(act(KNOWN))).to.include('pass the file name');
     }
-    expect(await readdir(directory)).to.deep.equal([]);
+    expect(await readdir(directory())).to.deep.equal([]);
   });
 
   it('applies all of several concurrent changes', async () => {
@@ -136,7 +134,7 @@ describe('keys, the key file', () => {
     const { keys, revoked } = await readKeyring(path);
     expect(keys).to.have.lengthOf(2);
     expect([...revoked].toSorted()).to.deep.equal(names);
-    expect(await readdir(directory)).to.deep.equal(['cluster.key']);
+    expect(await readdir(directory())).to.deep.equal(['cluster.key']);
   });
 
   it('rotates the key in two steps, and preserves comments, revocations and mode', async () => {
@@ -152,7 +150,7 @@ describe('keys, the key file', () => {
     expect(keys.map(({ name }) => name)).to.deep.equal([both.keys[0].name]);
     expect([...revoked]).to.deep.equal(['billing']);
     expect(await readFile(path, 'utf8')).to.match(/^pxk1[^\n]+\n# ours\nrevoked billing\n$/);
-    expect(await readdir(directory)).to.deep.equal(['cluster.key']);
+    expect(await readdir(directory())).to.deep.equal(['cluster.key']);
   });
 
   it('is read and edited with any line endings, trailing whitespace and a byte-order mark', async () => {

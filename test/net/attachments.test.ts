@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { ATTACHMENTS_FORMAT } from '../../src/core/types/configuration.js';
@@ -18,6 +17,7 @@ import {
   writeDraft,
 } from '../../src/snapshots/attachments.js';
 import { agent, decree } from '../support/make.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { LOOPBACK } from './support.js';
 
 /** Several pieces, the last of them partial. */
@@ -26,7 +26,8 @@ const BYTES = randomBytes(1_300_000);
 const valueOf = (name: string): string => `{"hold":1,"no":1,"part":"${name}"}`;
 
 describe('attachments between two nodes (spec.md, "Attachments")', () => {
-  let [sender_dir, receiver_dir] = ['', ''];
+  const sender_dir = useTempDirectory();
+  const receiver_dir = useTempDirectory();
   let sender: AttachmentStore;
   let receiver: AttachmentStore;
   let listener: ClientListener;
@@ -50,9 +51,7 @@ describe('attachments between two nodes (spec.md, "Attachments")', () => {
   beforeEach(async () => {
     connections.clear();
     logged.length = replaced.length = 0;
-    sender_dir = mkdtempSync(join(tmpdir(), 'paxosd-sender-'));
-    receiver_dir = mkdtempSync(join(tmpdir(), 'paxosd-receiver-'));
-    [sender, receiver] = [await openStore(sender_dir), await openStore(receiver_dir)];
+    [sender, receiver] = [await openStore(sender_dir()), await openStore(receiver_dir())];
     const server = new AttachmentServer((name) => sender.pieces(name));
     listener = await openClientListener({
       address: { address: LOOPBACK, port: '0' },
@@ -80,51 +79,50 @@ describe('attachments between two nodes (spec.md, "Attachments")', () => {
   afterEach(async () => {
     client.close();
     await Promise.all([listener.close(), sender.stop(), receiver.stop()]);
-    for (const directory of [sender_dir, receiver_dir]) rmSync(directory, { recursive: true });
   });
 
   it('are sent from drafts and from flushed files over one connection', async () => {
-    const names = [1, 2, 3, 4, 5, 6].map((length) => writeDraft(sender_dir, BYTES.subarray(length)));
+    const names = [1, 2, 3, 4, 5, 6].map((length) => writeDraft(sender_dir(), BYTES.subarray(length)));
     await sender.obtain(names[0]!);
     await Promise.all(names.map((name) => receiver.obtain(name)));
     for (const [i, name] of names.entries()) {
-      expect(readAttachmentSync(receiver_dir, name).equals(BYTES.subarray(i + 1))).to.equal(true);
+      expect(readAttachmentSync(receiver_dir(), name).equals(BYTES.subarray(i + 1))).to.equal(true);
     }
     expect(connections.size).to.equal(1);
   });
 
   it('fail one at a time if the sender lacks one, has a damaged one or is given a path', async () => {
-    const [intact, damaged] = [writeDraft(sender_dir, BYTES), writeDraft(sender_dir, BYTES)];
-    writeFileSync(join(attachmentsPath(sender_dir), `${damaged}.draft`), Buffer.alloc(BYTES.length));
+    const [intact, damaged] = [writeDraft(sender_dir(), BYTES), writeDraft(sender_dir(), BYTES)];
+    writeFileSync(join(attachmentsPath(sender_dir()), `${damaged}.draft`), Buffer.alloc(BYTES.length));
     const names = [newAttachmentName(BYTES), damaged, `1/../${intact}.draft`, intact];
     const results = await Promise.all(names.map((name) => receiver.obtain(name).catch(String)));
     expect(results[0]).to.include('this node does not have it');
     expect(results[1]).to.include('closed the connection');
     expect(results[2]).to.include('is invalid');
-    expect(filesIn(receiver_dir)).to.deep.equal([intact]);
+    expect(filesIn(receiver_dir())).to.deep.equal([intact]);
   });
 
   it('are stored again after their directory was deleted', async () => {
-    const [first, second] = [writeDraft(sender_dir, BYTES), writeDraft(sender_dir, BYTES)];
+    const [first, second] = [writeDraft(sender_dir(), BYTES), writeDraft(sender_dir(), BYTES)];
     await receiver.obtain(first);
     record(receiver, 1, first);
-    rmSync(attachmentsPath(receiver_dir), { recursive: true });
+    rmSync(attachmentsPath(receiver_dir()), { recursive: true });
     await receiver.obtain(second);
     await receiver.verify();
-    expect(filesIn(receiver_dir)).to.have.members([first, second]);
+    expect(filesIn(receiver_dir())).to.have.members([first, second]);
   });
 
   it('are retained for an entry, for a value in the core and for the primary, and deleted otherwise', async () => {
     const [logged_twice = '', in_core = '', pinned = '', orphan = ''] = [1, 2, 3, 4].map(() =>
-      writeDraft(sender_dir, BYTES),
+      writeDraft(sender_dir(), BYTES),
     );
     for (const name of [logged_twice, in_core, pinned, orphan]) await sender.obtain(name);
     for (const name of [logged_twice, in_core, orphan]) await sender.release(name);
     record(sender, 9, logged_twice);
     record(sender, 3, logged_twice);
-    const draft = writeDraft(sender_dir, BYTES);
+    const draft = writeDraft(sender_dir(), BYTES);
     await sender.collect(5, [valueOf(in_core)]);
-    expect(filesIn(sender_dir)).to.have.members([logged_twice, in_core, pinned, `${draft}.draft`]);
+    expect(filesIn(sender_dir())).to.have.members([logged_twice, in_core, pinned, `${draft}.draft`]);
     expect([sender.bytes, sender.bytesSince(9), sender.bytesSince(10)]).to.deep.equal([
       3 * BYTES.length,
       BYTES.length,
@@ -132,22 +130,22 @@ describe('attachments between two nodes (spec.md, "Attachments")', () => {
     ]);
     await sender.releaseAll();
     await sender.collect(10, []);
-    expect(filesIn(sender_dir)).to.deep.equal([]);
+    expect(filesIn(sender_dir())).to.deep.equal([]);
   });
 
   it('are fetched again after damage, or replaced by a snapshot if no member has them', async () => {
-    const [available, lost] = [writeDraft(sender_dir, BYTES), writeDraft(sender_dir, BYTES)];
+    const [available, lost] = [writeDraft(sender_dir(), BYTES), writeDraft(sender_dir(), BYTES)];
     for (const [at, name] of [available, lost].entries()) {
       await receiver.obtain(name);
       record(receiver, at, name);
-      writeFileSync(join(attachmentsPath(receiver_dir), name), 'damaged');
+      writeFileSync(join(attachmentsPath(receiver_dir()), name), 'damaged');
     }
     await sender.release(lost);
     await receiver.verify();
-    expect(readAttachmentSync(receiver_dir, available).equals(BYTES)).to.equal(true);
+    expect(readAttachmentSync(receiver_dir(), available).equals(BYTES)).to.equal(true);
     expect(logged).to.deep.equal(['attachment-damaged', 'attachment-damaged']);
     expect(replaced).to.deep.equal([1]);
     await receiver.collect(2, []);
-    expect(filesIn(receiver_dir)).to.deep.equal([]);
+    expect(filesIn(receiver_dir())).to.deep.equal([]);
   });
 });

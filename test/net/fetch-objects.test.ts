@@ -2,7 +2,6 @@ import { expect } from 'chai';
 import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { entry } from '../../src/core/types/ids.js';
@@ -14,21 +13,23 @@ import { SnapshotStream } from '../../src/net/log/snapshot-stream.js';
 import { ObjectDirectory } from '../../src/snapshots/object-directory.js';
 import { objectName, parseObjectNames, type SnapshotObject } from '../../src/snapshots/objects.js';
 import { expectSparse, MIB, SPARSE_BYTES, SPARSE_WRITES, writeSparseFile } from '../support/sparse-files.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { LOOPBACK } from './support.js';
 
 describe('net: fetching sparse snapshot objects (spec.md, "Snapshot objects")', function () {
   this.timeout(120_000);
-  let top: string;
-  beforeEach(() => (top = fs.mkdtempSync(join(tmpdir(), 'paxosd-sparse-'))));
-  afterEach(() => fs.rmSync(top, { recursive: true }));
+  const top = useTempDirectory();
 
   /** Transfers objects of these sizes, and returns the bytes in the chunks. */
   async function transfer(sizes: readonly number[], knows_raw: boolean): Promise<number> {
-    const [sender, receiver] = [new ObjectDirectory(disk, top), new ObjectDirectory(disk, join(top, 'to'))];
+    const [sender, receiver] = [
+      new ObjectDirectory(disk, top()),
+      new ObjectDirectory(disk, join(top(), 'to')),
+    ];
     const objects: SnapshotObject[] = [];
     for (const [id, size] of sizes.entries()) {
-      const object = { id, version: 1, ...(await writeSparseFile(join(top, 'file'), size, SPARSE_WRITES)) };
-      fs.renameSync(join(top, 'file'), sender.path(objectName(object)));
+      const object = { id, version: 1, ...(await writeSparseFile(join(top(), 'file'), size, SPARSE_WRITES)) };
+      fs.renameSync(join(top(), 'file'), sender.path(objectName(object)));
       objects.push(object);
     }
     const listener = await openClientListener({

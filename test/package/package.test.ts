@@ -1,7 +1,7 @@
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readdirSync } from 'node:fs';
-import { chmod, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -11,6 +11,7 @@ import { codeBlocks, readText } from '../docs/markdown.js';
 import { itSlow } from '../support/depth.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { PACK_TIMEOUT_MS, packedFile } from '../support/packed.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 /** Tests the package as users install it: packed, then unpacked into an empty project. */
 
@@ -49,26 +50,23 @@ async function unpack(tarball: string, modules: string): Promise<void> {
 }
 
 describe('the package', () => {
-  let directory: string;
+  const directory = useTempDirectory('suite');
   let files: string[];
   let tarball: string;
-  const bin = (name: string): string => join(directory, 'node_modules', '.bin', name);
+  const bin = (name: string): string => join(directory(), 'node_modules', '.bin', name);
 
   before(async function () {
     this.timeout(PACK_TIMEOUT_MS);
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-package-'));
-    tarball = await packedFile(directory);
+    tarball = await packedFile(directory());
     const listing = await run('tar', ['-tzf', tarball]);
     files = listing.stdout
       .trim()
       .split('\n')
       .map((path) => path.replace(/^package\//, ''))
       .filter((path) => !path.startsWith('node_modules/'));
-    await writeFile(join(directory, 'package.json'), '{"private":true,"type":"module"}');
-    await unpack(tarball, join(directory, 'node_modules'));
+    await writeFile(join(directory(), 'package.json'), '{"private":true,"type":"module"}');
+    await unpack(tarball, join(directory(), 'node_modules'));
   });
-
-  after(() => rm(directory, { recursive: true, force: true }));
 
   it('contains the required files', () => {
     expect(files).to.include.members([
@@ -116,7 +114,7 @@ describe('the package', () => {
   });
 
   it('has no install scripts', () => {
-    const installed = readText(join(directory, 'node_modules/paxosd/package.json'));
+    const installed = readText(join(directory(), 'node_modules/paxosd/package.json'));
     const { scripts } = JSON.parse(installed) as { scripts: object };
     expect(scripts).to.have.any.keys('start');
     expect(scripts).to.not.have.any.keys('preinstall', 'install', 'postinstall', 'prepare');
@@ -131,18 +129,18 @@ describe('the package', () => {
     );
     expect(runtime).to.include('node_modules/yaml');
     const installed = (path: string): boolean =>
-      existsSync(join(directory, 'node_modules/paxosd', path, 'package.json'));
+      existsSync(join(directory(), 'node_modules/paxosd', path, 'package.json'));
     expect(runtime.filter((path) => !installed(path))).to.eql([]);
   });
 
   itSlow('installs offline, with an empty npm cache', async () => {
-    const [prefix, cache] = [join(directory, 'prefix'), join(directory, 'cache')];
+    const [prefix, cache] = [join(directory(), 'prefix'), join(directory(), 'cache')];
     await run('npm', ['install', '--global', '--offline', '--prefix', prefix, '--cache', cache, tarball]);
     const paxosd = join(prefix, 'bin', 'paxosd');
     const example = join(prefix, 'lib/node_modules/paxosd/docs/deploy/notes.yaml');
     expect((await run(paxosd, ['config', 'check', example])).stdout).to.include('is valid');
     // This loads the native file lock.
-    await run(paxosd, ['init', '--listen', '127.0.0.1:7001', '--data-dir', join(directory, 'offline')]);
+    await run(paxosd, ['init', '--listen', '127.0.0.1:7001', '--data-dir', join(directory(), 'offline')]);
   });
 
   it('provides working paxosd, kvclient and kvapp commands', async () => {
@@ -158,24 +156,24 @@ describe('the package', () => {
   it('prints suggested commands that work in the current directory', async () => {
     const init = async (cwd: string, name: string): Promise<string> => {
       const address = `127.0.0.1:${String((await freePorts(1))[0])}`;
-      const args = ['init', '--listen', address, '--data-dir', join(directory, name)];
+      const args = ['init', '--listen', address, '--data-dir', join(directory(), name)];
       return (await run(bin('paxosd'), args, { cwd })).stdout;
     };
-    expect(await init(directory, 'here')).to.match(/^ {2}npx paxosd start /m);
-    expect(await init(join(directory, 'here'), 'below')).to.match(/^ {2}npx paxosd start /m);
+    expect(await init(directory(), 'here')).to.match(/^ {2}npx paxosd start /m);
+    expect(await init(join(directory(), 'here'), 'below')).to.match(/^ {2}npx paxosd start /m);
     expect(await init(tmpdir(), 'elsewhere')).to.match(/^ {2}\S*\/node_modules\/\.bin\/paxosd start /m);
     // As after a global install.
-    const commands = join(directory, 'commands');
+    const commands = join(directory(), 'commands');
     await mkdir(commands);
     await symlink(bin('paxosd'), join(commands, 'paxosd'));
     const env = { ...process.env, PATH: `${commands}:${process.env['PATH'] ?? ''}` };
     const listen = `127.0.0.1:${String((await freePorts(1))[0])}`;
-    const args = ['init', '--listen', listen, '--data-dir', join(directory, 'global')];
+    const args = ['init', '--listen', listen, '--data-dir', join(directory(), 'global')];
     expect((await run('paxosd', args, { env })).stdout).to.match(/^ {2}paxosd start /m);
   });
 
   it('runs a node with kvapp that serves put and get from kvclient', async () => {
-    const data = join(directory, 'node');
+    const data = join(directory(), 'node');
     const address = `127.0.0.1:${String((await freePorts(1))[0])}`;
     await run(bin('paxosd'), ['init', '--listen', address, '--data-dir', data]);
     const start = ['start', '--data-dir', data, '--app', 'kvapp', '--log-format', 'json'];
@@ -204,14 +202,14 @@ describe('the package', () => {
       const kinds = [createAgent, initialise, Client, runApp, schema].map((each) => typeof each);
       console.log(kinds.join(' '));
     `;
-    await writeFile(join(directory, 'imports.js'), script);
-    const { stdout } = await run(process.execPath, ['--no-warnings', 'imports.js'], { cwd: directory });
+    await writeFile(join(directory(), 'imports.js'), script);
+    const { stdout } = await run(process.execPath, ['--no-warnings', 'imports.js'], { cwd: directory() });
     expect(stdout.trim()).to.equal('function function function function object');
   });
 
   it('has type declarations with which the documented examples compile', async function () {
     this.timeout(COMPILE_TIMEOUT_MS);
-    const project = join(directory, 'examples');
+    const project = join(directory(), 'examples');
     await mkdir(project);
     // The tutorial's examples are JavaScript, and it claims that they are valid TypeScript too.
     const tutorial = codeBlocks(readText('docs/app-tutorial.md'), 'js');

@@ -1,6 +1,5 @@
 import { execFile } from 'node:child_process';
-import { chmod, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
@@ -13,27 +12,25 @@ import {
   type CommandOptions,
 } from '../../src/process/app-command.js';
 import { splitWords } from '../../src/process/shell-words.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 const run = promisify(execFile);
 
 describe('the --app command (spec.md, "Applications")', () => {
-  let directory: string;
+  const directory = useTempDirectory('suite');
 
   before(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'app-command-'));
-    await writeFile(join(directory, 'program'), '#!/bin/sh\n');
-    await chmod(join(directory, 'program'), 0o755);
-    await writeFile(join(directory, 'text'), 'not to be run\n');
-    await chmod(join(directory, 'text'), 0o644);
-    await mkdir(join(directory, 'subdirectory'));
+    await writeFile(join(directory(), 'program'), '#!/bin/sh\n');
+    await chmod(join(directory(), 'program'), 0o755);
+    await writeFile(join(directory(), 'text'), 'not to be run\n');
+    await chmod(join(directory(), 'text'), 0o644);
+    await mkdir(join(directory(), 'subdirectory'));
   });
-
-  after(() => rm(directory, { recursive: true, force: true }));
 
   const options = (command: string, more: Partial<CommandOptions> = {}): CommandOptions => ({
     command,
     ownCommands: { kvapp: ['/usr/bin/node', '/somewhere/kvapp.js'] },
-    env: { PATH: `/nowhere-at-all:${directory}` },
+    env: { PATH: `/nowhere-at-all:${directory()}` },
     ...more,
   });
 
@@ -46,21 +43,21 @@ describe('the --app command (spec.md, "Applications")', () => {
     const command = `program --name "two words" 'it''s' a\\ b "" '{"json":1}'`;
     expect(await checkCommand(options(command))).to.deep.equal({
       ok: true,
-      file: join(directory, 'program'),
+      file: join(directory(), 'program'),
       args: ['--name', 'two words', 'its', 'a b', '', '{"json":1}'],
     });
   });
 
   it('accepts a path, and passes quoted shell characters literally', async () => {
-    const checked = await checkCommand(options(`${directory}/program '$HOME;' "*"`));
-    expect(checked).to.deep.equal({ ok: true, file: join(directory, 'program'), args: ['$HOME;', '*'] });
+    const checked = await checkCommand(options(`${directory()}/program '$HOME;' "*"`));
+    expect(checked).to.deep.equal({ ok: true, file: join(directory(), 'program'), args: ['$HOME;', '*'] });
   });
 
   it('warns that shell expansions are passed literally', async () => {
     for (const word of ['$HOME/data', '*.txt', '~/data', '`date`', 'http://host/?a=1&b=2']) {
       expect(await checkCommand(options(`program -x ${word}`))).to.deep.equal({
         ok: true,
-        file: join(directory, 'program'),
+        file: join(directory(), 'program'),
         args: ['-x', word],
         note: `--app: the command is not run by a shell: the application receives ${word} literally`,
       });
@@ -104,18 +101,20 @@ describe('the --app command (spec.md, "Applications")', () => {
       args: ['/somewhere/kvapp.js', '--verbose'],
     });
     const shadowed = options('program x', { ownCommands: { program: ['/usr/bin/node', 'own.js'] } });
-    expect(await checkCommand(shadowed)).to.deep.include({ file: join(directory, 'program') });
+    expect(await checkCommand(shadowed)).to.deep.include({ file: join(directory(), 'program') });
     expect(await errorOf('constructor')).to.include('no such program "constructor" on PATH');
   });
 
   it("searches the inherited PATH, and sets the application's environment", async () => {
-    const own = { env: { PATH: `/nowhere-at-all:${directory}`, PAXOS_MAX_LINE_BYTES: '5' } };
-    expect(await checkCommand(options('program', own))).to.deep.include({ file: join(directory, 'program') });
+    const own = { env: { PATH: `/nowhere-at-all:${directory()}`, PAXOS_MAX_LINE_BYTES: '5' } };
+    expect(await checkCommand(options('program', own))).to.deep.include({
+      file: join(directory(), 'program'),
+    });
     const environment = childEnvironment(options('program', own), { address: '127.0.0.1', port: '7' }, 2000);
     expect(environment).to.deep.equal({
       PYTHONUNBUFFERED: '1',
       PYTHONHASHSEED: '0',
-      PATH: `/nowhere-at-all:${directory}`,
+      PATH: `/nowhere-at-all:${directory()}`,
       PAXOS_ADDR: '127.0.0.1',
       PAXOS_PORT: '7',
       PAXOS_MAX_LINE_BYTES: '2000',
@@ -140,12 +139,12 @@ describe('the --app command (spec.md, "Applications")', () => {
     expect(await errorOf('missing one')).to.equal(
       '--app: no such program "missing" on PATH; install it, or give its path (./missing)',
     );
-    expect(await errorOf(`${directory}/missing`)).to.equal(`--app: no such program ${directory}/missing`);
-    expect(await errorOf(`${directory}/subdirectory`)).to.equal(
-      `--app: ${directory}/subdirectory is not a regular file`,
+    expect(await errorOf(`${directory()}/missing`)).to.equal(`--app: no such program ${directory()}/missing`);
+    expect(await errorOf(`${directory()}/subdirectory`)).to.equal(
+      `--app: ${directory()}/subdirectory is not a regular file`,
     );
-    expect(await errorOf(`${directory}/text`)).to.equal(
-      `--app: ${directory}/text is not executable; run chmod +x on it, or start the command with its interpreter`,
+    expect(await errorOf(`${directory()}/text`)).to.equal(
+      `--app: ${directory()}/text is not executable; run chmod +x on it, or start the command with its interpreter`,
     );
     expect(await errorOf('\u001b[31mred')).to.include('"\\u{1b}[31mred"');
   });

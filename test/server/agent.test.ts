@@ -1,29 +1,26 @@
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect } from 'chai';
 import { createAgent, initialise, type Agent } from '../../src/index.js';
 import { readIdentity } from '../../src/journal/identity.js';
 import { freePorts } from '../support/cluster-ports.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('server, the agent as a library', () => {
-  let directory: string;
+  const directory = useTempDirectory();
   let agent: Agent;
 
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-agent-'));
     const [port] = await freePorts(1);
     const self = { address: '127.0.0.1', port: String(port) };
-    await initialise(join(directory, 'node'), { self, agents: [self] });
-    agent = createAgent({ data_dir: join(directory, 'node') });
+    await initialise(join(directory(), 'node'), { self, agents: [self] });
+    agent = createAgent({ data_dir: join(directory(), 'node') });
   });
 
   afterEach(async () => {
     await agent.stop();
-    await rm(directory, { recursive: true, force: true });
   });
 
   it('becomes leader of a single-node cluster, emits the event, and cannot be started twice', async () => {
@@ -60,13 +57,13 @@ describe('server, the agent as a library', () => {
       .with.property('message')
       .that.contains('during startup');
 
-    agent = createAgent({ data_dir: join(directory, 'node') });
+    agent = createAgent({ data_dir: join(directory(), 'node') });
     await agent.start(); // The directory and the port are free again.
     expect(agent.status.role).to.be.oneOf(['leader', 'candidate', 'follower']);
   });
 
   it('releases its directory and ports when one port is in use', async () => {
-    const { self } = await readIdentity(join(directory, 'node'));
+    const { self } = await readIdentity(join(directory(), 'node'));
     const other = createServer();
     await new Promise<void>((resolve) => other.listen(Number(self.port), self.address, resolve));
     const error: unknown = await agent.start().catch((reason: unknown) => reason);
@@ -74,7 +71,7 @@ describe('server, the agent as a library', () => {
     expect(error).to.be.an('error').with.property('name', 'ListenError');
     expect(agent.status, 'the status is still available').to.include({ role: 'follower', ready: false });
 
-    agent = createAgent({ data_dir: join(directory, 'node') });
+    agent = createAgent({ data_dir: join(directory(), 'node') });
     await agent.start();
   });
 });

@@ -1,5 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { ATTACHMENTS_FORMAT } from '../../src/core/types/configuration.js';
@@ -18,6 +17,7 @@ import {
   writeAttachment,
   writeDraft,
 } from '../../src/snapshots/attachments.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 const BYTES = Buffer.from('the contents of an attachment');
 const NAME = newAttachmentName(BYTES);
@@ -46,26 +46,24 @@ describe('attachment names', () => {
 });
 
 describe('attachment files', () => {
-  let data_dir = '';
-  beforeEach(() => (data_dir = mkdtempSync(join(tmpdir(), 'paxosd-attachments-'))));
-  afterEach(() => rmSync(data_dir, { recursive: true }));
+  const data_dir = useTempDirectory();
 
   it('are stored only with the contents that their name describes', async () => {
-    await makeAttachmentsDirectory(disk, data_dir);
-    const error = await writeAttachment(disk, data_dir, NAME, BYTES.subarray(1)).catch((e: unknown) => e);
+    await makeAttachmentsDirectory(disk, data_dir());
+    const error = await writeAttachment(disk, data_dir(), NAME, BYTES.subarray(1)).catch((e: unknown) => e);
     expect(error).to.have.property('code', 'corrupt');
-    await writeAttachment(disk, data_dir, NAME, BYTES);
-    expect(readdirSync(attachmentsPath(data_dir))).to.deep.equal([NAME]);
-    expect(await readAttachment(disk, data_dir, NAME)).to.deep.equal(BYTES);
+    await writeAttachment(disk, data_dir(), NAME, BYTES);
+    expect(readdirSync(attachmentsPath(data_dir()))).to.deep.equal([NAME]);
+    expect(await readAttachment(disk, data_dir(), NAME)).to.deep.equal(BYTES);
   });
 
   it('are verified by every read, and a draft is not an attachment yet', async () => {
-    const name = writeDraft(data_dir, BYTES);
-    expect(await readAttachment(disk, data_dir, name, DRAFT_SUFFIX)).to.deep.equal(BYTES);
-    expect(() => readAttachmentSync(data_dir, name)).to.throw(JournalError, 'is missing');
-    writeFileSync(join(attachmentsPath(data_dir), name), Buffer.concat([BYTES, BYTES]));
-    expect(() => readAttachmentSync(data_dir, name)).to.throw(JournalError, 'is damaged');
-    expect(await readAttachment(disk, data_dir, name).catch((e: unknown) => e)).to.have.property(
+    const name = writeDraft(data_dir(), BYTES);
+    expect(await readAttachment(disk, data_dir(), name, DRAFT_SUFFIX)).to.deep.equal(BYTES);
+    expect(() => readAttachmentSync(data_dir(), name)).to.throw(JournalError, 'is missing');
+    writeFileSync(join(attachmentsPath(data_dir()), name), Buffer.concat([BYTES, BYTES]));
+    expect(() => readAttachmentSync(data_dir(), name)).to.throw(JournalError, 'is damaged');
+    expect(await readAttachment(disk, data_dir(), name).catch((e: unknown) => e)).to.have.property(
       'code',
       'corrupt',
     );

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import * as fs from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { checksumOfBlocks } from '../../src/common/block-checksum.js';
 import { disk, type Storage } from '../../src/journal/storage.js';
 import { ObjectDirectory } from '../../src/snapshots/object-directory.js';
 import type { ObjectSource } from '../../src/snapshots/object-download.js';
 import { objectName } from '../../src/snapshots/objects.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 /** Like Linux, fails only the first flush of the file at `failing`. Its cached contents remain readable. */
 function failingOnce(failing: string): Storage {
@@ -26,9 +26,7 @@ function failingOnce(failing: string): Storage {
 }
 
 describe('a received snapshot object whose flush failed', () => {
-  let top: string;
-  beforeEach(() => (top = fs.mkdtempSync(join(tmpdir(), 'paxosd-objects-'))));
-  afterEach(() => fs.rmSync(top, { recursive: true }));
+  const top = useTempDirectory();
 
   for (const [flush, count, size] of [
     ['its last flush', 1, 8],
@@ -40,7 +38,7 @@ describe('a received snapshot object whose flush failed', () => {
       const checksum = checksumOfBlocks(bytes, 0);
       const objects = Array.from({ length: count }, (_, id) => ({ id, version: 1, size, checksum }));
       const name = objectName(objects[0]!);
-      const files = new ObjectDirectory(failingOnce(join(top, `${name}.part`)), top);
+      const files = new ObjectDirectory(failingOnce(join(top(), `${name}.part`)), top());
       let downloads = 0;
       const source: ObjectSource = ({ names, onBytes }) => {
         if (names.includes(name)) downloads++;
@@ -49,7 +47,7 @@ describe('a received snapshot object whose flush failed', () => {
       expect(await files.fetch(objects, [source]).catch(String)).to.include('the flush failed');
       await files.fetch(objects, [source]);
       expect(downloads).to.equal(2);
-      expect(fs.readdirSync(top)).to.have.members(objects.map(objectName));
+      expect(fs.readdirSync(top())).to.have.members(objects.map(objectName));
     });
   }
 });

@@ -1,11 +1,10 @@
 import { expect } from 'chai';
 import * as fs from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { checksumOfBlocks } from '../../src/common/block-checksum.js';
 import { disk, type Storage } from '../../src/journal/storage.js';
 import { ObjectDirectory } from '../../src/snapshots/object-directory.js';
 import { objectName } from '../../src/snapshots/objects.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('a download of many small snapshot objects', () => {
   const bytes = Buffer.from('contents');
@@ -15,9 +14,7 @@ describe('a download of many small snapshot objects', () => {
     size: bytes.length,
     checksum: checksumOfBlocks(bytes, 0),
   }));
-  let top: string;
-  beforeEach(() => (top = fs.mkdtempSync(join(tmpdir(), 'paxosd-objects-'))));
-  afterEach(() => fs.rmSync(top, { recursive: true }));
+  const top = useTempDirectory();
 
   for (const can_sync of [true, false]) {
     it(`names them only after a flush of each, if that of the file system ${can_sync ? 'succeeds' : 'fails'}`, async () => {
@@ -37,10 +34,10 @@ describe('a download of many small snapshot objects', () => {
         rename: (from, to) =>
           durable.has(from) ? disk.rename(from, to) : Promise.reject(new Error('not durable')),
       };
-      await new ObjectDirectory(storage, top).fetch(objects, [
+      await new ObjectDirectory(storage, top()).fetch(objects, [
         ({ names, onBytes }) => onBytes(Buffer.concat(names.map(() => bytes))),
       ]);
-      expect(fs.readdirSync(top)).to.have.members(objects.map(objectName));
+      expect(fs.readdirSync(top())).to.have.members(objects.map(objectName));
       expect(single_flushes).to.equal(objects.length);
     });
   }

@@ -1,6 +1,5 @@
 import { expect } from 'chai';
 import * as fs from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { checksumOfBlocks } from '../../src/common/block-checksum.js';
 import { describeError } from '../../src/common/errors.js';
@@ -13,19 +12,21 @@ import { objectName, type SnapshotObject } from '../../src/snapshots/objects.js'
 import { savedBytes, Snapshots, stateBytes, type StoredSnapshot } from '../../src/snapshots/snapshots.js';
 import { expectFewReads, expectSparse, MIB, writeSparseFile } from '../support/sparse-files.js';
 import { formatObjectList } from '../support/object-list.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('sparse snapshot objects (spec.md, "Snapshot objects")', function () {
   this.timeout(120_000);
-  let top: string;
+  const top = useTempDirectory();
   let free_bytes: number;
   let object: SnapshotObject;
   let sender: Snapshots;
   let receiver: Snapshots;
   const storage = { ...disk, freeBytes: () => Promise.resolve(free_bytes) };
-  const pathAt = (node: string, one = object): string => join(objectsPath(join(top, node)), objectName(one));
+  const pathAt = (node: string, one = object): string =>
+    join(objectsPath(join(top(), node)), objectName(one));
 
   async function open(node: string): Promise<Snapshots> {
-    const directory = join(top, node);
+    const directory = join(top(), node);
     fs.mkdirSync(objectsPath(directory), { recursive: true });
     return Snapshots.open({ storage, directory, randomSuffix: () => '0badcafe', log: () => undefined });
   }
@@ -63,14 +64,11 @@ describe('sparse snapshot objects (spec.md, "Snapshot objects")', function () {
   }
 
   beforeEach(async () => {
-    top = fs.mkdtempSync(join(tmpdir(), 'paxosd-sparse-'));
     free_bytes = 24 * MIB;
     [sender, receiver] = [await open('sender'), await open('receiver')];
-    object = { id: 1, version: 1, ...(await writeSparseFile(join(top, 'file'))) };
-    fs.renameSync(join(top, 'file'), pathAt('sender'));
+    object = { id: 1, version: 1, ...(await writeSparseFile(join(top(), 'file'))) };
+    fs.renameSync(join(top(), 'file'), pathAt('sender'));
   });
-
-  afterEach(() => fs.rmSync(top, { recursive: true }));
 
   it('are verified without reading their holes, which do not postpone the next snapshot', async () => {
     const saved = await expectFewReads(() => save(object));
@@ -92,7 +90,7 @@ describe('sparse snapshot objects (spec.md, "Snapshot objects")', function () {
     await expectFewReads(() => receiver.repair({ sources: () => [sender.objects.files.source] }, true));
     await expectSparse(pathAt('receiver'), object);
     await open('copy');
-    await expectFewReads(() => copySnapshotFiles(storage, join(top, 'sender'), join(top, 'copy'), name));
+    await expectFewReads(() => copySnapshotFiles(storage, join(top(), 'sender'), join(top(), 'copy'), name));
     await expectSparse(pathAt('copy'), object);
   });
 

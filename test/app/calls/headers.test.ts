@@ -1,20 +1,17 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { readHeaders } from '../../../src/app/calls/headers.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 import { textVariants, utf16Variants } from '../../support/text-variants.js';
 
 describe('a file of headers', () => {
-  let directory: string;
+  const directory = useTempDirectory();
   let file: string;
 
-  beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-headers-'));
-    file = join(directory, 'pay.headers');
+  beforeEach(() => {
+    file = join(directory(), 'pay.headers');
   });
-
-  afterEach(() => rm(directory, { recursive: true }));
 
   it('has one header per line, and ignores comments and blank lines', async () => {
     await writeFile(
@@ -43,7 +40,7 @@ describe('a file of headers', () => {
       const refusal = await readHeaders(file).then(() => expect.fail(line), String);
       expect(refusal).to.include(`--headers: ${file}, line 2: ${expected}`).and.not.include('s3cret');
     }
-    expect(await readHeaders(join(directory, 'none')).catch(String)).to.include(
+    expect(await readHeaders(join(directory(), 'none')).catch(String)).to.include(
       '--headers: cannot read the file: ENOENT',
     );
   });

@@ -1,23 +1,21 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { CallTarget } from '../../../src/app/calls/target.js';
 import { OptionError } from '../../../src/cluster/common/options.js';
 import { callPrograms } from '../../../src/app/calls/programs.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 
 describe('parsing of --call', () => {
-  let directory: string;
-
-  before(async () => (directory = await mkdtemp(join(tmpdir(), 'paxosd-calls-'))));
-  after(() => rm(directory, { recursive: true }));
+  const directory = useTempDirectory('suite');
 
   const read = async (...calls: string[]): Promise<CallTarget[]> => [
     ...(await callPrograms({ calls }, () => undefined)).values(),
   ];
 
   it('logs a warning at startup for a --headers file without headers', async () => {
-    const headers = join(directory, 'empty.headers');
+    const headers = join(directory(), 'empty.headers');
     await writeFile(headers, '');
     const lines: string[] = [];
     const calls = [`pay=https://pay.example/ --headers ${headers}`];
@@ -27,7 +25,7 @@ describe('parsing of --call', () => {
   });
 
   it('accepts a command, which is split as in a shell, or a URL with options', async () => {
-    const headers = join(directory, 'pay.headers');
+    const headers = join(directory(), 'pay.headers');
     await writeFile(headers, 'Authorization: Bearer secret\n');
     const [mail, pay] = await read(
       `mail=/bin/echo -t 'a b'`,

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { readBackupKey } from '../../../src/backup/continuous/envelope.js';
@@ -9,6 +8,7 @@ import { readLog } from '../../../src/backup/continuous/history.js';
 import { describeError } from '../../../src/common/errors.js';
 import { DAY_MS } from '../../../src/server/backup/status.js';
 import { appPath } from '../../../src/snapshots/files.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 import { FakeNode, MemoryStore } from './fake-node.js';
 
 const HOUR_MS = 3_600_000;
@@ -16,7 +16,7 @@ const HOUR_MS = 3_600_000;
 const failure = (work: Promise<unknown>): Promise<string> => work.then(() => 'no failure', describeError);
 
 describe('continuous backup', () => {
-  let directory: string;
+  const directory = useTempDirectory();
   let store: MemoryStore;
   let node: FakeNode;
   const restored = async (options: Parameters<FakeNode['restore']>[0] = {}): Promise<string> =>
@@ -25,12 +25,10 @@ describe('continuous backup', () => {
   const reason = (of = node): string | undefined => of.uploader.progress?.reason;
 
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-archive-'));
     store = new MemoryStore();
-    node = new FakeNode(store, directory);
+    node = new FakeNode(store, directory());
     await node.upload();
   });
-  afterEach(() => rm(directory, { recursive: true }));
 
   describe('uploading', () => {
     it('uploads only chosen entries, and advances only when the store has acknowledged them', async () => {
@@ -115,7 +113,7 @@ describe('continuous backup', () => {
     });
 
     it('releases the first snapshot after its upload, and a later one even after a failure', async () => {
-      node = new FakeNode((store = new MemoryStore()), directory);
+      node = new FakeNode((store = new MemoryStore()), directory());
       node.write('a');
       const first = await node.save();
       await node.upload('b');
@@ -128,9 +126,9 @@ describe('continuous backup', () => {
     });
 
     it('does not upload a damaged local snapshot, and starts from a newer one', async () => {
-      node = new FakeNode((store = new MemoryStore()), directory);
+      node = new FakeNode((store = new MemoryStore()), directory());
       node.write('a');
-      await writeFile(appPath(directory, (await node.save()).name), 'damaged');
+      await writeFile(appPath(directory(), (await node.save()).name), 'damaged');
       expect(await failure(node.upload('b'))).to.include('cannot upload the snapshot');
       await node.upload('c');
       expect(await restored()).to.equal('abc');
@@ -244,22 +242,24 @@ describe('continuous backup', () => {
 
     it('encrypts every object, and detects swapped objects and wrong keys', async () => {
       const keyOf = async (text: string): ReturnType<typeof readBackupKey> => {
-        await writeFile(join(directory, 'key'), `${text.repeat(32)}\n`);
-        return readBackupKey(join(directory, 'key'));
+        await writeFile(join(directory(), 'key'), `${text.repeat(32)}\n`);
+        return readBackupKey(join(directory(), 'key'));
       };
-      expect(await failure(new FakeNode(store, directory, await keyOf('1')).upload())).to.include(
+      expect(await failure(new FakeNode(store, directory(), await keyOf('1')).upload())).to.include(
         'is not encrypted',
       );
-      node = new FakeNode((store = new MemoryStore()), directory, await keyOf('1'));
+      node = new FakeNode((store = new MemoryStore()), directory(), await keyOf('1'));
       await node.upload('a');
       await node.maintain(DAY_MS);
       expect(await restored()).to.equal('a');
       for (const bytes of store.objects.values()) expect(bytes.toString('latin1', 0, 4)).to.equal('PXB1');
-      expect(await failure(new FakeNode(store, directory).restore())).to.include(
+      expect(await failure(new FakeNode(store, directory()).restore())).to.include(
         'is encrypted. Pass its key',
       );
-      expect(await failure(new FakeNode(store, directory).upload())).to.include('is encrypted. Pass its key');
-      expect(await failure(new FakeNode(store, directory, await keyOf('2')).restore())).to.include(
+      expect(await failure(new FakeNode(store, directory()).upload())).to.include(
+        'is encrypted. Pass its key',
+      );
+      expect(await failure(new FakeNode(store, directory(), await keyOf('2')).restore())).to.include(
         'another key',
       );
       const [one = '', other = ''] = store.keys('/data/');

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { readBackupKey } from '../../../src/backup/continuous/envelope.js';
@@ -13,24 +12,23 @@ import {
   MAX_ATTACHMENT_BYTES,
   newAttachmentName,
 } from '../../../src/snapshots/attachments.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 import { FakeNode, MemoryStore } from './fake-node.js';
 
 const failure = (work: Promise<unknown>): Promise<string> => work.then(() => 'no failure', describeError);
 
 describe('attachments in a continuous backup', () => {
-  let directory: string;
+  const directory = useTempDirectory();
   let store: MemoryStore;
   let node: FakeNode;
   const attach = (text: string): Promise<string> => node.attach(Buffer.from(text));
   const stored = (): string[] => store.keys('/attachments/');
 
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-attachments-'));
     store = new MemoryStore();
-    node = new FakeNode(store, directory);
+    node = new FakeNode(store, directory());
     await node.upload();
   });
-  afterEach(() => rm(directory, { recursive: true }));
 
   it('stores no segment and reports no progress until the store has all its attachments', async () => {
     const values = [await attach('one'), await attach('three')];
@@ -46,7 +44,7 @@ describe('attachments in a continuous backup', () => {
   });
 
   const localPath = (value: string): string =>
-    join(attachmentsPath(directory), (JSON.parse(value) as { part: string }).part);
+    join(attachmentsPath(directory()), (JSON.parse(value) as { part: string }).part);
 
   it('has the node repair a damaged local one', async () => {
     const value = await attach('one');
@@ -80,9 +78,9 @@ describe('attachments in a continuous backup', () => {
   });
 
   it('reveals neither the contents nor the checksum of an encrypted one', async () => {
-    await writeFile(join(directory, 'key'), 'k'.repeat(32));
+    await writeFile(join(directory(), 'key'), 'k'.repeat(32));
     store = new MemoryStore();
-    node = new FakeNode(store, directory, await readBackupKey(join(directory, 'key')));
+    node = new FakeNode(store, directory(), await readBackupKey(join(directory(), 'key')));
     const bytes = randomBytes(1 << 18);
     await node.upload(await node.attach(bytes));
     const [key = ''] = stored();

@@ -1,29 +1,25 @@
 import { expect } from 'chai';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 
 import { agentIndex } from '../../../src/core/types/ids.js';
 import { NodeBackup, type NodeBackupOptions } from '../../../src/server/backup/node-backup.js';
 import { readBackupNote, writeBackupNote } from '../../../src/server/backup/note.js';
 import { OneAgent } from '../../support/one-agent.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 
 describe('continuous backup: the first use of a store', () => {
-  let data_dir: string;
-  beforeEach(async () => (data_dir = await mkdtemp(join(tmpdir(), 'paxosd-first-use-'))));
-  afterEach(() => rm(data_dir, { recursive: true }));
+  const data_dir = useTempDirectory();
 
   it('stays recorded if a greeting arrives while the node starts', async () => {
     const note = { url: 's3://acme/notes', timeline: 'earlier', was_interrupted: true };
-    await writeBackupNote(data_dir, note);
+    await writeBackupNote(data_dir(), note);
     const { state } = new OneAgent(0, 3);
     Object.assign(state.election, { leader: agentIndex(1), confirmed: true });
-    const options = { data_dir, backup: { url: note.url, retain_ms: Infinity } };
+    const options = { data_dir: data_dir(), backup: { url: note.url, retain_ms: Infinity } };
     const backup = new NodeBackup({ state, options, now_ms: () => 0 } as NodeBackupOptions);
     const opened = backup.open();
     backup.greeted(agentIndex(1), {});
     await opened;
     await backup.stop();
-    expect(await readBackupNote(data_dir)).to.deep.equal(note);
+    expect(await readBackupNote(data_dir())).to.deep.equal(note);
   });
 });

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { readdirSync } from 'node:fs';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { Archive } from '../../../src/backup/continuous/archive.js';
@@ -9,30 +8,29 @@ import { readLog } from '../../../src/backup/continuous/history.js';
 import { chooseRestorePoint, readCatalog } from '../../../src/backup/continuous/restore-point.js';
 import { timeOfLine } from '../../../src/backup/continuous/segment.js';
 import { paxosd, PROJECT, runToEnd } from '../../support/process.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 import { notesIn, succeed } from './support.js';
 
 const FIXTURES = `${PROJECT}test/backup/fixtures`;
 
 describe('continuous backups of each release (make-fixture.ts)', () => {
-  let directory: string;
-  beforeEach(async () => (directory = await mkdtemp(join(tmpdir(), 'paxosd-fixture-'))));
-  afterEach(() => rm(directory, { recursive: true }));
+  const directory = useTempDirectory();
 
   for (const name of readdirSync(FIXTURES)) {
     it(`restores ${name} to a past time, and never overwrites the result`, async () => {
-      await runToEnd(['tar', '-xzf', join(FIXTURES, name), '-C', directory]);
-      const expected = JSON.parse(await readFile(join(directory, 'expected.json'), 'utf8')) as {
+      await runToEnd(['tar', '-xzf', join(FIXTURES, name), '-C', directory()]);
+      const expected = JSON.parse(await readFile(join(directory(), 'expected.json'), 'utf8')) as {
         at: string;
         notes: string[];
         large?: { text: string; count: number };
       };
       const is_directory = name.includes('directory');
-      const target = join(directory, 'restored');
+      const target = join(directory(), 'restored');
       const words = [
         'restore',
-        join(directory, 'store'),
+        join(directory(), 'store'),
         '--backup-key',
-        join(directory, 'key'),
+        join(directory(), 'key'),
         '--at',
         expected.at,
         is_directory ? '--directory' : '--database',
@@ -53,8 +51,8 @@ describe('continuous backups of each release (make-fixture.ts)', () => {
 
   for (const name of readdirSync(FIXTURES)) {
     it(`stops ${name} before the first timestamp after each of its times`, async () => {
-      await runToEnd(['tar', '-xzf', join(FIXTURES, name), '-C', directory]);
-      const archive = await Archive.open(join(directory, 'store'), join(directory, 'key'));
+      await runToEnd(['tar', '-xzf', join(FIXTURES, name), '-C', directory()]);
+      const archive = await Archive.open(join(directory(), 'store'), join(directory(), 'key'));
       const catalog = await readCatalog(archive);
       const { history } = await chooseRestorePoint(archive, catalog, {});
       const base = history.bases[0]!;

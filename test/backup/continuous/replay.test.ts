@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { download } from '../../../src/backup/continuous/download.js';
@@ -10,6 +9,7 @@ import { describeError } from '../../../src/common/errors.js';
 import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
 import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
 import { encodeChangeset } from '../../keep/legacy/encoder.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 import { FakeNode, MemoryStore } from './fake-node.js';
 
 const PAGE_BYTES = 512;
@@ -26,18 +26,16 @@ function change(epoch: number, no: number, before: string | undefined, after: st
 
 describe("the replay of a program's backup", function () {
   this.timeout(60_000);
-  let directory: string;
-  beforeEach(async () => (directory = await mkdtemp(join(tmpdir(), 'paxosd-replay-'))));
-  afterEach(() => rm(directory, { recursive: true }));
+  const directory = useTempDirectory();
 
   async function replay(...values: readonly string[]): Promise<string> {
-    const node = new FakeNode(new MemoryStore(), directory);
+    const node = new FakeNode(new MemoryStore(), directory());
     await node.upload(...values);
     const { history } = node.uploader.current!;
-    await download(node.archive, join(directory, 'backup'), { history, end: history.end });
-    const backup = await readRecoverySource(join(directory, 'backup'));
-    await replayReplica(backup, directory).finally(() => backup.close());
-    return (await readFile(replicaPath(join(directory, 'kept'), 0), 'latin1')).trim();
+    await download(node.archive, join(directory(), 'backup'), { history, end: history.end });
+    const backup = await readRecoverySource(join(directory(), 'backup'));
+    await replayReplica(backup, directory()).finally(() => backup.close());
+    return (await readFile(replicaPath(join(directory(), 'kept'), 0), 'latin1')).trim();
   }
 
   it('skips a changeset that all replicas have rejected', async () => {
@@ -47,7 +45,7 @@ describe("the replay of a program's backup", function () {
   });
 
   it('reports the error of the replica', async () => {
-    await mkdir(join(directory, 'kept', 'told', 'epoch.json.new'), { recursive: true });
+    await mkdir(join(directory(), 'kept', 'told', 'epoch.json.new'), { recursive: true });
     expect(await replay(hold(1)).catch(describeError)).to.match(/^cannot replay the log: .*epoch\.json\.new/);
   });
 });

@@ -1,6 +1,5 @@
 import { expect } from 'chai';
 import * as fs from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
   bytesOfManifest,
@@ -12,21 +11,20 @@ import { DAY_MS } from '../../../src/server/backup/status.js';
 import { objectsPath } from '../../../src/snapshots/files.js';
 import { objectName } from '../../../src/snapshots/objects.js';
 import { expectFewReads, expectSparse, MIB, writeSparseFile } from '../../support/sparse-files.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 import { FakeNode, MemoryStore } from './fake-node.js';
 
 describe('continuous backup of a sparse file', function () {
   this.timeout(120_000);
-  let directory: string;
-  beforeEach(() => (directory = fs.mkdtempSync(join(tmpdir(), 'paxosd-sparse-'))));
-  afterEach(() => fs.rmSync(directory, { recursive: true }));
+  const directory = useTempDirectory();
 
   it('reads, stores and restores only its data, as parts that cover the whole file', async () => {
     const store = new MemoryStore();
-    const node = new FakeNode(store, directory);
-    const object = { id: 1, version: 1, ...(await writeSparseFile(join(directory, 'file'))) };
-    fs.mkdirSync(objectsPath(directory), { recursive: true });
+    const node = new FakeNode(store, directory());
+    const object = { id: 1, version: 1, ...(await writeSparseFile(join(directory(), 'file'))) };
+    fs.mkdirSync(objectsPath(directory()), { recursive: true });
     await node.upload('a');
-    node.linked.set(objectName(object), join(directory, 'file'));
+    node.linked.set(objectName(object), join(directory(), 'file'));
     await expectFewReads(() => node.maintain(DAY_MS), 8 * CHUNK_BYTES);
     expect(node.maintenance.error).to.equal('');
     const manifest = await getManifest(node.archive, store.keys('/snapshots/').at(-1)!);
@@ -37,12 +35,12 @@ describe('continuous backup of a sparse file', function () {
     for (const [index, offset, length] of parts) {
       expect(offset + length).to.be.at.most(manifest.chunks[index]!.bytes);
     }
-    await downloadSnapshot(node.archive, manifest, join(directory, 'restored'), () => undefined);
-    await expectSparse(join(objectsPath(join(directory, 'restored')), objectName(object)), object);
+    await downloadSnapshot(node.archive, manifest, join(directory(), 'restored'), () => undefined);
+    await expectSparse(join(objectsPath(join(directory(), 'restored')), objectName(object)), object);
   });
 
   it('restores any mixture of data and zeros', async () => {
-    const node = new FakeNode(new MemoryStore(), directory);
+    const node = new FakeNode(new MemoryStore(), directory());
     node.files.set(1, Buffer.alloc(5_000));
     node.files.set(2, Buffer.alloc(2 * MIB));
     node.files.set(

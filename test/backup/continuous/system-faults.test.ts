@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { Archive } from '../../../src/backup/continuous/archive.js';
@@ -11,6 +10,7 @@ import { NOTE_FILE, readBackupNote, writeBackupNote } from '../../../src/server/
 import { DAY_MS } from '../../../src/server/backup/status.js';
 import { itSlow } from '../../support/depth.js';
 import { useSystemFaults } from '../../support/system-faults.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 import { SWEEP_TIMEOUT_MS, sweepFaults } from '../fault-sweep.js';
 import { FakeNode, MemoryStore } from './fake-node.js';
 
@@ -24,15 +24,13 @@ class DirectoryNode extends FakeNode {
 describe('continuous backup when the nth system call fails', function () {
   this.timeout(SWEEP_TIMEOUT_MS);
   const faults = useSystemFaults(libc);
-  let root: string;
-  beforeEach(async () => (root = await mkdtemp(join(tmpdir(), 'paxosd-upload-faults-'))));
-  afterEach(() => rm(root, { recursive: true }));
+  const root = useTempDirectory();
 
   /** A node with a snapshot and an attachment, and an empty store. */
   async function newNode(): Promise<DirectoryNode> {
-    await rm(root, { recursive: true });
-    await mkdir(join(root, 'store'), { recursive: true });
-    const node = new DirectoryNode(new MemoryStore(), root);
+    await rm(root(), { recursive: true });
+    await mkdir(join(root(), 'store'), { recursive: true });
+    const node = new DirectoryNode(new MemoryStore(), root());
     node.files.set(1, Buffer.from('a file'));
     node.write('a');
     node.first = (await node.save()).entry;
@@ -80,8 +78,8 @@ describe('continuous backup when the nth system call fails', function () {
 
   for (const name of ['', 'log']) {
     it(`repeats the failed flush of ${name === '' ? 'a new directory' : "an object's name"} before it relies on it`, async () => {
-      const store = new DirectoryStore(root);
-      const only = (call: string, path: string): boolean => call === 'fsync' && path === join(root, name);
+      const store = new DirectoryStore(root());
+      const only = (call: string, path: string): boolean => call === 'fsync' && path === join(root(), name);
       faults().arm({ kind: 'EIO', is_lasting: true, skipped: 0, only });
       const put = (): Promise<string> =>
         store.put('log/a', Buffer.from('a'), { if_absent: true }).catch(describeError);
@@ -95,17 +93,17 @@ describe('continuous backup when the nth system call fails', function () {
 
   it('does not take an unreadable note for a missing one', async () => {
     const note = { url: 'store', is_stored: true };
-    await writeBackupNote(root, note);
+    await writeBackupNote(root(), note);
     await faults().sweep(async (fault) => {
       faults().arm(fault);
-      const result = await readBackupNote(root).catch(describeError);
+      const result = await readBackupNote(root()).catch(describeError);
       if (typeof result === 'string') expect(result).to.include(fault.kind);
       else expect(result).to.deep.equal(note);
     });
   });
 
   it('does not let a cluster with a damaged note replace the backup', async () => {
-    await writeFile(join(root, NOTE_FILE), '{"url');
-    expect(await readBackupNote(root)).to.deep.equal({ may_replace: false });
+    await writeFile(join(root(), NOTE_FILE), '{"url');
+    expect(await readBackupNote(root())).to.deep.equal({ may_replace: false });
   });
 });

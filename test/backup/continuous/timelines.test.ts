@@ -1,6 +1,4 @@
 import { expect } from 'chai';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 import { download } from '../../../src/backup/continuous/download.js';
@@ -16,6 +14,7 @@ import { readIdentity } from '../../../src/journal/identity.js';
 import { noteAtStart } from '../../../src/server/backup/note.js';
 import { DAY_MS } from '../../../src/server/backup/status.js';
 import { timestampOf, withTimestamp } from '../../../src/server/backup/timestamp.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 import { FakeNode, MemoryStore } from './fake-node.js';
 
 const HOUR_MS = 3_600_000;
@@ -24,7 +23,7 @@ const CONFLICT = 'several clusters have written';
 const failure = (work: Promise<unknown>): Promise<string> => work.then(() => 'no failure', describeError);
 
 describe('continuous backup: timelines', () => {
-  let root: string;
+  const root = useTempDirectory();
   let store: MemoryStore;
   let node: FakeNode;
   const restored = async (options: Parameters<FakeNode['restore']>[0] = {}): Promise<string> =>
@@ -65,12 +64,10 @@ describe('continuous backup: timelines', () => {
   }
 
   beforeEach(async () => {
-    root = await mkdtemp(join(tmpdir(), 'paxosd-timelines-'));
     store = new MemoryStore();
-    node = new FakeNode(store, root);
+    node = new FakeNode(store, root());
     await node.upload();
   });
-  afterEach(() => rm(root, { recursive: true }));
 
   describe('after a restore', () => {
     for (const how of ['automatic', {}] as const) {
@@ -93,7 +90,7 @@ describe('continuous backup: timelines', () => {
       await node.upload('c');
       const summary: unknown[] = [];
       for (const [name, options] of Object.entries({ past: { at_ms: at_ms - 1 }, latest: {} })) {
-        const directory = join(root, name);
+        const directory = join(root(), name);
         await download(
           node.archive,
           directory,
@@ -144,7 +141,7 @@ describe('continuous backup: timelines', () => {
     it('replaces, but never deletes, the backup of an unrelated cluster', async () => {
       await node.upload('a');
       const name = node.timeline!;
-      node = Object.assign(new FakeNode(store, root), { name: 'f'.repeat(32) });
+      node = Object.assign(new FakeNode(store, root()), { name: 'f'.repeat(32) });
       await node.upload('x');
       for (let round = 0; round < 2; round++) await node.maintain(9 * DAY_MS);
       expect([await restored(), await restored({ name })]).to.deep.equal(['x', 'a']);
@@ -152,7 +149,7 @@ describe('continuous backup: timelines', () => {
 
     it('does not restore an unrelated timeline for a time whose own timeline has expired', async () => {
       await node.upload('a');
-      node = Object.assign(new FakeNode(store, root), { name: 'f'.repeat(32) });
+      node = Object.assign(new FakeNode(store, root()), { name: 'f'.repeat(32) });
       const at_ms = await node.upload('x');
       await node.uploader.restart();
       await node.maintain(9 * DAY_MS);
@@ -224,7 +221,7 @@ describe('continuous backup: timelines', () => {
 
     for (const skew_ms of [600_000, 400 * DAY_MS]) {
       it(`does not depend on a clock that was ${skew_ms / 60_000} minutes ahead`, async () => {
-        node = Object.assign(new FakeNode((store = new MemoryStore()), root), { skew_ms });
+        node = Object.assign(new FakeNode((store = new MemoryStore()), root()), { skew_ms });
         await node.upload('a');
         node = await node.replacement();
         await node.upload('b');
@@ -286,9 +283,9 @@ describe('continuous backup: timelines', () => {
 
     for (const is_same_cluster of [true, false]) {
       it(`is ${is_same_cluster ? 'kept' : 'in conflict'} when the first upload of ${is_same_cluster ? 'a deposed leader' : 'another cluster at the same address'} arrives late`, async () => {
-        node = new FakeNode((store = new MemoryStore()), root);
+        node = new FakeNode((store = new MemoryStore()), root());
         const deliver = await delaySegment(() => node.upload('a', 'b'));
-        node = is_same_cluster ? node.clone() : new FakeNode(store, root);
+        node = is_same_cluster ? node.clone() : new FakeNode(store, root());
         await node.upload('c');
         deliver();
         expect(await restored().catch(describeError)).to.include(is_same_cluster ? 'abc' : CONFLICT);
@@ -299,7 +296,7 @@ describe('continuous backup: timelines', () => {
       let deposed: FakeNode;
 
       beforeEach(async () => {
-        deposed = new FakeNode((store = new MemoryStore()), root);
+        deposed = new FakeNode((store = new MemoryStore()), root());
         const deliver = await delaySegment(() => deposed.upload('a'));
         node = deposed.clone();
         await node.upload();
@@ -648,7 +645,7 @@ describe('continuous backup: timelines', () => {
     it('uploads nothing if it is a new cluster at the same addresses', async () => {
       await node.upload('a');
       const keys = store.keys('');
-      const other = new FakeNode(store, root);
+      const other = new FakeNode(store, root());
       for (const values of [[], ['x', 'y', 'z']]) {
         expect(await failure(other.upload(...values))).to.include('the backup of another cluster');
       }

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { createAgent, initialise, type Agent, type AgentOptions } from '../../../src/index.js';
@@ -9,32 +8,33 @@ import { authorityCertificate, nodeCertificate } from '../../../src/keys/certifi
 import { makeKeyFile } from '../../../src/keys/key-file.js';
 import { newKey } from '../../keys/support.js';
 import { freePorts } from '../../support/cluster-ports.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 
 describe("a node's TLS options", () => {
-  let directory: string;
+  const directory = useTempDirectory();
   let agent: Agent | undefined;
 
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxosd-security-'));
     const [port] = await freePorts(1);
     const self = { address: '127.0.0.1', port: String(port) };
-    await initialise(join(directory, 'node'), { self, agents: [self] });
-    await makeKeyFile(join(directory, 'cluster.key'));
+    await initialise(join(directory(), 'node'), { self, agents: [self] });
+    await makeKeyFile(join(directory(), 'cluster.key'));
   });
   afterEach(async () => {
     await agent?.stop();
-    await rm(directory, { recursive: true, force: true });
   });
 
   const start = async (options: Partial<AgentOptions>): Promise<Agent> => {
-    agent = createAgent({ data_dir: join(directory, 'node'), ...options });
+    agent = createAgent({ data_dir: join(directory(), 'node'), ...options });
     await agent.start();
     return agent;
   };
 
   it("presents the custom certificate for its name, and the node's own certificate for other names", async () => {
     const company = newKey();
-    const [key, tls_cert, tls_key] = ['cluster.key', 'db.pem', 'db.key'].map((name) => join(directory, name));
+    const [key, tls_cert, tls_key] = ['cluster.key', 'db.pem', 'db.key'].map((name) =>
+      join(directory(), name),
+    );
     const given = nodeCertificate(company, ['db.example'], Date.now());
     await writeFile(tls_cert!, given.cert);
     await writeFile(tls_key!, given.key, { mode: 0o600 });
@@ -62,13 +62,16 @@ describe("a node's TLS options", () => {
   });
 
   it('rejects incomplete or invalid options with the cause', async () => {
-    const key = join(directory, 'cluster.key');
+    const key = join(directory(), 'cluster.key');
     const refused: readonly (readonly [Partial<AgentOptions>, string])[] = [
       [{ tls_cert: 'x', tls_key: 'y' }, '--tls-cert: TLS requires a cluster key'],
       [{ tls_names: ['x'] }, '--tls-name: TLS requires a cluster key'],
       [{ key, tls_cert: 'x' }, 'a certificate needs its private key'],
       [{ key, tls_names: ['a b'] }, '--tls-name: "a b" is not a valid host name'],
-      [{ key, tls_cert: join(directory, 'x.pem'), tls_key: key }, `cannot read ${join(directory, 'x.pem')}`],
+      [
+        { key, tls_cert: join(directory(), 'x.pem'), tls_key: key },
+        `cannot read ${join(directory(), 'x.pem')}`,
+      ],
       [{ app_user: 'nobody' }, '--app-user: requires --key'],
       [{ key, app_user: 'no-such-user-here' }, 'user "no-such-user-here" does not exist'],
     ];

@@ -1,20 +1,12 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import {
-  closeSync,
-  ftruncateSync,
-  mkdtempSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, ftruncateSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { deflateRawSync } from 'node:zlib';
 import { writeFullySync } from '../../../src/common/file-io.js';
 import { ChangesetError } from '../../../src/keep/common/errors.js';
 import { ChangesetCheck, writeChangeset } from '../../../src/keep/legacy/changeset.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 import { encodeChangeset, type ChangedPage } from './encoder.js';
 
 /** The largest chunk that release 0.4.0 writes. */
@@ -52,13 +44,11 @@ function partsOf(before: Pages, after: Pages): Buffer[] {
 }
 
 describe('keep, a changeset', () => {
-  let directory = '';
+  const directory = useTempDirectory('suite');
   let path = '';
   before(() => {
-    directory = mkdtempSync(join(tmpdir(), 'paxosd-change-'));
-    path = join(directory, 'copy.db');
+    path = join(directory(), 'copy.db');
   });
-  after(() => rmSync(directory, { recursive: true, force: true }));
 
   /** Applies the chunks to a replica with these pages and returns its contents. */
   function apply(copy: Pages, parts: Iterable<Buffer>): Buffer {

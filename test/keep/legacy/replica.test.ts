@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ChangesetError } from '../../../src/keep/common/errors.js';
 import { REJECTED_FILE, replicaPath, SPOOL_FILE } from '../../../src/keep/legacy/changeset-replica.js';
 import { Replica, readReplicaState, watchReplicaState } from '../../../src/keep/replica/replica.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 import { encodeChangeset } from './encoder.js';
 import { parseChunk, formatPromotion, formatChunk } from '../../../src/keep/common/log-entries.js';
 
@@ -44,15 +44,13 @@ function partsOf(no: number): [string, string] {
 }
 
 describe('keep, the replica of a database', () => {
-  let directory = '';
-  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'paxosd-copy-'))));
-  afterEach(() => rmSync(directory, { recursive: true }));
+  const directory = useTempDirectory();
 
-  const text = (): string => readFileSync(replicaPath(directory, 0), 'latin1').trim();
+  const text = (): string => readFileSync(replicaPath(directory(), 0), 'latin1').trim();
 
   /** Starts a new replica, applies the log and returns the responses. */
   function applyEntry(...log: readonly string[]): string[] {
-    const replica = new Replica(directory);
+    const replica = new Replica(directory());
     return log.map((value) => replica.handle(value, SESSION, 0));
   }
 
@@ -79,19 +77,19 @@ describe('keep, the replica of a database', () => {
 
   it('resumes from a snapshot taken in the middle of a changeset', async () => {
     const [first, last] = partsOf(2);
-    const replica = new Replica(directory);
+    const replica = new Replica(directory());
     for (const value of [HOLD, change(1, undefined, 'one'), first]) replica.handle(value, SESSION, 0);
-    const state = join(directory, 'state');
+    const state = join(directory(), 'state');
     await replica.save(state);
     const saved = readFileSync(state);
     const epochs = '{"epoch":1,"node":1,"session":7,"no":2,"unfinished":1,"has_files":true}';
     const head = `${epochs}\n${parseChunk(first)?.content}`;
     expect(saved.readBigUInt64LE()).to.equal(BigInt(head.length));
     expect(saved.toString('latin1', 8).trim()).to.equal(`${head}one`);
-    const next = new Replica(directory);
-    expect(readReplicaState(directory)).to.equal(undefined);
+    const next = new Replica(directory());
+    expect(readReplicaState(directory())).to.equal(undefined);
     await next.load(state);
-    expect(readReplicaState(directory)?.epochs).to.include({
+    expect(readReplicaState(directory())?.epochs).to.include({
       epoch: 1,
       no: 2,
       unfinished: 1,
@@ -99,7 +97,7 @@ describe('keep, the replica of a database', () => {
     });
     expect(text()).to.equal('one');
     expect(next.handle(last, SESSION, 0)).to.equal('{"counts":1}');
-    expect(readFileSync(replicaPath(directory, 0)).length).to.equal(LARGE_PAGES * PAGE_BYTES);
+    expect(readFileSync(replicaPath(directory(), 0)).length).to.equal(LARGE_PAGES * PAGE_BYTES);
   });
 
   it('rejects a changeset with an invalid chunk at its last chunk, also after loading a snapshot', async () => {
@@ -109,25 +107,25 @@ describe('keep, the replica of a database', () => {
     expect(() => applyEntry(...log, last)).to.throw(ChangesetError, 'its format is invalid');
     const [counts, over] = ['{"counts":1}', '{"over":1,"node":1}'];
     expect(applyEntry(...log, last, last)).to.deep.equal([counts, counts, counts, over, over]);
-    const replica = new Replica(directory);
+    const replica = new Replica(directory());
     for (const value of log) replica.handle(value, SESSION, 0);
-    await replica.save(join(directory, 'state'));
-    const next = new Replica(directory);
-    await next.load(join(directory, 'state'));
+    await replica.save(join(directory(), 'state'));
+    const next = new Replica(directory());
+    await next.load(join(directory(), 'state'));
     expect(next.handle(last, SESSION, 0)).to.equal(over);
     expect(text()).to.equal('one');
   });
 
   it('responds to the last chunk without rereading the spooled ones', () => {
     const [first, last] = partsOf(2);
-    const replica = new Replica(directory);
+    const replica = new Replica(directory());
     for (const value of [HOLD, change(1, undefined, 'one'), first]) replica.handle(value, SESSION, 0);
-    const parts = join(directory, SPOOL_FILE);
+    const parts = join(directory(), SPOOL_FILE);
     renameSync(parts, `${parts}.away`);
     expect(replica.answer(last, SESSION, 0)).to.equal('{"counts":1}');
     renameSync(`${parts}.away`, parts);
     replica.finish();
-    expect(readFileSync(replicaPath(directory, 0))).to.have.length(LARGE_PAGES * PAGE_BYTES);
+    expect(readFileSync(replicaPath(directory(), 0))).to.have.length(LARGE_PAGES * PAGE_BYTES);
   });
 
   it('resumes from a snapshot taken during the initial transfer of several databases', async () => {
@@ -138,36 +136,36 @@ describe('keep, the replica of a database', () => {
       ...contents.map((content, i) => formatChunk({ epoch: 1, no: i + 1, is_last: false, content })),
       formatChunk({ epoch: 1, no: 3, is_last: true, content: small, file: 1 }),
     ];
-    const state = join(directory, 'state');
+    const state = join(directory(), 'state');
     for (const saved of [1, 2, 3]) {
-      const replica = new Replica(directory);
+      const replica = new Replica(directory());
       for (const value of [hold, ...values.slice(0, saved)]) replica.handle(value, SESSION, 0);
       await replica.save(state);
-      const next = new Replica(directory);
+      const next = new Replica(directory());
       await next.load(state);
       for (const value of values.slice(saved)) {
         expect(next.handle(value, SESSION, 0)).to.equal('{"counts":1}');
       }
-      expect(readReplicaState(directory)?.epochs).to.include({ has_files: true, files: 2 });
-      const sizes = [0, 1].map((number) => readFileSync(replicaPath(directory, number)).length);
+      expect(readReplicaState(directory())?.epochs).to.include({ has_files: true, files: 2 });
+      const sizes = [0, 1].map((number) => readFileSync(replicaPath(directory(), number)).length);
       expect(sizes).to.deep.equal([LARGE_PAGES * PAGE_BYTES, PAGE_BYTES]);
       rmSync(state);
     }
   });
 
   it('discards a partial initial database when the next epoch begins', () => {
-    const replica = new Replica(directory);
+    const replica = new Replica(directory());
     const [first, last] = partsOf(1);
     for (const value of [HOLD, first]) replica.handle(value, SESSION, 0);
     const next = { epoch: 2, node: 2, session: 8 };
     expect(replica.handle(formatPromotion(next), next.session, 0)).to.equal('{"counts":2}');
-    expect(readFileSync(replicaPath(directory, 0))).to.have.length(0);
+    expect(readFileSync(replicaPath(directory(), 0))).to.have.length(0);
     for (const value of [first, last]) {
       const part = parseChunk(value) ?? expect.fail('no part');
       expect(replica.handle(formatChunk({ ...part, epoch: 2 }), next.session, 0)).to.equal('{"counts":2}');
     }
-    expect(readReplicaState(directory)?.epochs.has_files).to.equal(true);
-    expect(readFileSync(replicaPath(directory, 0))).to.have.length(LARGE_PAGES * PAGE_BYTES);
+    expect(readReplicaState(directory())?.epochs.has_files).to.equal(true);
+    expect(readFileSync(replicaPath(directory(), 0))).to.have.length(LARGE_PAGES * PAGE_BYTES);
   });
 
   it('loads a snapshot of the earlier format, which has all chunks in its header', async () => {
@@ -176,16 +174,16 @@ describe('keep, the replica of a database', () => {
     const head = Buffer.from(`${epochs}\n${parseChunk(first)?.content}`);
     const length = Buffer.alloc(8);
     length.writeBigUInt64LE(BigInt(head.length));
-    writeFileSync(join(directory, 'state'), Buffer.concat([length, head]));
-    const replica = new Replica(directory);
-    await replica.load(join(directory, 'state'));
+    writeFileSync(join(directory(), 'state'), Buffer.concat([length, head]));
+    const replica = new Replica(directory());
+    await replica.load(join(directory(), 'state'));
     expect(replica.handle(last, SESSION, 0)).to.equal('{"counts":1}');
-    expect(readFileSync(replicaPath(directory, 0)).length).to.equal(LARGE_PAGES * PAGE_BYTES);
+    expect(readFileSync(replicaPath(directory(), 0)).length).to.equal(LARGE_PAGES * PAGE_BYTES);
   });
 
   it('does not treat an unreadable file as missing', () => {
-    symlinkSync(REJECTED_FILE, join(directory, REJECTED_FILE));
-    expect(() => new Replica(directory)).to.throw('ELOOP');
+    symlinkSync(REJECTED_FILE, join(directory(), REJECTED_FILE));
+    expect(() => new Replica(directory())).to.throw('ELOOP');
   });
 
   it('requires a replacement if the primary has continued after a changeset that does not apply', () => {
@@ -196,7 +194,7 @@ describe('keep, the replica of a database', () => {
   });
 
   it('has no watch if the directory cannot be watched, so that the node polls it', () => {
-    const file = join(directory, 'no folder');
+    const file = join(directory(), 'no folder');
     writeFileSync(file, '');
     expect(watchReplicaState(file, () => undefined)).to.equal(undefined);
   });

@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { newAgent } from '../../../src/core/agent.js';
 import { DEFAULT_TIMES, type AgentState } from '../../../src/core/state/state.js';
@@ -12,6 +11,7 @@ import { newRedaction } from '../../../src/recording/redact.js';
 import { FlightRecorder } from '../../../src/server/recorder/flight-recorder.js';
 import { Recorder } from '../../../src/server/recorder/recorder.js';
 import { replayAll, textOf } from '../../recording/support.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 import { BusyLeader, GROUP } from './busy-leader.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
@@ -112,13 +112,11 @@ describe('server: the flight recorder', () => {
   });
 
   describe('after an invariant failure', () => {
-    let data_dir: string;
-    beforeEach(() => (data_dir = mkdtempSync(join(tmpdir(), 'paxosd-recorder-'))));
-    afterEach(() => rmSync(data_dir, { recursive: true }));
+    const data_dir = useTempDirectory();
 
     function failing(lines: string[]): FlightRecorder {
       const flight_recorder = new FlightRecorder({
-        data_dir,
+        data_dir: data_dir(),
         log: (_level, code, text) => lines.push(`${code}: ${text}`),
       });
       const agents = [{ address: '127.0.0.1', port: '7001' }];
@@ -136,8 +134,8 @@ describe('server: the flight recorder', () => {
     it('saves a recording whose replay fails with the same invariant', () => {
       const lines: string[] = [];
       failing(lines).saveIfFailed();
-      const [name = ''] = readdirSync(join(data_dir, 'recordings'));
-      const path = join(data_dir, 'recordings', name);
+      const [name = ''] = readdirSync(join(data_dir(), 'recordings'));
+      const path = join(data_dir(), 'recordings', name);
       expect(lines).to.deep.equal([
         `recorded: flight recording saved to ${path}; replay it with "paxosd replay ${path}"`,
       ]);
@@ -154,7 +152,7 @@ describe('server: the flight recorder', () => {
     it('keeps only the four newest recordings', () => {
       const flight_recorder = failing([]);
       flight_recorder.save('a first time');
-      const directory = join(data_dir, 'recordings');
+      const directory = join(data_dir(), 'recordings');
       for (let year = 2000; year < 2010; year++) {
         writeFileSync(join(directory, `${year}-01-01T000000.000Z.jsonl`), '');
       }
@@ -167,7 +165,7 @@ describe('server: the flight recorder', () => {
     it('logs an error if the recording cannot be written', () => {
       const lines: string[] = [];
       const flight_recorder = failing(lines);
-      writeFileSync(join(data_dir, 'recordings'), 'in the way');
+      writeFileSync(join(data_dir(), 'recordings'), 'in the way');
       flight_recorder.saveIfFailed();
       expect(lines).to.have.length(1);
       expect(lines[0]).to.match(/^not-recorded: cannot write the flight recording to .*EEXIST/);

@@ -1,20 +1,11 @@
 import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
-import {
-  chmodSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { entry } from '../../../../src/core/types/ids.js';
 import { AppExchange } from '../../../../src/app/runtime/runner/app-exchange.js';
 import { isOnPath } from '../../../support/process.js';
+import { useTempDirectory } from '../../../support/temp-directory.js';
 
 /** Runs a shell command as an unprivileged user with the strictest umask. */
 function asOtherUser(line: string, file: string): string {
@@ -33,16 +24,14 @@ function asOtherUser(line: string, file: string): string {
 
 describe('state files of an application that runs as another user', () => {
   const asRoot = process.getuid?.() === 0 && isOnPath('setpriv') ? it : it.skip;
-  let directory = '';
+  const directory = useTempDirectory();
   let umask = 0;
 
   beforeEach(() => {
     umask = process.umask(0o077);
-    directory = mkdtempSync(join(tmpdir(), 'paxosd-'));
   });
   afterEach(() => {
     process.umask(umask);
-    rmSync(directory, { recursive: true, force: true });
   });
 
   for (const [where, mode] of [
@@ -50,10 +39,10 @@ describe('state files of an application that runs as another user', () => {
     ['a data directory that every user can enter', 0o711],
   ] as const) {
     asRoot(`can be written and read by the application with ${where} (as root)`, async () => {
-      chmodSync(directory, mode);
-      mkdirSync(join(directory, 'snapshots'));
-      const [state, other] = ['state', 'other'].map((name) => join(directory, 'snapshots', name));
-      const exchange = await AppExchange.for(directory, 'nobody');
+      chmodSync(directory(), mode);
+      mkdirSync(join(directory(), 'snapshots'));
+      const [state, other] = ['state', 'other'].map((name) => join(directory(), 'snapshots', name));
+      const exchange = await AppExchange.for(directory(), 'nobody');
       const failed: string[] = [];
       const states = exchange!.withCopies({
         choose: () => Promise.resolve({ entry: entry(1), file: state!, bytes: 5, answers: [] }),
@@ -74,12 +63,12 @@ describe('state files of an application that runs as another user', () => {
       const refused = exchange!.receive(other!, () => Promise.reject(new Error('disk full')));
       expect(await refused.catch(String)).to.equal('Error: disk full');
       await exchange!.close();
-      expect(readdirSync(directory)).to.deep.equal(['snapshots']);
+      expect(readdirSync(directory())).to.deep.equal(['snapshots']);
     });
   }
 
   it("need no exchange directory if the application runs as the node's user", async () => {
-    expect(await AppExchange.for(directory, undefined)).to.equal(undefined);
-    expect(await AppExchange.for(directory, String(process.getuid?.()))).to.equal(undefined);
+    expect(await AppExchange.for(directory(), undefined)).to.equal(undefined);
+    expect(await AppExchange.for(directory(), String(process.getuid?.()))).to.equal(undefined);
   });
 });

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { createHash } from 'node:crypto';
-import { mkdir, mkdtemp, open, rm, symlink, truncate, utimes, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, open, symlink, truncate, utimes, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { KvStore } from '../../../../clients/typescript/index.js';
 import {
@@ -9,6 +8,7 @@ import {
   OWN_VERSIONS,
   type AppVersion,
 } from '../../../../src/app/runtime/runner/app-version.js';
+import { useTempDirectory } from '../../../support/temp-directory.js';
 
 /** File contents by name. A number is the size of a file of zeros. */
 type Files = Readonly<Record<string, string | number>>;
@@ -16,20 +16,17 @@ type Files = Readonly<Record<string, string | number>>;
 const BANK: Files = { 'bank.py': 'import rules', 'rules.py': 'LIMIT = 9999', 'lib/fees.py': 'FEE = 1' };
 
 describe('application version detection', () => {
-  let top: string;
+  const top = useTempDirectory('suite');
   let directory_count = 0;
 
   before(async () => {
-    top = await mkdtemp(join(tmpdir(), 'app-version-'));
-    await write(join(top, 'bin'), {
+    await write(join(top(), 'bin'), {
       python3: '\x7fELF 3',
       java: '\x7fELF j',
       sudo: '\x7fELF s',
       bank: '\x7fELF b',
     });
   });
-
-  after(() => rm(top, { recursive: true, force: true }));
 
   async function write(directory: string, files: Files): Promise<void> {
     for (const [name, text] of Object.entries(files)) {
@@ -42,14 +39,14 @@ describe('application version detection', () => {
 
   /** Creates a directory and writes these files in order. */
   async function directoryWith(files: Files): Promise<string> {
-    const directory = join(top, `folder-${directory_count++}`, 'app');
+    const directory = join(top(), `folder-${directory_count++}`, 'app');
     await write(directory, files);
     return directory;
   }
 
   function versionsOf(directory: string, command: string): AppVersions {
-    const env = { PATH: join(top, 'bin'), APP: directory };
-    const ownCommands = { kvapp: [join(top, 'bin', 'node'), join(top, 'own', 'kvapp.js')] };
+    const env = { PATH: join(top(), 'bin'), APP: directory };
+    const ownCommands = { kvapp: [join(top(), 'bin', 'node'), join(top(), 'own', 'kvapp.js')] };
     return new AppVersions({ command, env, ownCommands, ownVersions: { kvapp: 'kvapp-7' } }, directory);
   }
 
@@ -157,7 +154,7 @@ describe('application version detection', () => {
     await expectSame('./hall bank.py', { ...files, ...BANK }, [{ hall: '\x7fELF other' }]);
     const directory = await directoryWith({});
     const before = await find(directory, 'bank');
-    await write(join(top, 'bin'), { bank: '\x7fELF c' });
+    await write(join(top(), 'bin'), { bank: '\x7fELF c' });
     const after = await find(directory, 'bank');
     expect(after).not.to.have.property('note');
     expect(after.version).not.to.equal(before.version);
@@ -209,8 +206,8 @@ describe('application version detection', () => {
   it('detects each change on a repeated scan, and follows symbolic links', async () => {
     const directory = await directoryWith(BANK);
     await symlink(directory, join(directory, 'lib', 'loop'));
-    await symlink(join(directory, 'bank.py'), join(top, 'linked.py'));
-    const all = versionsOf(directory, `python3 ${join(top, 'linked.py')}`);
+    await symlink(join(directory, 'bank.py'), join(top(), 'linked.py'));
+    const all = versionsOf(directory, `python3 ${join(top(), 'linked.py')}`);
     const first = await all.find();
     expect(await all.find()).to.deep.equal(first);
     await write(directory, { 'rules.py': 'LIMIT = 9998' });
@@ -220,12 +217,12 @@ describe('application version detection', () => {
   });
 
   it('is a constant for bundled programs while their responses are unchanged', async () => {
-    await write(join(top, 'own'), { 'kvapp.js': 'first' });
+    await write(join(top(), 'own'), { 'kvapp.js': 'first' });
     const directory = await directoryWith({});
     const commands = [
       'kvapp',
       'sudo -u kv kvapp',
-      `node ${join(top, 'own', 'kvapp.js')}`,
+      `node ${join(top(), 'own', 'kvapp.js')}`,
       "sh -c 'exec kvapp'",
     ];
     for (const command of commands) {

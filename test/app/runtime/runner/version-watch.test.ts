@@ -1,28 +1,25 @@
 import { expect } from 'chai';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { AppProcess } from '../../../../src/app/runtime/runner/app-process.js';
 import { VersionWatch } from '../../../../src/app/runtime/runner/version-watch.js';
+import { useTempDirectory } from '../../../support/temp-directory.js';
 import { writePrograms } from './app-programs.js';
 import { textOf } from '../../../../src/core/types/value.js';
 import { MemoryLog, signal } from '../../../net/app-source.js';
 
 describe('the version of a running application', () => {
-  let directory: string;
+  const directory = useTempDirectory();
   const lines: string[] = [];
   const seen: (string | undefined)[] = [];
 
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'version-watch-'));
     lines.length = 0;
     seen.length = 0;
     await edit('first');
   });
 
-  afterEach(() => rm(directory, { recursive: true, force: true }));
-
-  const edit = (text: string): Promise<void> => writeFile(join(directory, 'bank.py'), text);
+  const edit = (text: string): Promise<void> => writeFile(join(directory(), 'bank.py'), text);
 
   function watching(command: string | undefined, given?: string, wait_ms = 60_000): VersionWatch {
     return new VersionWatch({
@@ -35,7 +32,7 @@ describe('the version of a running application', () => {
   }
 
   it('is known after open, and changes only when a modified program is started', async () => {
-    const watch = watching(`python3 ${directory}/bank.py`);
+    const watch = watching(`python3 ${directory()}/bank.py`);
     await watch.open();
     const first = watch.version;
     expect(first).to.match(/^[0-9a-f]{8}$/);
@@ -54,10 +51,10 @@ describe('the version of a running application', () => {
   });
 
   it('is still being computed when a large program starts, and is reported afterwards', async () => {
-    const watch = watching(`python3 ${directory}/bank.py`, undefined, 0);
+    const watch = watching(`python3 ${directory()}/bank.py`, undefined, 0);
     await watch.open();
     const before = watch.version;
-    await writeFile(join(directory, 'bank.py'), Buffer.alloc(32 * 1024 * 1024));
+    await writeFile(join(directory(), 'bank.py'), Buffer.alloc(32 * 1024 * 1024));
     await watch.scan();
     expect(watch.version, 'the process may start').to.equal(before);
     await watch.scanning;
@@ -65,7 +62,7 @@ describe('the version of a running application', () => {
   });
 
   it('is the configured version regardless of the files, even without a command', async () => {
-    for (const command of [`python3 ${directory}/bank.py`, undefined]) {
+    for (const command of [`python3 ${directory()}/bank.py`, undefined]) {
       const watch = watching(command, '2.4.1');
       await watch.open();
       await watch.scan();
@@ -87,7 +84,7 @@ describe('the version of a running application', () => {
   });
 
   it('requests restarts while the program is being copied, but not if it modifies its own files', async () => {
-    const watch = watching(`python3 ${directory}/bank.py`);
+    const watch = watching(`python3 ${directory()}/bank.py`);
     await watch.open();
     for (let part = 0; part < 5; part++) {
       await edit(`begun ${part}`);
