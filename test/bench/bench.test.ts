@@ -94,7 +94,7 @@ describe('bench', function () {
 
     const LOAD = { clients: 4, in_flight: 8, value_bytes: 64, warm_up_ms: 0, measure_ms: Infinity };
 
-    it('gets one response and one log entry for every request', async () => {
+    itSlow('gets one response and one log entry for every request', async () => {
       const requests = 500;
       const result = await generator.run({ ...LOAD, servers: cluster.servers, requests });
       expect(result.totals).to.deep.equal({ sent: requests, answered: requests, refused: 0, unanswered: 0 });
@@ -127,7 +127,7 @@ describe('bench', function () {
       expect(new Set(logged).size).to.equal(totals.sent);
     });
 
-    it('does not exceed the rate of an open loop', async () => {
+    itSlow('does not exceed the rate of an open loop', async () => {
       const plan = { ...LOAD, servers: cluster.servers, rate_per_s: 100, measure_ms: 500 };
       const from_ms = performance.now();
       const { totals } = await generator.run(plan);

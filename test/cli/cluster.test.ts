@@ -126,7 +126,7 @@ describe('paxosd cluster', function () {
     expect(await send('read')).to.equal('done');
   });
 
-  it('reports a killed leader, its successor and the command that restarts the killed node', async () => {
+  itSlow('reports a killed leader, its successor and the command that restarts the killed node', async () => {
     const cluster = await running('--app', 'kvapp');
     const [leader = 0] = leadersOf(cluster);
     const { port = 0 } = nodesOf(cluster).find(({ pid }) => pid === leader) ?? {};
@@ -184,7 +184,7 @@ describe('paxosd cluster', function () {
     expect(stdout).to.include('stopping the other nodes. Fix the error above');
   });
 
-  it('exits with an error when the application does not exist', async () => {
+  itSlow('exits with an error when the application does not exist', async () => {
     const { code, stderr } = await run(...args, '--app', 'no-such-app');
     expect(code).to.equal(1);
     expect(stderr).to.include('| paxosd: --app: no such program "no-such-app"');

@@ -3,6 +3,7 @@ import type { Event } from '../../src/core/types/event.js';
 import { withMutant } from '../../tools/mutants/switches.js';
 import { Random } from '../simulator/world/random.js';
 import { Schedule } from '../simulator/world/schedule.js';
+import { EVERY } from '../support/depth.js';
 import { acceptRequest, agent, decree } from '../support/make.js';
 import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 import { OneAgent } from '../support/one-agent.js';
@@ -71,7 +72,7 @@ describe('an election with long reports (spec.md, "Liveness")', () => {
   ] as const) {
     it(`succeeds with ${voters} voters whose survivors have ${tails.join(', ')} uncommitted entries`, () => {
       const transfer_ms = (Math.max(...tails) / ENTRIES_PER_BATCH) * ROUND_TRIP_MS;
-      for (let seed = 1; seed <= 3; seed++) {
+      for (let seed = 1; seed <= (EVERY ? 3 : 1); seed++) {
         expect(electionTime(voters, tails, { seed }), `seed ${seed}`).to.be.below(2 * transfer_ms);
       }
     });
@@ -83,7 +84,7 @@ describe('an election with long reports (spec.md, "Liveness")', () => {
   ] as const) {
     it(`succeeds with ${alive} of ${voters} voters, where simultaneous campaigns split the promises`, () => {
       const tails = Array.from({ length: alive }, () => 400);
-      for (let seed = 1; seed <= 30; seed++) {
+      for (let seed = 1; seed <= (EVERY ? 30 : 5); seed++) {
         expect(electionTime(voters, tails, { seed }), `seed ${seed}`).to.be.below(8_000);
       }
     });

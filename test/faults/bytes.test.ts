@@ -10,14 +10,14 @@ import { expectSameTerm, STABLE_LEADER_FLAGS } from './network/support.js';
 import { examples, manyOf, type Rename } from './support/corpus.js';
 import { checkedTitle } from './support/porcupine.js';
 import { expectConsistent, load } from './support/load.js';
-import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 import { descriptors, residentBytes } from './support/watch.js';
 
 /** The corpus has about 22,000 cases, and then repeats with other bit flips. */
-const CASES = deep(EVERY ? 8_000 : 4_000, 1_000_000);
+const CASES = deep(8_000, 1_000_000);
 
 /** The cases sent before the memory baseline is taken, to exclude normal growth. */
-const WARM_UP = deep(EVERY ? 3_000 : 2_000, 50_000);
+const WARM_UP = deep(3_000, 50_000);
 
 const SEED = Number(process.env['SEED'] ?? 1);
 
@@ -151,54 +151,57 @@ describe(checkedTitle('faults: bytes'), function () {
     },
   );
 
-  it(`rows 65 to 73, 77 and 79: ${CASES} malformed datagrams from a peer's address are dropped, without an election or a leak`, async () => {
-    const { all, work } = await busy(4);
-    const { leader, followers } = await all.roles();
-    const [peer] = followers;
-    const alive = all.nodes.filter((node) => node !== peer);
-    await peer!.kill();
-    const peer_socket = await RawUdp.bind(peer!);
-    const victim = await RawUdp.bind({ address: LOOPBACK, port: '0' });
-    // The datagrams claim to be from the real sender, from another node, or from a non-member.
-    const names = withSenders([peer!, leader, { address: LOOPBACK, port: String(victim.port) }]);
-    let before: Usage[] = [];
-    let sent = 0;
-    await expectSameTerm(leader, async () => {
-      for (const bytes of manyOf(CASES, SEED, names)) {
-        if (bytes.length > MAX_DATAGRAM_BYTES) continue;
-        const doubled = sent % 50 === 0 && 2 * bytes.length < MAX_DATAGRAM_BYTES;
-        await peer_socket.send(
-          alive[sent % 3]!,
-          doubled ? Buffer.concat([bytes, Buffer.from('\n'), bytes]) : bytes,
+  itSlow(
+    `rows 65 to 73, 77 and 79: ${CASES} malformed datagrams from a peer's address are dropped, without an election or a leak`,
+    async () => {
+      const { all, work } = await busy(4);
+      const { leader, followers } = await all.roles();
+      const [peer] = followers;
+      const alive = all.nodes.filter((node) => node !== peer);
+      await peer!.kill();
+      const peer_socket = await RawUdp.bind(peer!);
+      const victim = await RawUdp.bind({ address: LOOPBACK, port: '0' });
+      // The datagrams claim to be from the real sender, from another node, or from a non-member.
+      const names = withSenders([peer!, leader, { address: LOOPBACK, port: String(victim.port) }]);
+      let before: Usage[] = [];
+      let sent = 0;
+      await expectSameTerm(leader, async () => {
+        for (const bytes of manyOf(CASES, SEED, names)) {
+          if (bytes.length > MAX_DATAGRAM_BYTES) continue;
+          const doubled = sent % 50 === 0 && 2 * bytes.length < MAX_DATAGRAM_BYTES;
+          await peer_socket.send(
+            alive[sent % 3]!,
+            doubled ? Buffer.concat([bytes, Buffer.from('\n'), bytes]) : bytes,
+          );
+          if (++sent === WARM_UP) before = usageOf(alive);
+          if (sent % BATCH === 0) await turn();
+        }
+        // Send valid messages, including Done, with a forged sender.
+        const others = withSenders([leader, { address: LOOPBACK, port: String(victim.port) }]);
+        for (const text of examples('valid')) {
+          const forged = others(text);
+          for (const node of alive) if (forged.includes('"fromport"')) await peer_socket.send(node, forged);
+        }
+        await work.more(100);
+      });
+      for (const node of alive) {
+        // The receive buffer of a busy node may overflow, so not every datagram is counted.
+        const counted = await node.until(
+          'them',
+          ({ refused }) => (refused['datagram-malformed'] ?? 0) > sent / 30,
         );
-        if (++sent === WARM_UP) before = usageOf(alive);
-        if (sent % BATCH === 0) await turn();
+        expect(counted.refused['datagram-forged']).to.be.above(0);
       }
-      // Send valid messages, including Done, with a forged sender.
-      const others = withSenders([leader, { address: LOOPBACK, port: String(victim.port) }]);
-      for (const text of examples('valid')) {
-        const forged = others(text);
-        for (const node of alive) if (forged.includes('"fromport"')) await peer_socket.send(node, forged);
-      }
-      await work.more(100);
-    });
-    for (const node of alive) {
-      // The receive buffer of a busy node may overflow, so not every datagram is counted.
-      const counted = await node.until(
-        'them',
-        ({ refused }) => (refused['datagram-malformed'] ?? 0) > sent / 30,
-      );
-      expect(counted.refused['datagram-forged']).to.be.above(0);
-    }
-    await expectFlat(alive, before);
-    expectPlainLogs(alive);
-    const answers = peer_socket.received.flatMap((text) => text.split('\n'));
-    expect(answers.filter((text) => /"type":(2|3|5)\b/.test(text))).to.eql([]);
-    expect(victim.received, 'datagrams sent to a forged sender address').to.eql([]);
-    await Promise.all([peer_socket.close(), victim.close()]);
-    await peer!.start();
-    await expectConsistent(all, work);
-  });
+      await expectFlat(alive, before);
+      expectPlainLogs(alive);
+      const answers = peer_socket.received.flatMap((text) => text.split('\n'));
+      expect(answers.filter((text) => /"type":(2|3|5)\b/.test(text))).to.eql([]);
+      expect(victim.received, 'datagrams sent to a forged sender address').to.eql([]);
+      await Promise.all([peer_socket.close(), victim.close()]);
+      await peer!.start();
+      await expectConsistent(all, work);
+    },
+  );
 
   itSlow(
     'row 74: requests are answered when split at any byte, and when 1,000 arrive in one write',

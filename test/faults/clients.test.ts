@@ -257,41 +257,44 @@ describe(
       },
     );
 
-    it(`row 61: no acknowledged write is lost when each new leader is paused immediately, ${CHANGES} times`, async () => {
-      const all = await cluster({ nodes: 3, flags: SHORT_LEADER_TIMEOUT });
-      const history = new History();
-      const acknowledged: Acknowledged[] = [];
-      let going = true;
-      const runClient = async (number: number): Promise<void> => {
-        const client = all.client(SHORT_TIMEOUTS);
-        for (let i = 0; going; i++) {
-          const [value, call] = [put(`${number}`, `${number}.${i}`), history.now()];
-          const answer: Answer = await client.request(value, { timeout_ms: FAULTS_TIMEOUT_MS });
-          expect(answer.value).to.equal(value);
-          acknowledged.push({ value, answer, call, return: history.now() });
-          await pause(1);
+    itSlow(
+      `row 61: no acknowledged write is lost when each new leader is paused immediately, ${CHANGES} times`,
+      async () => {
+        const all = await cluster({ nodes: 3, flags: SHORT_LEADER_TIMEOUT });
+        const history = new History();
+        const acknowledged: Acknowledged[] = [];
+        let going = true;
+        const runClient = async (number: number): Promise<void> => {
+          const client = all.client(SHORT_TIMEOUTS);
+          for (let i = 0; going; i++) {
+            const [value, call] = [put(`${number}`, `${number}.${i}`), history.now()];
+            const answer: Answer = await client.request(value, { timeout_ms: FAULTS_TIMEOUT_MS });
+            expect(answer.value).to.equal(value);
+            acknowledged.push({ value, answer, call, return: history.now() });
+            await pause(1);
+          }
+        };
+        const clients = Promise.all(Array.from({ length: 6 }, (_, number) => runClient(number)));
+        let stopped: TestNode | undefined;
+        const leaders = new Set<string>();
+        for (let change = 0; change < CHANGES; change++) {
+          const others = all.nodes.filter((node) => node !== stopped);
+          const leader = await eventually('a leader', async () => {
+            for (const node of others) if ((await node.status())?.role === 'leader') return node;
+            return undefined;
+          });
+          stopped?.process.signal('SIGCONT');
+          leader.process.signal('SIGSTOP');
+          leaders.add(leader.name);
+          stopped = leader;
         }
-      };
-      const clients = Promise.all(Array.from({ length: 6 }, (_, number) => runClient(number)));
-      let stopped: TestNode | undefined;
-      const leaders = new Set<string>();
-      for (let change = 0; change < CHANGES; change++) {
-        const others = all.nodes.filter((node) => node !== stopped);
-        const leader = await eventually('a leader', async () => {
-          for (const node of others) if ((await node.status())?.role === 'leader') return node;
-          return undefined;
-        });
         stopped?.process.signal('SIGCONT');
-        leader.process.signal('SIGSTOP');
-        leaders.add(leader.name);
-        stopped = leader;
-      }
-      stopped?.process.signal('SIGCONT');
-      going = false;
-      await clients;
-      expect(leaders.size).to.be.above(1);
-      expectInLog(await sameLog(all), acknowledged);
-    });
+        going = false;
+        await clients;
+        expect(leaders.size).to.be.above(1);
+        expectInLog(await sameLog(all), acknowledged);
+      },
+    );
 
     itSlow(
       'row 61: a client finds the leader despite circular redirects and redirects to a dead node',

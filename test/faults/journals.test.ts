@@ -156,7 +156,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       for (const word of words) expect(text).to.contain(word);
     }
 
-    it('row 35: recovery drops only the last record when that is truncated at any byte', async () => {
+    itSlow('row 35: recovery drops only the last record when that is truncated at any byte', async () => {
       for (const end of bytesOfLast()) {
         const found = await recovered((path) => truncate(path, end));
         expect(found, `cut at ${end}`).to.eql(records.slice(0, -1));

@@ -1,13 +1,14 @@
 import { expect } from 'chai';
 import { ALARM_APP, FiredAlarms } from '../support/alarms.js';
 import { useClusters, TEST_TIMEOUT_MS } from '../support/cluster-hooks.js';
+import { itSlow } from '../support/depth.js';
 import { eventually } from '../support/process.js';
 
 describe('alarms of an application (spec.md, "Alarms")', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('fire exactly once and never early, across a leader failover', async () => {
+  itSlow('fire exactly once and never early, across a leader failover', async () => {
     const all = await cluster({ nodes: 3, app: ALARM_APP, flags: ['--app-on', 'all'] });
     const client = all.client();
     const fired = new FiredAlarms(client);

@@ -132,7 +132,7 @@ describe('integration: applications that fail', function () {
       await leader.until('a healthy application', (status) => status.app.state === 'connected');
     });
 
-    it('row 62: all pending requests are answered in order after the application is killed', async () => {
+    itSlow('row 62: all pending requests are answered in order after the application is killed', async () => {
       // The requests must outlast the restart of the application on a busy machine.
       const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--request-timeout-ms', '30000'] });
       const { raw, leader } = await all.session();

@@ -127,28 +127,25 @@ describe('continuous backup of a log that was compacted during an interruption',
   }
 
   for (const is_rolled_back of [false, true]) {
-    (is_rolled_back ? itSlow : it)(
-      `reports ${is_rolled_back ? 'a conflict after a rollback' : 'a gap'}`,
-      async () => {
-        const all = await clusters({ nodes: 1, app: 'kvapp', starting: [] });
-        const [node, image] = [all.nodes[0]!, join(all.directory, 'image')];
-        // With this interval, the writes are uploaded only when the node can no longer log a barrier.
-        await node.start('--backup-to', storeOf(all), '--backup-every', '1h');
-        await backupOf(node, 'a timeline', ({ timeline }) => timeline !== null);
-        await eventually('the note', async () => (await readBackupNote(node.directory)).timeline);
-        if (is_rolled_back) await runToEnd(['cp', '-a', node.directory, image]);
-        await writeMany(all);
-        expect(await stop(node)).to.equal(0);
-        if (is_rolled_back) {
-          await rm(node.directory, { recursive: true });
-          await rename(image, node.directory);
-        }
-        expect(await resumeAfterCompaction(all, node)).to.include(
-          is_rolled_back ? 'needs --timeline' : 'has a gap',
-        );
-        expect((await all.command('backup', '--check', storeOf(all))).code).to.equal(is_rolled_back ? 1 : 0);
-      },
-    );
+    itSlow(`reports ${is_rolled_back ? 'a conflict after a rollback' : 'a gap'}`, async () => {
+      const all = await clusters({ nodes: 1, app: 'kvapp', starting: [] });
+      const [node, image] = [all.nodes[0]!, join(all.directory, 'image')];
+      // With this interval, the writes are uploaded only when the node can no longer log a barrier.
+      await node.start('--backup-to', storeOf(all), '--backup-every', '1h');
+      await backupOf(node, 'a timeline', ({ timeline }) => timeline !== null);
+      await eventually('the note', async () => (await readBackupNote(node.directory)).timeline);
+      if (is_rolled_back) await runToEnd(['cp', '-a', node.directory, image]);
+      await writeMany(all);
+      expect(await stop(node)).to.equal(0);
+      if (is_rolled_back) {
+        await rm(node.directory, { recursive: true });
+        await rename(image, node.directory);
+      }
+      expect(await resumeAfterCompaction(all, node)).to.include(
+        is_rolled_back ? 'needs --timeline' : 'has a gap',
+      );
+      expect((await all.command('backup', '--check', storeOf(all))).code).to.equal(is_rolled_back ? 1 : 0);
+    });
   }
 });
 

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
+import { itSlow } from '../support/depth.js';
 import { gone, isAlive } from '../support/process.js';
 import { RawUdp } from '../support/process-wire.js';
 
@@ -16,21 +17,24 @@ describe('integration: Done', function () {
     const entryOfValue = async (value: string): Promise<number> =>
       Number((await shared().client().request(value)).value.replace(`:${value}`, ''));
 
-    it('Visher: Done stops a follower cleanly without affecting the cluster, and is not replayed at its restart', async () => {
-      const all = shared();
-      const { leader, follower } = await all.roles();
-      const before = await entryOfValue('before');
-      (await all.connect(follower)).send(DONE);
-      expect(await follower.process.ended).to.eql({ code: 0, signal: null });
-      expect(follower.process.log('done')).to.have.length(1);
-      expect(await entryOfValue('without it')).to.equal(before + 1);
-      expect((await all.leader()).name).to.equal(leader.name);
+    itSlow(
+      'Visher: Done stops a follower cleanly without affecting the cluster, and is not replayed at its restart',
+      async () => {
+        const all = shared();
+        const { leader, follower } = await all.roles();
+        const before = await entryOfValue('before');
+        (await all.connect(follower)).send(DONE);
+        expect(await follower.process.ended).to.eql({ code: 0, signal: null });
+        expect(follower.process.log('done')).to.have.length(1);
+        expect(await entryOfValue('without it')).to.equal(before + 1);
+        expect((await all.leader()).name).to.equal(leader.name);
 
-      await follower.start();
-      await all.settled(all.nodes, 2);
-      expect(follower.process.log('done')).to.eql([]);
-      expect(await entryOfValue('with it again')).to.equal(before + 2);
-    });
+        await follower.start();
+        await all.settled(all.nodes, 2);
+        expect(follower.process.log('done')).to.eql([]);
+        expect(await entryOfValue('with it again')).to.equal(before + 2);
+      },
+    );
 
     it('Visher: Done stops the leader and its application, and another node takes over', async () => {
       const all = shared();

@@ -66,24 +66,27 @@ describe(`integration: disk faults and lost leadership${STRACE ? '' : ' (partly 
     await expectOnce(all, ['before', 'while it hangs']);
   });
 
-  it('row 31: a node exits when a journal write exceeds the file size limit, and catches up after a restart', async () => {
-    const all = await cluster({ nodes: 3 });
-    const { follower } = await all.roles();
-    await follower.kill();
-    const start = paxosd('start', '--data-dir', follower.directory, '--log-format', 'json');
-    const limited = all.run('limited', [
-      ...['bash', '-c', `ulimit -f ${FILE_LIMIT_KIB} && exec "$@"`, 'limited'],
-      ...start,
-    ]);
-    await limited.logged('started');
-    const values = Array.from({ length: 16 }, (_, i) => `${i}:${'x'.repeat(60_000)}`);
-    const client = all.client();
-    for (const value of values) expect((await client.request(value)).value).to.equal(value);
-    expect(await limited.over('the exit of the node')).to.eql({ code: 1, signal: null });
-    expect(limited.log('failed')).to.have.length(1);
-    await follower.start();
-    await expectOnce(all, values);
-  });
+  itSlow(
+    'row 31: a node exits when a journal write exceeds the file size limit, and catches up after a restart',
+    async () => {
+      const all = await cluster({ nodes: 3 });
+      const { follower } = await all.roles();
+      await follower.kill();
+      const start = paxosd('start', '--data-dir', follower.directory, '--log-format', 'json');
+      const limited = all.run('limited', [
+        ...['bash', '-c', `ulimit -f ${FILE_LIMIT_KIB} && exec "$@"`, 'limited'],
+        ...start,
+      ]);
+      await limited.logged('started');
+      const values = Array.from({ length: 16 }, (_, i) => `${i}:${'x'.repeat(60_000)}`);
+      const client = all.client();
+      for (const value of values) expect((await client.request(value)).value).to.equal(value);
+      expect(await limited.over('the exit of the node')).to.eql({ code: 1, signal: null });
+      expect(limited.log('failed')).to.have.length(1);
+      await follower.start();
+      await expectOnce(all, values);
+    },
+  );
 
   itSlow(
     'row 64: a request pending at a deposed leader fails with leadership-lost, and is executed once on retry',

@@ -25,32 +25,35 @@ describe('integration: greetings between members (spec.md, "Greetings")', functi
   this.timeout(TEST_TIMEOUT_MS);
   const clusters = useClusters();
 
-  it('a member with a replaced disk reports it and does not vote, and rejoins with its original disk', async () => {
-    const cluster = await clusters({ nodes: 3 });
-    await cluster.client().request('invoice 17');
-    const { follower, leader, followers } = await cluster.roles();
-    await cluster.settled();
-    await follower.kill();
-    await cp(follower.directory, `${follower.directory}.saved`, { recursive: true });
-    await replaceDisk(cluster, follower);
-    await follower.start();
-    await reason(follower, /this node's disk was replaced/);
-    const { peers } = (await leader.status())!;
-    const refused = peers.find(({ address }) => address === follower.name)?.refused;
-    expect(refused).to.contain(follower.name).and.contain('its disk was replaced');
+  itSlow(
+    'a member with a replaced disk reports it and does not vote, and rejoins with its original disk',
+    async () => {
+      const cluster = await clusters({ nodes: 3 });
+      await cluster.client().request('invoice 17');
+      const { follower, leader, followers } = await cluster.roles();
+      await cluster.settled();
+      await follower.kill();
+      await cp(follower.directory, `${follower.directory}.saved`, { recursive: true });
+      await replaceDisk(cluster, follower);
+      await follower.start();
+      await reason(follower, /this node's disk was replaced/);
+      const { peers } = (await leader.status())!;
+      const refused = peers.find(({ address }) => address === follower.name)?.refused;
+      expect(refused).to.contain(follower.name).and.contain('its disk was replaced');
 
-    // With another member down there is no quorum, because the replaced disk does not count.
-    const other = followers.find((node) => node !== follower)!;
-    await other.kill();
-    await reason(leader, /a majority is needed/);
-    await follower.kill();
-    await rm(follower.directory, { recursive: true });
-    await cp(`${follower.directory}.saved`, follower.directory, { recursive: true });
-    await follower.start();
-    expect((await cluster.client().request('invoice 18')).value).to.equal('invoice 18');
-    const [first] = await cluster.executed(follower, 2);
-    expect(first?.value).to.equal('invoice 17');
-  });
+      // With another member down there is no quorum, because the replaced disk does not count.
+      const other = followers.find((node) => node !== follower)!;
+      await other.kill();
+      await reason(leader, /a majority is needed/);
+      await follower.kill();
+      await rm(follower.directory, { recursive: true });
+      await cp(`${follower.directory}.saved`, follower.directory, { recursive: true });
+      await follower.start();
+      expect((await cluster.client().request('invoice 18')).value).to.equal('invoice 18');
+      const [first] = await cluster.executed(follower, 2);
+      expect(first?.value).to.equal('invoice 17');
+    },
+  );
 
   itSlow(
     'a member whose disk was restored from an older copy reports the rollback and is not ready',

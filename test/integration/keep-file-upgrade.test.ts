@@ -70,7 +70,7 @@ describeWithReleases('integration: the rolling upgrade of --keep FILE from 0.4.0
     return next;
   }
 
-  it('keeps every acknowledged write, with a failover at each stage', () =>
+  itSlow('keeps every acknowledged write, with a failover at each stage', () =>
     upgrading(async (machines, more) => {
       const [first, second, third] = machines;
       await upgrade(third);
@@ -84,7 +84,8 @@ describeWithReleases('integration: the rolling upgrade of --keep FILE from 0.4.0
       expect(await failOver(machines, more)).to.satisfy(isUpgraded);
       await upgrade(second);
       await failOver(machines, more);
-    }));
+    }),
+  );
 
   itSlow('never runs the program on a node of 0.4.0 that takes its missing path for a directory', () =>
     upgrading(async (machines, more, all) => {

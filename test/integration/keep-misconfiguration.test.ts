@@ -11,7 +11,7 @@ import { eventually, paxosd, runToEnd } from '../support/process.js';
 import { byRole, installMachine, startAll, type Machines } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import { SqlMachine as Machine } from '../support/sql-machine.js';
-import { itSlow } from '../support/depth.js';
+import { itSlow, some } from '../support/depth.js';
 
 /** Several times the size at which SQLite checkpoints. */
 const LARGE_WAL_BYTES = 32 * 2 ** 20;
@@ -81,7 +81,7 @@ db.close()`);
     expect(await one.rows()).to.deep.equal(['monday', 'tuesday', 'offline']);
   });
 
-  for (const kept of ['database', 'directory']) {
+  for (const kept of some(1, ['directory', 'database'])) {
     it(`stops without waiting for a program whose port is in use, with a ${kept}`, async () => {
       const one = await singleMachine();
       editByHand(one.path, 'create table t (v)');

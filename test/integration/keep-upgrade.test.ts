@@ -57,18 +57,21 @@ describeWithReleases('integration: the upgrade of --keep DIR from 0.4.0', functi
     return [primary, first, second];
   }
 
-  it('replicates a write that only the former primary has, if it starts first with --keep-adopt', async () => {
-    const [primary, ...replicas] = await stoppedAfterMissedWrite();
-    await start(primary, '--keep-adopt');
-    await Promise.all(replicas.map((machine) => start(machine)));
-    expect(await request(replicas[0])).to.equal('new');
-    await eventually(
-      'the confirmation',
-      () => primary.logged('keep-sends').includes('now have every write') || undefined,
-    );
-    await primary.node.kill();
-    expect(await request(replicas[0])).to.equal('new');
-  });
+  itSlow(
+    'replicates a write that only the former primary has, if it starts first with --keep-adopt',
+    async () => {
+      const [primary, ...replicas] = await stoppedAfterMissedWrite();
+      await start(primary, '--keep-adopt');
+      await Promise.all(replicas.map((machine) => start(machine)));
+      expect(await request(replicas[0])).to.equal('new');
+      await eventually(
+        'the confirmation',
+        () => primary.logged('keep-sends').includes('now have every write') || undefined,
+      );
+      await primary.node.kill();
+      expect(await request(replicas[0])).to.equal('new');
+    },
+  );
 
   itSlow('sets the former primary’s files aside if they have changed since it stopped', async () => {
     const [primary, ...replicas] = await stoppedAfterMissedWrite();

@@ -126,21 +126,24 @@ describe('integration: the volume and the readiness of a replicated program', fu
     );
   }
 
-  it('reports a replica as ready only when its directory is complete, also after a switchover', async () => {
-    const FILES = 1_500;
-    const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
-    const machines = await FilesMachine.on(all);
-    const [first, ...replicas] = machines;
-    mkdirSync(join(first.path, 'many'), { recursive: true });
-    for (let i = 0; i < FILES; i++) writeFileSync(join(first.path, 'many', `${i}`), 'x');
-    await Promise.all(machines.map((one) => one.node.start(...one.flags(`${one.path}/`))));
-    await Promise.all(
-      replicas.map(async (replica) => {
-        await replica.untilReady();
-        expect(readdirSync(join(replica.path, 'many'))).to.have.length(FILES);
-      }),
-    );
-    expect((await all.command('move-program', '--ask', first.node.name)).code).to.equal(0);
-    await first.untilReady();
-  });
+  itSlow(
+    'reports a replica as ready only when its directory is complete, also after a switchover',
+    async () => {
+      const FILES = 1_500;
+      const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
+      const machines = await FilesMachine.on(all);
+      const [first, ...replicas] = machines;
+      mkdirSync(join(first.path, 'many'), { recursive: true });
+      for (let i = 0; i < FILES; i++) writeFileSync(join(first.path, 'many', `${i}`), 'x');
+      await Promise.all(machines.map((one) => one.node.start(...one.flags(`${one.path}/`))));
+      await Promise.all(
+        replicas.map(async (replica) => {
+          await replica.untilReady();
+          expect(readdirSync(join(replica.path, 'many'))).to.have.length(FILES);
+        }),
+      );
+      expect((await all.command('move-program', '--ask', first.node.name)).code).to.equal(0);
+      await first.untilReady();
+    },
+  );
 });

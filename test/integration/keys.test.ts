@@ -2,15 +2,12 @@ import { expect } from 'chai';
 import { copyFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expectInLog, expectConsistent, load, sameLog, type Load } from '../faults/support/load.js';
-import { EVERY } from '../support/depth.js';
+import { itSlow } from '../support/depth.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 
 const TIMEOUT_MS = 120_000;
-
-/** Only the deeper run waits for the real polling interval of the key file. */
-const FAST_RELOAD = { NODE_OPTIONS: `--import=${import.meta.resolve('./fast-key-reload.js')}` };
 
 /** The pause between a client's requests, which continue throughout the test. */
 const PACE_MS = 50;
@@ -46,8 +43,8 @@ describe('integration: adding a cluster key', function () {
     else process.env['PAXOSD_CLIENT'] = PAXOSD_CLIENT;
   });
 
-  it('takes two rolling restarts, and rotating it takes none, while clients keep writing', async () => {
-    const all = await cluster({ nodes: 3, app: 'kvapp', env: EVERY ? {} : FAST_RELOAD });
+  itSlow('takes two rolling restarts, and rotating it takes none, while clients keep writing', async () => {
+    const all = await cluster({ nodes: 3, app: 'kvapp' });
     const keys = join(all.directory, 'cluster.key');
     await key(all, 'new', keys);
     const copyOf = (node: TestNode): string => `${node.directory}.key`;

@@ -172,20 +172,23 @@ describe('integration: membership changes', function () {
     expect(follower.output).to.match(/this node \(member \d\) was removed.* --ask /);
   });
 
-  it('moving the leader transfers leadership first, and completes once the node runs at its new address', async () => {
-    const all = await cluster({ nodes: 3 });
-    const { leader, follower } = await all.roles();
-    const place = await all.another();
-    const id = String(all.nodes.indexOf(leader) + 1);
-    expect((await all.command('move', id, place.name, '--ask', leader.name)).code).to.equal(0);
-    expect(leader.process.log('hands-over')).to.have.length(1);
-    const { change } = JSON.parse(
-      (await all.command('members', follower.name, '--json')).stdout,
-    ) as MemberList;
-    expect(change).to.equal(`member ${id} is moving to ${place.name}`);
-    const waiting = all.command('members', follower.name, '--wait');
-    await leader.kill();
-    leader.launch('--listen', place.name);
-    expect((await waiting).stdout).to.include('3 of 3 voters are reachable');
-  });
+  itSlow(
+    'moving the leader transfers leadership first, and completes once the node runs at its new address',
+    async () => {
+      const all = await cluster({ nodes: 3 });
+      const { leader, follower } = await all.roles();
+      const place = await all.another();
+      const id = String(all.nodes.indexOf(leader) + 1);
+      expect((await all.command('move', id, place.name, '--ask', leader.name)).code).to.equal(0);
+      expect(leader.process.log('hands-over')).to.have.length(1);
+      const { change } = JSON.parse(
+        (await all.command('members', follower.name, '--json')).stdout,
+      ) as MemberList;
+      expect(change).to.equal(`member ${id} is moving to ${place.name}`);
+      const waiting = all.command('members', follower.name, '--wait');
+      await leader.kill();
+      leader.launch('--listen', place.name);
+      expect((await waiting).stdout).to.include('3 of 3 voters are reachable');
+    },
+  );
 });

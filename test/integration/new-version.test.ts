@@ -54,53 +54,56 @@ describe('integration: a new application version', function () {
     return answers;
   };
 
-  it('is on standby on the first node, becomes active with the second, and can be rolled back the same way', async () => {
-    const all = await cluster({ nodes: 3, app: withLimit(9999, 'saves'), flags: ['--app-on', 'all'] });
-    expect(await deposits(all, 'ann 900', 'ann 600')).to.deep.equal(['ann has 900', 'ann has 1500']);
-    const old = await active(all);
-    const { leader, followers } = await all.roles();
-    const [first, second] = followers as [TestNode, TestNode];
-    // Otherwise the new version would execute the entries that the node had not yet learned.
-    await all.settled();
+  itSlow(
+    'is on standby on the first node, becomes active with the second, and can be rolled back the same way',
+    async () => {
+      const all = await cluster({ nodes: 3, app: withLimit(9999, 'saves'), flags: ['--app-on', 'all'] });
+      expect(await deposits(all, 'ann 900', 'ann 600')).to.deep.equal(['ann has 900', 'ann has 1500']);
+      const old = await active(all);
+      const { leader, followers } = await all.roles();
+      const [first, second] = followers as [TestNode, TestNode];
+      // Otherwise the new version would execute the entries that the node had not yet learned.
+      await all.settled();
 
-    // The new version loads the old version's snapshot instead of executing these requests again.
-    await readiness(first, undefined);
-    await restart(first, withLimit(1000, 'cannot-load'));
-    await readiness(first, /is blocked: the application cannot load its state/);
-    await restart(first, withLimit(1000, 'saves'));
-    await readiness(first, undefined);
-    expect(await deposits(all, 'bob 2000')).to.deep.equal(['bob has 2000']);
-    const members = await eventually('a reported difference', async () => {
-      const { stdout } = await all.command('members', second.name);
-      return /has 2000/.test(stdout) ? stdout : undefined;
-    });
-    expect(members).to.match(/follows; version \w+ is on standby/);
-    expect(members).to.match(
-      /the first difference is at entry \d+: bob 2000\n +\w+ +bob has 2000\n +\w+ +too much/,
-    );
-    const status = await all.command('status', leader.http_port);
-    expect(status.stdout, 'the same report as "paxosd members"').to.match(
-      /^ +Version \w+ of the application is active\.$/m,
-    );
-    expect(status.stdout).to.match(/^ +\w+ +too much$/m);
-    expect(await waiting(all)).to.have.members([1, 0, 0]);
-    const near = all.client({ servers: [first.name, leader.name] });
-    expect((await near.read('bob', { anywhere: true })).value).to.equal('bob has 2000');
+      // The new version loads the old version's snapshot instead of executing these requests again.
+      await readiness(first, undefined);
+      await restart(first, withLimit(1000, 'cannot-load'));
+      await readiness(first, /is blocked: the application cannot load its state/);
+      await restart(first, withLimit(1000, 'saves'));
+      await readiness(first, undefined);
+      expect(await deposits(all, 'bob 2000')).to.deep.equal(['bob has 2000']);
+      const members = await eventually('a reported difference', async () => {
+        const { stdout } = await all.command('members', second.name);
+        return /has 2000/.test(stdout) ? stdout : undefined;
+      });
+      expect(members).to.match(/follows; version \w+ is on standby/);
+      expect(members).to.match(
+        /the first difference is at entry \d+: bob 2000\n +\w+ +bob has 2000\n +\w+ +too much/,
+      );
+      const status = await all.command('status', leader.http_port);
+      expect(status.stdout, 'the same report as "paxosd members"').to.match(
+        /^ +Version \w+ of the application is active\.$/m,
+      );
+      expect(status.stdout).to.match(/^ +\w+ +too much$/m);
+      expect(await waiting(all)).to.have.members([1, 0, 0]);
+      const near = all.client({ servers: [first.name, leader.name] });
+      expect((await near.read('bob', { anywhere: true })).value).to.equal('bob has 2000');
 
-    await restart(second, withLimit(1000, 'saves'));
-    const next = await active(all, old);
-    expect(await deposits(all, 'ann 0', 'cora 1001', 'cora 7')).to.deep.equal([
-      'too much',
-      'too much',
-      'cora has 7',
-    ]);
-    expect((await all.client().read('ann')).value, 'an acknowledged balance').to.equal('ann has 1500');
+      await restart(second, withLimit(1000, 'saves'));
+      const next = await active(all, old);
+      expect(await deposits(all, 'ann 0', 'cora 1001', 'cora 7')).to.deep.equal([
+        'too much',
+        'too much',
+        'cora has 7',
+      ]);
+      expect((await all.client().read('ann')).value, 'an acknowledged balance').to.equal('ann has 1500');
 
-    // Roll back. The node that still has the old version counts towards the majority.
-    await restart(first, withLimit(9999, 'saves'));
-    expect(await active(all, next)).to.equal(old);
-    expect(await deposits(all, 'ann 0', 'cora 1001')).to.deep.equal(['ann has 1500', 'cora has 1008']);
-  });
+      // Roll back. The node that still has the old version counts towards the majority.
+      await restart(first, withLimit(9999, 'saves'));
+      expect(await active(all, next)).to.equal(old);
+      expect(await deposits(all, 'ann 0', 'cora 1001')).to.deep.equal(['ann has 1500', 'cora has 1008']);
+    },
+  );
 
   itSlow('continues from the snapshots taken at shutdown when all nodes restart with it', async () => {
     const all = await cluster({ nodes: 3, app: withLimit(9999, 'saves'), flags: ['--app-on', 'all'] });

@@ -12,15 +12,11 @@ import { launchSeed, type SeedOptions } from './launch.js';
 const TIMEOUT_MS = 240_000;
 
 /**
- * The steps of each seed are listed so that a new procedure changes neither its coverage nor its duration.
- * `npm run test:operations` selects steps at random.
+ * Both modes, with and without a key. The steps of each seed are listed so that a new procedure changes neither its
+ * coverage nor its duration. `npm run test:operations` selects steps at random.
  */
 const SEEDS: readonly Pick<SeedOptions, 'seed' | 'steps'>[] = [
   { seed: 1, steps: ['install', 'edit-on-replica', 'correct-mistake', 'copy'] },
-];
-
-/** Both modes, with and without a key. These run only with FAULTS=every. */
-const SLOW_SEEDS: typeof SEEDS = [
   { seed: 2, steps: ['install-with-symlink', 'correct-mistake', 'wrong-database-path'] },
   { seed: 6, steps: ['install', 'restore'] },
   { seed: 3, steps: ['install', 'replace', 'missing-service-flags'] },
@@ -43,7 +39,7 @@ const SLOW_SEEDS: typeof SEEDS = [
   { seed: 6, steps: ['install', 'rollout-crashing', 'rollout-rolled-back'] },
 ];
 
-/** Two machines, in both modes. Only `FAULTS=every` runs these. */
+/** Two machines, in both modes. */
 const WITNESS_SEEDS = [
   {
     seed: 2,
@@ -71,9 +67,8 @@ describe('operations: reported status matches behavior', function () {
   beforeEach(() => (cleanup = new AbortController()));
   afterEach(() => cleanup.abort());
 
-  for (const one of [...SEEDS, ...SLOW_SEEDS, ...PAIR_SEEDS, ...MOUNT_SEEDS]) {
-    const { seed, steps = [] } = one;
-    (SEEDS.includes(one) ? it : itSlow)(`seed ${seed}: ${steps.join(', ')}`, async () => {
+  for (const { seed, steps = [] } of [...SEEDS, ...PAIR_SEEDS, ...MOUNT_SEEDS]) {
+    itSlow(`seed ${seed}: ${steps.join(', ')}`, async () => {
       const options = { seed, steps, length: steps.length, has_releases: false };
       const { passed, report } = await launchSeed(options, cleanup.signal);
       if (!passed) expect.fail(report);

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { EVERY, some } from '../support/depth.js';
+import { EVERY, itSlow, some } from '../support/depth.js';
 import { generatePlan } from './generate-plan.js';
 import { Counters, ENOUGH_SEEDS, SOMETIMES, unseen } from './report/counters.js';
 import { shrink } from './shrink.js';
@@ -14,7 +14,7 @@ import { urlOf } from '../support/project.js';
 const LONGEST_MS = 8_000;
 
 /** Coverage is checked from ENOUGH_SEEDS runs on, so only with FAULTS=every. */
-const SEEDS = EVERY ? 120 : 6;
+const SEEDS = EVERY ? 120 : 3;
 
 const REGRESSIONS = urlOf('test/simulator/regressions/');
 
@@ -229,31 +229,34 @@ describe('simulated clusters', function () {
     }
   });
 
-  it('keep serving despite a client that uses other sessions and an application that sends invalid responses', async () => {
-    const counters = new Counters();
-    for (let seed = 1; seed <= 6; seed++) {
-      const clients = { ...generatePlan(seed, LONGEST_MS).clients, count: 4, depth: 16, think_ms: 20 };
-      const odd = { has_app: true, intruder_ms: 50, odd_answers: 0.1 };
-      const result = await simulate({
-        ...calmPlan(seed),
-        nodes: 3,
-        duration_ms: 6_000,
-        clients,
-        ...odd,
-      });
-      await expectClean(result);
-      counters.merge(result.counters);
-    }
-    for (const name of [
-      'intruder',
-      ...['twice', 'never-sent', 'out-of-order'].map((oddity) => `invalid application response, ${oddity}`),
-    ]) {
-      expect(counters.get(`fault: ${name}`), name).to.be.greaterThan(10);
-    }
-    for (const code of ['no-such-session', 'not-connected', 'foreign-id', 'session-taken-over']) {
-      expect(counters.get(`reply: ${code}`), code).to.be.greaterThan(0);
-    }
-  });
+  itSlow(
+    'keep serving despite a client that uses other sessions and an application that sends invalid responses',
+    async () => {
+      const counters = new Counters();
+      for (let seed = 1; seed <= 6; seed++) {
+        const clients = { ...generatePlan(seed, LONGEST_MS).clients, count: 4, depth: 16, think_ms: 20 };
+        const odd = { has_app: true, intruder_ms: 50, odd_answers: 0.1 };
+        const result = await simulate({
+          ...calmPlan(seed),
+          nodes: 3,
+          duration_ms: 6_000,
+          clients,
+          ...odd,
+        });
+        await expectClean(result);
+        counters.merge(result.counters);
+      }
+      for (const name of [
+        'intruder',
+        ...['twice', 'never-sent', 'out-of-order'].map((oddity) => `invalid application response, ${oddity}`),
+      ]) {
+        expect(counters.get(`fault: ${name}`), name).to.be.greaterThan(10);
+      }
+      for (const code of ['no-such-session', 'not-connected', 'foreign-id', 'session-taken-over']) {
+        expect(counters.get(`reply: ${code}`), code).to.be.greaterThan(0);
+      }
+    },
+  );
 
   for (const name of readdirSync(REGRESSIONS).filter((each) => each.endsWith('.json'))) {
     it(`pass the regression plan ${name}`, async () => {

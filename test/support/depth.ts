@@ -27,7 +27,7 @@ export function some<T>(count: number, cases: readonly T[]): readonly T[] {
 }
 
 /** Declares a test that only `npm run test:faults` runs, because it is slow and similar to another. */
-export function itSlow(title: string, body: Mocha.AsyncFunc): void {
+export function itSlow(title: string, body: (this: Mocha.Context) => unknown): void {
   if (EVERY) it(title, body);
 }
 

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { deep, itSlow } from '../../support/depth.js';
+import { deep, EVERY, itSlow } from '../../support/depth.js';
 import { SeededRandom } from '../../support/random.js';
 import { describeWithReleases } from '../../support/releases.js';
 import { report, runSeed } from './run-seed.js';
@@ -13,7 +13,7 @@ import { HOUR_MS, World } from './world.js';
 
 /** A run is deterministic, and needs about a minute of CPU time for 100 seeds. */
 const TIMEOUT_MS = 1_800_000;
-const SHORT_SEEDS = 2;
+const SHORT_SEEDS = EVERY ? 2 : 1;
 const SEEDS_PER_TEST = 100;
 const SEEDS = deep(1000, 5000);
 

@@ -4,6 +4,7 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { libc } from '../../../src/common/linux.js';
 import { readDirectoryMarker } from '../../../src/keep/fs/state-directory.js';
+import { EVERY } from '../../support/depth.js';
 import { changeSomething, generator, linkSomething } from './operations.js';
 import { describeTree, itDetecting, usePair, type Machine } from './support.js';
 import { loadMutantTests } from '../../support/mutants.js';
@@ -11,7 +12,7 @@ import { loadMutantTests } from '../../support/mutants.js';
 /** The length of a block in base64. */
 const ENCODED_BLOCK = 5_462;
 const MIB = 2 ** 20;
-const SEEDS = Number(process.env['DIRECTORY_SEEDS'] ?? 2);
+const SEEDS = Number(process.env['DIRECTORY_SEEDS'] ?? (EVERY ? 2 : 1));
 
 /** A file's timestamps cannot be distinguished from the end of the marker's period within one clock tick. */
 async function untilLater(machine: Machine): Promise<void> {

@@ -81,6 +81,8 @@ describe('model checker: membership changes', function () {
     ['promised_unread', replaced, [], /the fence never exceeds the applied generation of voters/],
   ];
   for (const [mutant, bounds, landmarks, expected] of MUTANTS) {
+    // This search is long, and a random network detects the mutant too.
+    if (mutant === 'new_voters_in_old_reign' && !EVERY) continue;
     itWithMutants(`detects ${mutant.replaceAll('_', ' ')}`, () => {
       const found = withMutant(mutant, () => exploreAfter(bounds, landmarks));
       expect(found.violation?.reason).to.match(expected);

@@ -6,7 +6,7 @@ import { decreeKey } from './items.js';
 import { ModelChecker, type Result } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED, type Protocol } from './protocol.js';
-import { EVERY, some } from '../../support/depth.js';
+import { EVERY, itSlow, some } from '../../support/depth.js';
 import { preset } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
@@ -75,8 +75,7 @@ describe('model checker: complete state spaces', function () {
   const COUNTS: Record<string, number> = {
     'alone-3-1-2': 1841,
     'alone-3-1-2-1': 7029,
-    'alone-3-2-2': 10507,
-    ...(EVERY && { 'alone-3-1-3': 46229, 'learners-3-1-2': 20761 }),
+    ...(EVERY && { 'alone-3-2-2': 10507, 'alone-3-1-3': 46229, 'learners-3-1-2': 20761 }),
   };
   for (const [name, states] of Object.entries(COUNTS)) {
     it(`${name} has ${states} states, all of them safe`, () => {
@@ -88,7 +87,7 @@ describe('model checker: complete state spaces', function () {
     });
   }
 
-  it('reaches chosen no-ops, learned values and a restart after a promise', () => {
+  itSlow('reaches chosen no-ops, learned values and a restart after a promise', () => {
     const [, holes] = explored(preset('alone-3-2-2'));
     expect(holes.sometimes.no_op_chosen).to.be.above(0);
     const [, learners] = explored({ ...preset('learners-3-1-2'), agents: 2, restarts: 1 });
@@ -96,7 +95,7 @@ describe('model checker: complete state spaces', function () {
     expect(learners.sometimes.restart_after_promise).to.be.above(0);
   });
 
-  it('gets a new value chosen and learned from every distinct state of learners-3-1-2', () => {
+  itSlow('gets a new value chosen and learned from every distinct state of learners-3-1-2', () => {
     const [checker] = explored(preset('learners-3-1-2'));
     const { tried, distinct, stuck } = checkLiveness(checker, SHIPPED);
     expect(stuck).to.deep.equal([]);
@@ -195,6 +194,8 @@ describe('model checker: detection of bugs', function () {
     ['quorum_one_short', 'alone-3-1-2', /is proposed where .* is chosen|has two owners/],
   ];
   for (const [mutant, name, expected] of MUTANTS) {
+    // This search is long, and the simulator detects the mutant too.
+    if (mutant === 'accept_without_raising' && !EVERY) continue;
     itWithMutants(`detects ${mutant.replaceAll('_', ' ')}`, () => {
       const result = withMutant(mutant, () => new ModelChecker(preset(name)).run());
       expect(result.violation?.reason).to.match(expected);

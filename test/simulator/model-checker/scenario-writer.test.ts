@@ -6,7 +6,7 @@ import { SHIPPED } from './protocol.js';
 import { ScenarioWriter } from './scenario-writer.js';
 import { showDecree } from '../../../tools/lab/scenario-text.js';
 import { Scenario } from '../../../tools/lab/scenario.js';
-import { some } from '../../support/depth.js';
+import { itSlow, some } from '../../support/depth.js';
 
 function kindOf(checker: ModelChecker, action: Action): string {
   return action.kind === 'deliver' ? checker.items.get(action.item).kind : action.kind;
@@ -32,7 +32,7 @@ describe('model checker: paths as scenarios', function () {
     ...['alone-3-2-2', 'learners-3-1-2', 'add-3-1-3'],
   ];
   for (const name of some(1, NAMES)) {
-    it(`the scenario of a path in ${name} reproduces its final state`, () => {
+    itSlow(`the scenario of a path in ${name} reproduces its final state`, () => {
       const checker = new ModelChecker(PRESETS[name]!);
       const { states } = checker.run();
       let played = 0;

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { withMutant, type Mutant } from '../../../tools/mutants/switches.js';
+import { slowRows } from '../../support/depth.js';
 import type { Bounds } from './bounds.js';
 import { ModelChecker } from './model-checker.js';
 import { exploreAfter, preset, type Waypoint } from '../../support/explored.js';
@@ -25,8 +26,7 @@ describe('model checker: two voters with a tiebreaker', function () {
 
   for (const [name, count] of Object.entries({
     'pair-1-1-2-1': 7_439,
-    'pair-0-1-3': 10_602,
-    'rejoin-1-2-4': 13_438,
+    ...slowRows({ 'pair-0-1-3': 10_602, 'rejoin-1-2-4': 13_438 }),
   })) {
     it(`${name} has ${count} states, all of them safe`, () => {
       const { violation, complete, states } = new ModelChecker(preset(name)).run();
