@@ -12,6 +12,7 @@ import { IN } from '../../../src/keep/fs/inotify.js';
 import { awaitTick } from '../../../src/keep/fs/file-system.js';
 import { linkTarget } from '../../../src/process/processes.js';
 import { describeTree, itDetecting, usePair, type Pair } from './support.js';
+import { useFixedWalIndexStamp } from './wal-index-stamp.js';
 import { loadMutantTests } from '../../support/mutants.js';
 
 const MIB = 2 ** 20;
@@ -60,6 +61,7 @@ describe('keep, directory: programs that write', function () {
   needsPython();
   this.timeout(120_000);
   const newPair = usePair();
+  const fixStamp = useFixedWalIndexStamp();
 
   async function started(): Promise<[Pair, Program]> {
     const pair = newPair();
@@ -294,8 +296,9 @@ db.execute('commit')`;
     async () => {
       const [pair, program] = await started();
       await program.run(
-        `${SCHEMA}; db.executescript('pragma journal_mode=wal; pragma wal_autocheckpoint=20')`,
+        `${SCHEMA}; db.executescript('pragma journal_mode=wal; pragma wal_autocheckpoint=20; select count(*) from t')`,
       );
+      fixStamp(pair.primary.at('db-shm'));
       let rows = 0;
       const update = (count: number): Promise<void> =>
         program.run(
