@@ -166,6 +166,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'left-behind': 'A member on an older release needs entries that were compacted.',
   'log-dropped': 'Log lines were dropped because standard error was blocked.',
   'member-accepted': "A member's votes are counted again.",
+  'member-isolated':
+    'A running member has no working links to a majority, so the cluster continues without it. Check its firewall.',
   'member-found': "A member's host name was resolved.",
   'member-notes': 'The member metadata could not be written. The node retries.',
   'member-refused': "A member's votes are ignored, for example because its disk was replaced.",

@@ -7,6 +7,7 @@ export const CONDITION_CODES = [
   'connection-limit',
   // The cluster.
   'rejected',
+  'isolated',
   'no-quorum',
   'no-leader',
   'leader-not-ready',

@@ -10,6 +10,7 @@ import type { PeerState } from './peer-state.js';
 import type { Rollout } from './rollout.js';
 import { VERSION } from '../common/version.js';
 import type { Condition } from '../common/condition.js';
+import type { BrokenLink } from './link-monitor.js';
 
 /** A member that lags by fewer entries counts as caught up, because a leader can have this many in flight. */
 export const CAUGHT_UP_ENTRIES = 1024;
@@ -49,6 +50,8 @@ export interface MemberList {
   readonly neighbours?: readonly ForeignNode[];
   /** Absent unless the reporting node has a tiebreaker and is one of a pair. */
   readonly pair?: PairStatus;
+  /** The lasting faults between running voters; absent if there are none. */
+  readonly broken_links?: readonly BrokenLink[];
 }
 
 /** The state of two members with a tiebreaker (docs/deploy.md). */
@@ -126,6 +129,7 @@ export interface MemberListExtras {
   readonly keeps?: PeerState['keeps'];
   readonly unanswered?: string | undefined;
   readonly pair?: PairStatus | undefined;
+  readonly broken_links?: readonly BrokenLink[];
   readonly in_progress?: string | undefined;
   readonly blocked_by?: string | undefined;
   readonly neighbours?: readonly ForeignNode[];
@@ -141,7 +145,7 @@ export function memberList(
   ineligible: Condition | undefined,
   extras: MemberListExtras = {},
 ): MemberList {
-  const { version, standby, keeps, clockAhead_ms } = extras;
+  const { version, standby, keeps, clockAhead_ms, broken_links = [] } = extras;
   const { unanswered = '', in_progress, blocked_by, neighbours: foreign_nodes = [] } = extras;
   const { config, learner } = state;
   const { members, voters } = learner.membership;
@@ -149,9 +153,10 @@ export function memberList(
   const present = members.filter(({ role }) => role !== 'gone');
 
   const reachable = voters
-    .map((voter) =>
-      voter === config.self ? { ineligible, keeps, version, standby, is_present: true } : stateOf(voter),
-    )
+    .map((voter) => ({
+      id: voter + 1,
+      ...(voter === config.self ? { ineligible, keeps, version, standby, is_present: true } : stateOf(voter)),
+    }))
     .filter(({ is_present }) => is_present);
   return {
     self: config.self + 1,
@@ -184,7 +189,9 @@ export function memberList(
         ...place,
         presence,
         state:
-          (presence === 'here' ? activityOf(peerState, index === leader, role) : ABSENT[presence]) +
+          (presence === 'here'
+            ? activityOf(peerState, index === leader, role)
+            : absenceOf(peerState, presence)) +
           programText(there, peerState.ineligible) +
           plan,
         behind: peerState.behind ?? null,
@@ -197,7 +204,8 @@ export function memberList(
       };
     }),
     answering: reachable.length,
-    ...protection(reachable, voters.length, extras.pair),
+    ...protection(reachable, voters.length, extras.pair, broken_links),
+    ...(broken_links.length > 0 && { broken_links }),
     change: in_progress ?? null,
     waits_for: blocked_by ?? null,
     deciding: learner.active_version?.version ?? null,
@@ -273,24 +281,49 @@ function versionFields({
   };
 }
 
-type ReachableVoter = Pick<PeerState, 'ineligible' | 'keeps' | 'version' | 'standby'>;
+type ReachableVoter = Pick<PeerState, 'ineligible' | 'keeps' | 'version' | 'standby'> & {
+  readonly id: number;
+};
 
 /** A pair is protected only if the tiebreaker is usable and either voter could serve alone. */
 function protection(
   reachable: readonly ReachableVoter[],
   voters: number,
   pair: PairStatus | undefined,
+  broken_links: readonly BrokenLink[],
 ): Pick<MemberList, 'may_fail' | 'pair'> {
   const has_failover = pair?.state === 'protected';
-  const may_fail = tolerance(reachable, has_failover ? 1 : quorumSize(voters));
+  const may_fail = tolerance(reachable, has_failover ? 1 : quorumSize(voters), broken_links);
   return { may_fail, ...(pair && { pair: has_failover && may_fail < 1 ? INELIGIBLE_PAIR : pair }) };
 }
 
 /** How many of the reachable voters may fail; negative if they are no quorum. */
-function tolerance(reachable: readonly ReachableVoter[], quorum: number): number {
-  const lasting = reachable.filter(({ ineligible }) => ineligible?.code !== 'disk-full');
+function tolerance(
+  reachable: readonly ReachableVoter[],
+  quorum: number,
+  broken_links: readonly BrokenLink[],
+): number {
+  const lasting = fullyLinked(reachable, broken_links).filter(
+    ({ ineligible }) => ineligible?.code !== 'disk-full',
+  );
   const spare = Math.min(lasting.length - quorum, failuresToOutage(lasting, quorum) - 1);
   return Math.min(reachable.length - quorum, Math.max(0, spare));
+}
+
+/** Returns voters that all reach each other. Any majority of them could continue without the rest. */
+function fullyLinked(
+  voters: readonly ReachableVoter[],
+  broken_links: readonly BrokenLink[],
+): ReachableVoter[] {
+  const linksOf = ({ id }: ReachableVoter): BrokenLink[] =>
+    broken_links.filter(({ member, peer }) => member === id || peer === id);
+  const linked: ReachableVoter[] = [];
+  // Taking the voters with the fewest faults first leaves out the faulty machine instead of its peers.
+  for (const voter of voters.toSorted((a, b) => linksOf(a).length - linksOf(b).length)) {
+    const has_fault = linked.flatMap(linksOf).some((link) => linksOf(voter).includes(link));
+    if (!has_fault) linked.push(voter);
+  }
+  return linked;
 }
 
 /** The fewest failures after which no remaining voter could serve clients. */
@@ -312,6 +345,10 @@ function failuresToOutage(voters: readonly ReachableVoter[], quorum: number): nu
 }
 
 const ABSENT = { silent: 'silent', unheard: 'never heard', refused: 'refused' } as const;
+
+function absenceOf({ is_excluded }: PeerState, presence: keyof typeof ABSENT): string {
+  return is_excluded ? 'isolated' : ABSENT[presence];
+}
 
 function presenceOf({ refusal, is_present, idle_ms }: PeerState): Presence {
   if (refusal !== undefined) return 'refused';
@@ -340,6 +377,7 @@ export function whyNoSuccessor(id: number, address: string, peerState: PeerState
   const { refusal, is_present, idle_ms, behind = 0, release, ineligible } = peerState;
   const name = `member ${id}`;
   if (refusal !== undefined) return `the votes of ${name} are ignored: ${refusal}`;
+  if (peerState.is_excluded) return `${name} has no working links to a majority`;
   if (!is_present && idle_ms === undefined) return `${name} has not responded since this node started`;
   if (!is_present) return `${name} has not responded for ${Math.round((idle_ms ?? 0) / 1000)} s`;
   if (release === undefined) {

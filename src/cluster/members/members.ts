@@ -86,6 +86,7 @@ export class Members {
     const around = {
       ...change,
       pair: this.options.pair?.(),
+      broken_links: peers.broken_links,
       foreign_nodes,
       version,
       ...standby,

@@ -38,6 +38,8 @@ export interface PeerState {
   readonly refusal: string | undefined;
   /** Whether it can be expected to vote. */
   readonly is_present: boolean;
+  /** Set if it is running, but the cluster continues without it (`isolation.ts`). It is then not present. */
+  readonly is_excluded?: true;
   /** Undefined if no message has arrived since this node started. */
   readonly idle_ms: number | undefined;
   /** Its lag in entries at its last report; undefined if it has not reported. */
@@ -73,7 +75,7 @@ export interface PeerState {
 }
 
 /** The part of `PeerState` that comes from greetings. */
-export type ReportedState = Omit<PeerState, 'refusal' | 'is_present' | 'idle_ms'>;
+export type ReportedState = Omit<PeerState, 'refusal' | 'is_present' | 'is_excluded' | 'idle_ms'>;
 
 export const NOTHING_REPORTED: ReportedState = {
   behind: undefined,

@@ -47,6 +47,9 @@ import type { NotReadyReason } from '../../core/types/event.js';
 import { blocking, type BlockingCondition, type Condition } from '../common/condition.js';
 import { ineligibleFields } from '../common/peer-condition.js';
 import { atNextTick } from '../../common/ticks.js';
+import { LinkMonitor, PROBE_INTERVAL_MS, type BrokenLink } from './link-monitor.js';
+import { probePort } from '../../net/common/probe-port.js';
+import type { PortStatus } from '../../driver/ports.js';
 
 /** Upper bound on the wait for a peer to record this incarnation. */
 const MAX_GREETING_TIMEOUT_MS = 400;
@@ -62,6 +65,11 @@ const KEYED_GREETING_TIMEOUT_MS = 2_000;
  * regardless of the leader timeout.
  */
 const MIN_IDLE_MS = 800;
+
+const ISOLATED: Condition = {
+  code: 'isolated',
+  text: 'this node has no working links to a majority, so the others continue without it. Allow UDP and TCP between the node ports, in both directions',
+};
 
 const NOWHERE: Address = { address: '', port: '' };
 
@@ -119,6 +127,7 @@ export class Peers {
   readonly #ignored_configurations = new IgnoredConfigurations();
   readonly #started_ms: number;
   readonly #poller: MembershipPoller;
+  readonly #links: LinkMonitor;
   #condition: Condition | undefined;
   #checking = false;
   #stopped = false;
@@ -128,6 +137,7 @@ export class Peers {
     const { self, agents, cluster, heartbeat_ms, leader_timeout_ms } = state.config;
     this.#options = options;
     this.#started_ms = clock.now_ms();
+    this.#links = this.#newLinkMonitor();
     this.#resolver = new PeerResolver({
       here: options.here,
       onMoved: () => {
@@ -162,20 +172,7 @@ export class Peers {
       greet: (to, greeting) => socket.greet(to, greeting),
       keep: (kept) => writeMemberMetadata(directory, agents, kept),
       lastSeenAt: (peer) => this.#last_received.get(peer)?.at_ms,
-      onBeat: () => {
-        this.#checkReleases();
-        const others = this.#others.filter(
-          (index) => memberAt(state.learner.membership, index)?.role !== 'gone',
-        );
-        const unreachable = others.filter((index) => !this.#isRecentlyActive(index));
-        // Resolve rejected peers again too, because their name may point to the wrong node.
-        this.#resolver.seek(
-          others.filter((index) => unreachable.includes(index) || this.refusal(index) !== undefined),
-        );
-        options.trust?.renew(others, unreachable);
-        this.#poller.poll();
-        void this.#checkReadiness();
-      },
+      onBeat: () => this.#onBeat(),
       after: atNextTick,
       now_ms: clock.now_ms,
       log: limitedLog(options.log, clock.now_ms),
@@ -193,6 +190,58 @@ export class Peers {
     });
   }
 
+  #onBeat(): void {
+    const { state, trust } = this.#options;
+    this.#checkReleases();
+    const others = this.#others.filter((index) => memberAt(state.learner.membership, index)?.role !== 'gone');
+    const unreachable = others.filter((index) => !this.#isRecentlyActive(index));
+    // Resolve rejected peers again too, because their name may point to the wrong node.
+    this.#resolver.seek(
+      others.filter((index) => unreachable.includes(index) || this.refusal(index) !== undefined),
+    );
+    trust?.renew(others, unreachable);
+    this.#poller.poll();
+    this.#links.tick();
+    void this.#checkReadiness();
+  }
+
+  #newLinkMonitor(): LinkMonitor {
+    const { state, here, clock, log } = this.#options;
+    const { self, leader_timeout_ms } = state.config;
+    return new LinkMonitor({
+      self,
+      leader_timeout_ms,
+      voters: () => state.learner.membership.voters,
+      probe: (peer, onConnected) => {
+        const route = this.routes.find(({ index }) => index === peer);
+        if (route === undefined) return () => undefined;
+        const onStatus = (status: PortStatus): void => {
+          if (status === 'listens') onConnected();
+        };
+        return probePort(here, route.address, onStatus, PROBE_INTERVAL_MS);
+      },
+      canServe: (voter) => {
+        const { ineligible, keeps } =
+          voter === self
+            ? { ineligible: this.#options.ineligible(), keeps: this.keeps }
+            : this.peerState(voter);
+        return ineligible === undefined && keeps?.is_failing !== true;
+      },
+      onExclusion: (voter, is_excluded) => {
+        // For this node, `#checkReadiness` logs the condition.
+        if (voter === self) return;
+        const text = `continuing without member ${voter + 1}, which has no working links to a majority; "paxosd status" names them`;
+        if (is_excluded) log('warn', 'member-isolated', text);
+        else log('info', 'member-accepted', `accepting the votes of member ${voter + 1} again`);
+      },
+      now_ms: clock.now_ms,
+    });
+  }
+
+  get broken_links(): readonly BrokenLink[] {
+    return this.#links.broken;
+  }
+
   #ownState(): ReturnType<GreetingsOptions['peerState']> {
     const { committed, membership } = this.#options.state.learner;
     const ineligible = ineligibleFields(this.#options.ineligible());
@@ -200,6 +249,7 @@ export class Peers {
       committed,
       changes: membership.no,
       release: VERSION,
+      links: this.#links.report,
       ...ineligible,
       ...this.#options.application(),
     };
@@ -316,6 +366,7 @@ export class Peers {
 
   async stop(): Promise<void> {
     this.#stopped = true;
+    this.#links.stop();
     this.#poller.stop();
     await this.#greetings.stop();
   }
@@ -327,7 +378,11 @@ export class Peers {
     // This may be the first message after a downgrade of the peer. The core must know about the downgrade
     // before it responds.
     if (type === MessageType.Prepare && !isLeadershipCheck(message.entry)) this.#checkReleases();
-    return this.#greetings.mayAccept(from);
+    return this.#mayAccept(from);
+  }
+
+  #mayAccept(from: AgentIndex): boolean {
+    return this.#greetings.mayAccept(from) && !this.#links.isExcluded(from);
   }
 
   #checkReleases(): void {
@@ -344,13 +399,14 @@ export class Peers {
     const { committed } = greeting;
     const { state } = this.#options;
     // A follower may be the only member that still has the entries missing here.
-    if (isBehind(state) && committed > state.learner.committed && this.#greetings.mayAccept(from)) {
+    if (isBehind(state) && committed > state.learner.committed && this.#mayAccept(from)) {
       this.#options.onOutdated(from, committed);
     }
     // Compute the lag now, so that entries chosen after the greeting do not count.
     const known = Math.max(state.learner.committed, target(state));
     const behind = Math.max(0, known - committed);
     if (greeting.release === '') return;
+    if (this.refusal(from) === undefined) this.#links.onGreeting(from, greeting);
     this.#reported.set(from, reportedBy(greeting, behind));
     this.#ignored_configurations.onGreeting(from, greeting, state.learner);
   }
@@ -368,6 +424,7 @@ export class Peers {
       refusal: this.refusal(peer) ?? (is_present ? ignoring : this.#options.trust?.refusalOf(peer)),
       is_present: is_present && ignoring === undefined,
       idle_ms: this.lastSeen(peer)?.ms_ago,
+      ...(this.#links.isExcluded(peer) && { is_excluded: true }),
       ...reported,
     };
   }
@@ -499,6 +556,7 @@ export class Peers {
   #currentCondition(): Condition | undefined {
     const text = this.#greetings.rejection;
     if (text !== undefined) return { code: 'rejected', text };
+    if (this.#links.isExcluded(this.#options.state.config.self)) return ISOLATED;
     return this.#options.appCondition() ?? this.#quorumCondition();
   }
 
@@ -522,7 +580,7 @@ export class Peers {
    */
   #isPresent(peer: AgentIndex): boolean {
     const { request_timeout_ms } = this.#options.state.config;
-    if (this.#greetings.refusal(peer) !== undefined) return false;
+    if (this.#greetings.refusal(peer) !== undefined || this.#links.isExcluded(peer)) return false;
     const now_ms = this.#options.clock.now_ms();
     const last = this.#last_received.get(peer);
     if (last === undefined) return now_ms - this.#started_ms <= request_timeout_ms;

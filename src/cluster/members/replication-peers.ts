@@ -286,7 +286,7 @@ export class ReplicationPeers {
       }
       const peerState = peers.peerState(indexOf(member));
       const { keeps, refusal, is_present, idle_ms = Infinity, behind = Infinity } = peerState;
-      if (keeps === undefined || refusal !== undefined) return [];
+      if (keeps === undefined || refusal !== undefined || peerState.is_excluded) return [];
       return [{ node, address, role, is_present, idle_ms, behind, ...keeps }];
     });
   }

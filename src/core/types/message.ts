@@ -234,6 +234,8 @@ const GREETING = {
   serves_reads: optional(FLAG),
   /** The sender is a witness: it runs no application and never leads. */
   witness: optional(FLAG),
+  /** The sender's faulty links to voters (spec.md, "Link checks"); absent if there are none. */
+  links: optional(TEXT),
   /** Absent if the sender was started without a tiebreaker. */
   tiebreaker: optional({ kind: 'object', required: true, fields: TIEBREAKER }),
   /** The code of the reason in `unfit`. Absent in releases up to 0.4.0. */

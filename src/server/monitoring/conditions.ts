@@ -82,7 +82,8 @@ function addClusterConditions(state: AgentState, inputs: ConditionInputs, add: A
   const { peers, leader_reason = '' } = inputs;
   const has_leader = knownLeader(state) !== undefined;
   const is_leader = proposer.term !== undefined;
-  add((is_leader || !has_leader) && peers, 'serve');
+  if (peers?.code === 'isolated') add(peers, 'serve', 'lead', 'promote');
+  else add((is_leader || !has_leader) && peers, 'serve');
   add(!has_leader && CONDITIONS.no_leader, 'serve');
   add(isBehind(state) && CONDITIONS.behind, 'serve');
   // A rolling restart must not continue with the only voter.

@@ -5,6 +5,7 @@ const PASS = 0xffff_ffff;
 const DROP = 2;
 
 /** Classic BPF opcodes. */
+const LOAD_BYTE = 0x30;
 const LOAD_HALF = 0x28;
 const LOAD_WORD = 0x20;
 const JUMP_IF_EQUAL = 0x15;
@@ -17,7 +18,14 @@ const ETHERTYPE_AT = 12;
 const FRAGMENT_AT = 20;
 const SOURCE_AT = 26;
 const DESTINATION_AT = 30;
+const PROTOCOL_AT = 23;
+const TCP_FLAGS_AT = 47;
+
+/** Values of these fields. */
 const IPV4 = 0x0800;
+const TCP = 6;
+const UDP = 17;
+const SYN = 0x02;
 
 /** The mask of the More Fragments flag and the fragment offset. Both are zero in an unfragmented packet. */
 const IS_FRAGMENT = 0x3fff;
@@ -63,6 +71,30 @@ export function lossProgram(match: 'source' | 'destination', losses: readonly Lo
     [RETURN, 0, 0, PASS],
   ];
   return bytecode(program);
+}
+
+/** Traffic that a firewall drops. `syn` is only the first packet of a TCP connection, so established ones continue. */
+export type Traffic = 'udp' | 'tcp' | 'syn';
+
+/** Returns a program that drops one kind of traffic, unless its source or destination is the address `except`. */
+export function firewallProgram(traffic: Traffic, except: string): string {
+  const passUnless = (load: number, offset: number, value: number): Instruction[] => [
+    [load, 0, 0, offset],
+    [JUMP_IF_EQUAL, 1, 0, value],
+    [RETURN, 0, 0, PASS],
+  ];
+  const passExcepted = (offset: number): Instruction[] => [
+    [LOAD_WORD, 0, 0, offset],
+    [JUMP_IF_EQUAL, 0, 1, addressNumber(except)],
+    [RETURN, 0, 0, PASS],
+  ];
+  return bytecode([
+    ...passUnless(LOAD_HALF, ETHERTYPE_AT, IPV4),
+    ...[SOURCE_AT, DESTINATION_AT].flatMap(passExcepted),
+    ...passUnless(LOAD_BYTE, PROTOCOL_AT, traffic === 'udp' ? UDP : TCP),
+    ...(traffic === 'syn' ? passUnless(LOAD_BYTE, TCP_FLAGS_AT, SYN) : []),
+    [RETURN, 0, 0, DROP],
+  ]);
 }
 
 /** Returns a program that drops only IP fragments. */

@@ -2,7 +2,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { Host } from '../../support/node-host.js';
 import { isOnPath, Program, PROJECT } from '../../support/process.js';
-import { fragmentProgram, lossProgram, type Loss } from './link-filter.js';
+import { firewallProgram, fragmentProgram, lossProgram, type Loss, type Traffic } from './link-filter.js';
 
 const run = promisify(execFile);
 
@@ -119,6 +119,15 @@ export class Network {
   /** Drops all IP fragments until the next change of the loss rates. */
   async loseFragments(): Promise<void> {
     await Promise.all(this.#indices().map((host) => filter(portOf(host), 'ingress', fragmentProgram())));
+  }
+
+  /** Drops one kind of traffic between a host and the other hosts, until the next change of the loss rates. */
+  async firewall(host: number, direction: 'incoming' | 'outgoing', traffic: Traffic): Promise<void> {
+    await filter(
+      portOf(host),
+      direction === 'incoming' ? 'egress' : 'ingress',
+      firewallProgram(traffic, OUTSIDE_ADDRESS),
+    );
   }
 
   /** Connects or disconnects a host at the bridge. */

@@ -1,0 +1,173 @@
+import { expect } from 'chai';
+import { excludedVoters, parseLinkFaults, type LinkFault } from '../../../src/cluster/members/isolation.js';
+import { LinkMonitor } from '../../../src/cluster/members/link-monitor.js';
+import type { AgentIndex } from '../../../src/core/types/ids.js';
+import { SeededRandom } from '../../support/random.js';
+
+const TICK_MS = 200;
+
+const indices = (count: number): AgentIndex[] => Array.from({ length: count }, (_, i) => i as AgentIndex);
+
+type Drops = (from: number, to: number, transport: 'udp' | 'tcp') => boolean;
+
+/** Nodes that exchange greetings in virtual time. They start one after another, so their probes are not aligned. */
+class Nodes {
+  readonly monitors: LinkMonitor[];
+  readonly paused = new Set<number>();
+  readonly unable = new Set<number>();
+  drops: Drops = () => false;
+  exclusions = 0;
+  #now_ms = 0;
+  readonly #echoes = new Map<string, number>();
+
+  constructor(count: number) {
+    this.monitors = indices(count).map(
+      (self) =>
+        new LinkMonitor({
+          self,
+          voters: () => indices(count),
+          leader_timeout_ms: 400,
+          probe: (peer, onConnected) => {
+            if (!this.drops(self, peer, 'tcp')) onConnected();
+            return () => undefined;
+          },
+          canServe: (voter) => !this.unable.has(voter),
+          onExclusion: (_, is_excluded) => (this.exclusions += Number(is_excluded)),
+          now_ms: () => this.#now_ms,
+        }),
+    );
+    for (const node of indices(count)) this.paused.add(node);
+    for (const node of indices(count)) {
+      this.paused.delete(node);
+      this.run(1_800);
+    }
+  }
+
+  run(ms: number): void {
+    const running = indices(this.monitors.length).filter((node) => !this.paused.has(node));
+    for (const end_ms = this.#now_ms + ms; this.#now_ms < end_ms;) {
+      this.#now_ms += TICK_MS;
+      for (const from of running) {
+        for (const to of running.filter((one) => one !== from && !this.drops(from, one, 'udp'))) {
+          this.#echoes.set(`${from} ${to}`, this.#now_ms);
+          this.monitors[to]!.onGreeting(from, {
+            heard: this.#echoes.get(`${to} ${from}`) ?? 0,
+            links: this.monitors[from]!.report,
+          });
+        }
+        this.monitors[from]!.tick();
+      }
+    }
+  }
+
+  excludedBy(node: number): number[] {
+    return indices(this.monitors.length).filter((voter) => this.monitors[node]!.isExcluded(voter));
+  }
+}
+
+const FAULTS_OF_NODE_0: Record<string, Drops> = {
+  'receives nothing': (from, to, transport) => to === 0 || (from === 0 && transport === 'tcp'),
+  'receives no datagram': (_, to, transport) => to === 0 && transport === 'udp',
+  'accepts no connection': (_, to, transport) => to === 0 && transport === 'tcp',
+  'cannot connect': (from, _, transport) => from === 0 && transport === 'tcp',
+};
+
+describe('link checks', () => {
+  for (const [fault, drops] of Object.entries(FAULTS_OF_NODE_0)) {
+    it(`exclude a voter that ${fault} within 8.4 s, until it has recovered`, () => {
+      for (const count of [3, 5]) {
+        const nodes = new Nodes(count);
+        nodes.drops = drops;
+        for (const ms of [8_400, 60_000]) {
+          nodes.run(ms);
+          for (const node of indices(count).slice(1)) expect(nodes.excludedBy(node)).to.deep.equal([0]);
+        }
+        nodes.drops = () => false;
+        nodes.run(3_000);
+        expect(indices(count).flatMap((node) => nodes.excludedBy(node))).to.deep.equal([]);
+        expect(nodes.monitors.flatMap(({ broken }) => broken)).to.deep.equal([]);
+        expect(nodes.exclusions, 'at most one by each node').to.be.at.most(count);
+      }
+    });
+  }
+
+  it('readmit an isolated voter when the majority needs it, or no other voter can serve', () => {
+    for (const change of [
+      (nodes: Nodes) => nodes.paused.add(2),
+      (nodes: Nodes) => nodes.unable.add(1).add(2),
+    ]) {
+      const nodes = new Nodes(3);
+      nodes.drops = FAULTS_OF_NODE_0['accepts no connection']!;
+      nodes.run(10_000);
+      expect([nodes.excludedBy(0), nodes.excludedBy(1)]).to.deep.equal([[0], [0]]);
+      change(nodes);
+      nodes.run(1_600);
+      expect([nodes.excludedBy(0), nodes.excludedBy(1)]).to.deep.equal([[], []]);
+    }
+  });
+
+  it('exclude no voter when TCP fails and recovers everywhere, at any moment', () => {
+    for (let delay_ms = 0; delay_ms < 2_000; delay_ms += TICK_MS) {
+      const nodes = new Nodes(3);
+      nodes.run(delay_ms);
+      nodes.drops = (_from, _to, transport) => transport === 'tcp';
+      nodes.run(20_000);
+      expect(nodes.monitors[0]!.broken).to.have.length(6);
+      nodes.drops = () => false;
+      nodes.run(20_000);
+      expect(nodes.exclusions).to.equal(0);
+    }
+  });
+
+  it('only report a single broken link, also on the node that it does not affect', () => {
+    const nodes = new Nodes(3);
+    nodes.drops = (from, to) => from + to === 3;
+    nodes.run(20_000);
+    expect(nodes.monitors[0]!.broken).to.deep.equal([
+      { member: 2, peer: 3, fault: 'down' },
+      { member: 3, peer: 2, fault: 'down' },
+    ]);
+    expect(nodes.exclusions).to.equal(0);
+  });
+
+  it('exclude no voter during an hour of random pauses and 20% lost datagrams', () => {
+    const random = new SeededRandom(1);
+    const nodes = new Nodes(3);
+    nodes.drops = (_from, _to, transport) => transport === 'udp' && random.below(5) === 0;
+    for (let i = 0; i < 720; i++) {
+      const node = random.below(3);
+      if (!nodes.paused.delete(node)) nodes.paused.add(node);
+      nodes.run(random.below(10_000));
+    }
+    expect(nodes.exclusions).to.equal(0);
+  });
+
+  it('leave a voter with working links to a majority, for every set of broken links among five', () => {
+    const all = indices(5);
+    const pairs = all.flatMap((a) => all.slice(a + 1).map((b) => [a, b] as const));
+    let cases = 0;
+    for (let code = 0; code < 3 ** pairs.length; code++) {
+      const reports = new Map(all.map((voter) => [voter, new Map<AgentIndex, LinkFault>()]));
+      for (const [i, [a, b]] of pairs.entries()) {
+        const fault = ([undefined, 'tcp', 'down'] as const)[Math.floor(code / 3 ** i) % 3];
+        if (fault !== undefined) reports.get(a)!.set(b, fault);
+      }
+      const excluded = excludedVoters(reports, 5, () => true);
+      if (excluded.length === 0) continue;
+      cases++;
+      const working = pairs.filter(
+        ([a, b]) => !reports.get(a)!.has(b) && !excluded.includes(a) && !excluded.includes(b),
+      );
+      const has_leader = all.some((voter) => working.filter((pair) => pair.includes(voter)).length >= 2);
+      expect(has_leader, `links ${code}`).to.equal(true);
+    }
+    expect(cases).to.be.above(1_000);
+  });
+
+  it('ignore malformed and unknown items of a report', () => {
+    expect([...parseLinkFaults('2:tcp,0:udp,x,3:mtu,-4:udp,5:down')]).to.deep.equal([
+      [1, 'tcp'],
+      [4, 'down'],
+    ]);
+  });
+});

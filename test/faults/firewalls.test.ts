@@ -1,0 +1,10 @@
+import { isOnPath } from '../support/process.js';
+import { rows } from './network/firewalls.js';
+import { describeRows } from './support/rows.js';
+
+describeRows(
+  'faults: a firewall on one machine',
+  import.meta.resolve('./network/firewalls.js'),
+  rows,
+  isOnPath('python3') ? undefined : 'no python3',
+);
