@@ -799,7 +799,9 @@ export class ProgramManager {
     // During a switchover this node promotes its successor itself, after replicating the last commits.
     const is_shutting_down = this.#is_stopping && !isLeaving(this.#state) && !this.#proxy.is_draining;
     const is_overdue = this.#epoch?.health?.is_overdue === true;
-    const has_failed = is_overdue || isFailing(this.#state) || this.#lost.needs_failover;
+    // A program that has recovered must not be moved because of its earlier failures.
+    const is_failing = isFailing(this.#state) && !this.#is_serving;
+    const has_failed = is_overdue || is_failing || this.#lost.needs_failover;
     return this.#data.is_unsettled || is_shutting_down || has_failed;
   }
 
@@ -822,7 +824,9 @@ export class ProgramManager {
     const { primary, session } = this.#state;
     this.#updateServing();
     // A failure of the program lasts until it serves here again. A warning of `LostEpochs` expires instead.
-    if (hasFailed(this.#state) && this.#lost.warning === undefined) this.#failure ??= this.#stats.problem;
+    if (hasFailed(this.#state) && !this.#is_serving && this.#lost.warning === undefined) {
+      this.#failure ??= this.#stats.problem;
+    }
     const ineligible = this.#ineligible ?? this.#epoch?.capture.fault;
     this.#peers?.publish({
       session: clientId(session),

@@ -327,6 +327,27 @@ describe('keep, the state machine of the primary', () => {
     expect([apply(state, responded()), isFailing(state)]).to.deep.equal([[{ type: 'start' }], false]);
   });
 
+  it('retries a failing program after one second, and doubles the delay', () => {
+    const state = running();
+    const delays = [];
+    for (let failure = 1; failure <= 9; failure++) {
+      apply(state, { type: 'ended' }, captured());
+      const effects = step(state, {
+        type: 'answered',
+        request_id: state.last_request_id,
+        answer: COUNTS,
+        is_latest: false,
+      });
+      const timer = effects.find((effect) => effect.type === 'set-timer' && effect.timer === 'backoff');
+      delays.push(timer?.type === 'set-timer' ? timer.after_ms / 1_000 : 0);
+      if (timer === undefined) continue;
+      expect([state.program, isFailing(state)]).to.deep.equal(['none', true]);
+      apply(state, { type: 'timer', timer: 'backoff' }, captured());
+      expect(apply(state, responded())).to.deep.equal([{ type: 'start' }]);
+    }
+    expect(delays).to.deep.equal([0, 0, 1, 2, 4, 8, 16, 30, 30]);
+  });
+
   it('reports itself as failing if the files or the port cannot be prepared, and retries later', () => {
     const state = newProgramState(1);
     const prepare = { type: 'prepare', epoch: 1, is_first: false };

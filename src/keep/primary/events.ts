@@ -118,7 +118,16 @@ export type ProgramEffect =
  * - `retry`: repeat a failed request.
  * - `freeze`: the log has not confirmed the epoch in time.
  * - `failover`: the cluster has had no eligible primary for `FAILOVER_DELAY_MS`.
+ * - `backoff`: start a program again that has failed repeatedly.
  * - `steady`: reset the failure count.
  * - `prepare`: try again to obtain the files and the port.
  */
-export type ProgramTimer = 'poll' | 'idle' | 'retry' | 'freeze' | 'failover' | 'steady' | 'prepare';
+export type ProgramTimer =
+  | 'poll'
+  | 'idle'
+  | 'retry'
+  | 'freeze'
+  | 'failover'
+  | 'backoff'
+  | 'steady'
+  | 'prepare';

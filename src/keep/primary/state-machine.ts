@@ -14,7 +14,8 @@
  *
  * There are three detours. A failed preparation is repeated after `unprepared`. A program that exits, or is
  * `restarting`, returns to `confirming`. After three failures in a minute it is `resting`, and the node reports
- * `isFailing` to the other members, so that the leader promotes one of them.
+ * `isFailing` to the other members, so that the leader promotes one of them. If none is eligible, it is retried here
+ * with a growing delay.
  *
  * Invariants, with their numbers in docs/design/replication.md:
  *
@@ -58,6 +59,10 @@ export const FAILOVER_DELAY_MS = 200;
 /** After this many failures within `STEADY_MS`, the program fails over or its restart is delayed. */
 const MAX_FAILURES = 3;
 const STEADY_MS = 60_000;
+
+/** That delay doubles with each further failure. The first one leaves the leader enough time for a failover. */
+const FIRST_BACKOFF_MS = 1_000;
+const MAX_BACKOFF_MS = 30_000;
 
 /**
  * The obstacle is often temporary: a briefly suspended node on this machine resumes and stops its program.
@@ -157,6 +162,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     is_first,
     is_copying: is_first,
     stage: 'waiting',
+    has_rested: false,
     no: 0,
     output: 0,
     released: 0,
@@ -288,8 +294,14 @@ function onCaptureResult(state: ProgramState, out: ProgramEffect[], captured: Ca
 
 function startProgram(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   primary.is_copying = false;
-  primary.stage = hasFailed(state) ? 'resting' : 'running';
-  if (primary.stage === 'resting') return;
+  if (hasFailed(state) && !primary.has_rested) {
+    const after_ms = Math.min(FIRST_BACKOFF_MS * 2 ** (state.failures - MAX_FAILURES), MAX_BACKOFF_MS);
+    primary.stage = 'resting';
+    out.push({ type: 'set-timer', timer: 'backoff', after_ms });
+    return;
+  }
+  primary.stage = 'running';
+  primary.has_rested = false;
   state.program = 'running';
   out.push({ type: 'start' });
 }
@@ -323,7 +335,7 @@ export function hasOtherFiles({ epochs, files }: ProgramState): boolean {
   return (databasesIn(epochs) ?? files) !== files;
 }
 
-/** Whether the program has failed here so often that restarts are suspended. */
+/** Whether the program has failed here so often that restarts are delayed. */
 export function hasFailed({ failures }: ProgramState): boolean {
   return failures >= MAX_FAILURES;
 }
@@ -398,6 +410,11 @@ function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer)
       return;
     case 'failover':
       return promoteBest(state, out);
+    case 'backoff':
+      if (primary?.stage !== 'resting') return;
+      primary.stage = 'confirming';
+      primary.has_rested = true;
+      return;
     case 'steady':
       state.failures = 0;
       if (primary?.stage === 'resting') primary.stage = 'confirming';

@@ -34,7 +34,7 @@ type Stage =
   | 'running'
   /** The program is stopping, to be started again in this epoch. */
   | 'restarting'
-  /** The program has failed too often. */
+  /** The program has failed repeatedly, and waits for the `backoff` timer. */
   | 'resting'
   /** The program is stopping for a switchover. */
   | 'leaving'
@@ -52,6 +52,8 @@ export interface PrimaryState {
   /** Whether the log has yet to accept the last chunk of the initial files. */
   is_copying: boolean;
   stage: Stage;
+  /** Whether the delay before the next start of a failing program has passed. */
+  has_rested: boolean;
   /** The sequence number of the last accepted chunk. */
   no: number;
   /** The numbers of the last buffered output and of the last released output. */
