@@ -16,6 +16,9 @@
  * node then starts no HTTP request, and sends Drained when none is in progress. Resume ends the drain. A retired
  * tunnel is drained and then closed, and never resumed.
  *
+ * A partition closes no socket, and TCP retransmits for about 15 minutes. While a side has streams, it therefore
+ * sends Ping, to which the other responds with Pong, and closes the tunnel if it receives nothing.
+ *
  * Invariants:
  *
  * - A stream ends normally only with an End frame, and the loss of the tunnel resets all its streams. The kernel
@@ -27,6 +30,7 @@
  *   consumed. A stream that exceeds its window by more than `WINDOW_SLACK_BYTES` is reset.
  */
 import { isIP, type Socket } from 'node:net';
+import { atEveryTick } from '../../common/ticks.js';
 import { freeAfterWrite } from './buffer-pool.js';
 import { Channel, type ChannelInput } from './channel.js';
 import { Drain } from './drain.js';
@@ -44,6 +48,8 @@ const Frame = {
   Drain: 8,
   Drained: 9,
   Resume: 10,
+  Ping: 11,
+  Pong: 12,
 } as const;
 
 /** The type (1 byte), the stream (6 bytes) and the length of the payload (3 bytes). */
@@ -65,6 +71,10 @@ const WINDOW_SLACK_BYTES = 1024 * 1024;
 
 /** The primary responds to a new tunnel or stream within this time, or the attempt has failed. */
 const RESPONSE_TIMEOUT_MS = 5_000;
+
+/** A dead tunnel is closed after 10 to 12 s. That outlasts several retransmissions and a busy peer. */
+const PING_INTERVAL_MS = 2_000;
+export const MAX_SILENT_CHECKS = 5;
 
 /** Describes a client connection that a node forwards to the primary. */
 export interface StreamRequest {
@@ -169,6 +179,12 @@ abstract class Tunnel {
   #data = { id: 0, left_bytes: 0 };
   /** Counts the reads from the socket, to detect a tunnel that has become silent. */
   protected reads = 0;
+  /** `reads` at the last liveness check, and the consecutive checks that found it unchanged. */
+  #checked_reads = 0;
+  #silent_checks = 0;
+  /** A peer ignores unknown frames, so its silence is a failure only if it has sent Ping or Pong before. */
+  #supports_ping = false;
+  readonly #stopChecks = atEveryTick(PING_INTERVAL_MS, () => this.checkLiveness());
 
   constructor(socket: Socket) {
     this.#socket = socket;
@@ -181,7 +197,23 @@ abstract class Tunnel {
     return this.#socket.destroyed;
   }
 
+  /**
+   * Counts checks instead of measuring time. After a pause of this process, the timer fires before the queued
+   * input is read, and the whole pause then counts as one check.
+   */
+  checkLiveness(): void {
+    if (this.is_closed) return this.close();
+    const expects_input = this.#supports_ping && this.#streams.size > 0;
+    const is_silent = expects_input && this.reads === this.#checked_reads;
+    this.#checked_reads = this.reads;
+    this.#silent_checks = is_silent ? this.#silent_checks + 1 : 0;
+    if (this.#silent_checks >= MAX_SILENT_CHECKS) this.close();
+    // A side that receives data pings too: on a slow link, the sender's own Ping is queued behind that data.
+    else if (expects_input) this.send(Frame.Ping);
+  }
+
   close(): void {
+    this.#stopChecks();
     // Sends the frames of this tick.
     if (!this.is_closed) this.#socket.uncork();
     this.#socket.destroy();
@@ -247,6 +279,9 @@ abstract class Tunnel {
     if (type === Frame.End) stream?.onInput('end');
     else if (type === Frame.Reset) stream?.onInput('reset');
     else if (type === Frame.Credit && payload.length === 4) stream?.onCredit(payload.readUInt32BE());
+    // Queued output also proves liveness, and a peer that does not read must not make the queue grow.
+    else if (type === Frame.Ping && !this.#socket.writableNeedDrain) this.send(Frame.Pong);
+    if (type === Frame.Ping || type === Frame.Pong) this.#supports_ping = true;
     this.onControl(type, id, payload);
   }
 }
@@ -301,6 +336,8 @@ export class TunnelClient extends Tunnel {
     else if (type === Frame.Hello) {
       clearTimeout(this.#timer);
       this.#has_hello = true;
+      // Before the first stream, this exchange shows each side that the other supports Ping.
+      this.send(Frame.Ping);
     }
   }
 }

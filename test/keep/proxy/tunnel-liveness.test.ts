@@ -1,0 +1,97 @@
+import { expect } from 'chai';
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import {
+  MAX_SILENT_CHECKS,
+  TunnelClient,
+  TunnelServer,
+  type TunnelStream,
+} from '../../../src/keep/proxy/tunnel.js';
+
+const CLIENT = { address: '127.0.0.1', port: 1, local_address: '127.0.0.1', local_port: 2 };
+const PING = 11;
+
+/** Both sides of a tunnel over a link in memory. Side 0 is the forwarding node. */
+class Link {
+  isLost: (from: number, chunk: Buffer) => boolean = () => false;
+  writes = 0;
+  readonly #sockets: Socket[] = [0, 1].map((side) => this.#socket(side));
+  readonly #streams: TunnelStream[] = [];
+  readonly client = new TunnelClient(this.#sockets[0]!);
+  readonly server = new TunnelServer(this.#sockets[1]!, (stream) => {
+    this.#streams.push(stream);
+    stream.accept();
+  });
+
+  get broken(): boolean[] {
+    return this.#streams.map(({ is_broken }) => is_broken);
+  }
+
+  async openStream(): Promise<void> {
+    await nextTurn();
+    const stream = await this.client.open({ front: 0, epoch: 1, is_http: false, client: CLIENT });
+    this.#streams.push(stream!);
+  }
+
+  async check(times: number): Promise<void> {
+    for (let i = 0; i < times; i++) {
+      this.client.checkLiveness();
+      this.server.checkLiveness();
+      await nextTurn();
+    }
+  }
+
+  #socket(side: number): Socket {
+    const write = (chunk: Buffer, _: unknown, done: () => void): void => {
+      this.writes++;
+      if (!this.isLost(side, chunk)) this.#sockets[1 - side]!.push(Buffer.from(chunk));
+      done();
+    };
+    return new Duplex({ read: () => undefined, write }) as Socket;
+  }
+}
+
+describe('proxy: liveness of a tunnel', () => {
+  let link: Link;
+  afterEach(() => {
+    link.client.close();
+    link.server.close();
+  });
+
+  it('resets the streams at both ends after a partition', async () => {
+    link = new Link();
+    await link.openStream();
+    link.isLost = () => true;
+    await link.check(MAX_SILENT_CHECKS + 1);
+    expect(link.broken).to.eql([true, true]);
+  });
+
+  it('keeps an idle stream across repeated short interruptions', async () => {
+    link = new Link();
+    await link.openStream();
+    for (let i = 0; i < MAX_SILENT_CHECKS; i++) {
+      link.isLost = () => true;
+      await link.check(2);
+      link.isLost = () => false;
+      await link.check(2);
+    }
+    expect(link.broken).to.eql([false, false]);
+  });
+
+  it('keeps an idle stream if the other node ignores Ping, as 0.5.0 does', async () => {
+    link = new Link();
+    link.isLost = (_, chunk) => chunk[0] === PING;
+    await link.openStream();
+    await link.check(2 * MAX_SILENT_CHECKS);
+    expect(link.broken).to.eql([false, false]);
+  });
+
+  it('sends nothing and stays open without streams', async () => {
+    link = new Link();
+    await nextTurn();
+    const { writes } = link;
+    await link.check(2 * MAX_SILENT_CHECKS);
+    expect([link.writes, link.client.is_open]).to.eql([writes, true]);
+  });
+});
