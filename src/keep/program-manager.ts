@@ -256,6 +256,7 @@ export class ProgramManager {
     peers.attach({
       report: () => this.#report,
       copy: () => this.#data.copy,
+      isProxyFull: () => this.#proxy.limits.is_at_connection_limit,
       onChange: () => this.#poller.wake(),
       moveTo: (target) => this.#switchOver(target),
       stop: () => this.#stop(),

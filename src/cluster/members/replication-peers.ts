@@ -61,6 +61,7 @@ export interface ReplicationPeersOptions {
 export interface LocalProgram {
   readonly report: () => ProgramReport;
   readonly copy: () => ProgramReport['copy'];
+  readonly isProxyFull: () => boolean;
   /** Called when the leader or the report of another member has changed. */
   readonly onChange: () => void;
   /** Switches over to `target`. Resolves when the program has stopped here, or on a timeout. */
@@ -125,6 +126,11 @@ export class ReplicationPeers {
   /** The local report; undefined if this node has no managed program. */
   get report(): ProgramReport | undefined {
     return this.#manager?.report();
+  }
+
+  /** Whether the proxy of this node is at its connection limit. */
+  get is_proxy_full(): boolean {
+    return this.#manager?.isProxyFull() === true;
   }
 
   /** A part of `status` that reads no files. */

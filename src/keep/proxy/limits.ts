@@ -49,10 +49,14 @@ export class ProxyLimits {
     readonly onRefused: () => void,
   ) {}
 
+  get is_at_connection_limit(): boolean {
+    return this.counts.connections >= this.max_connections;
+  }
+
   /** Takes a slot for a connection. Returns the function that frees it, or undefined at the limit. */
   admit(): (() => void) | undefined {
     const { counts } = this;
-    if (counts.connections < this.max_connections) {
+    if (!this.is_at_connection_limit) {
       counts.connections++;
       return () => counts.connections--;
     }

@@ -37,7 +37,7 @@ export interface NodeSources {
   readonly list: () => MemberList;
   readonly listener: ClientListener;
   readonly watches: Pick<Watches, 'size'>;
-  readonly replication: Pick<ReplicationPeers, 'status'>;
+  readonly replication: Pick<ReplicationPeers, 'status' | 'is_proxy_full'>;
   readonly due: Pick<AlarmScheduler, 'status'>;
   readonly calls: Pick<Calls, 'status'>;
   readonly backup: Pick<NodeBackup, 'status'>;
@@ -60,7 +60,7 @@ export function nodeConditions(state: AgentState, sources: NodeSources): Blockin
     missing_app: missingApplication(state, summary, (peer) => peers.peerState(peer)),
     leader_reason: leader === undefined ? undefined : peers.notReadyReasonOf(leader),
     is_disk_full: monitor.is_disk_full,
-    is_at_connection_limit: listener.isFull,
+    is_at_connection_limit: listener.isFull || sources.replication.is_proxy_full,
   });
 }
 

@@ -193,10 +193,7 @@ function memberProblems(
   const is_leaders = id !== leader && findings.reports.get(leader ?? 0)?.ready === false;
   const is_program = reason_code === 'program-stopped' || reason_code === 'program-failed';
   if (reason !== null && differs_at === null && !is_reportable && !is_leaders && !is_program) {
-    const advice =
-      id === leader
-        ? 'Requests are waiting. If this persists, check its log.'
-        : 'Clients use the other nodes. If this persists, check its log.';
+    const advice = notReadyAdvice(report, id === leader);
     const command = suggestion && { command: commandsVia(address, findings.has_key)(suggestion.command) };
     found.push({
       text: `Node ${id} cannot serve requests: ${suggestion?.text ?? reason}.`,
@@ -205,6 +202,16 @@ function memberProblems(
     });
   }
   return found;
+}
+
+function notReadyAdvice({ reason_code, kept }: SelfReport, is_leader: boolean): string {
+  if (reason_code === 'connection-limit') {
+    const flags = kept
+      ? '--front-max-connections (for the node port, --max-connections)'
+      : '--max-connections';
+    return `Close idle clients, or raise ${flags} and the limit on open files.`;
+  }
+  return `${is_leader ? 'Requests are waiting' : 'Clients use the other nodes'}. If this persists, check its log.`;
 }
 
 /** Reports skewed clocks. They are harmless while the clocks of a majority agree. */
