@@ -15,7 +15,7 @@ groups:
       - alert: PaxosdNodeDown
         expr: min by (job, member, address) (paxosd_member_up and on (job, instance) paxosd_is_leader == 1) == 0
         for: 1m
-        labels: { severity: warning }
+        labels: { severity: warning, code: member-absent }
         annotations:
           summary: The leader cannot reach member {{ $labels.member }} at {{ $labels.address }}.
           description: >-
@@ -26,7 +26,7 @@ groups:
         expr: >-
           max by (job, member, address) (paxosd_member_entries_missing and on (job, instance) paxosd_is_leader == 1) > 1000
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: warning, code: member-behind }
         annotations:
           summary: Member {{ $labels.member }} at {{ $labels.address }} is {{ $value }} entries behind.
           description: >-
@@ -36,7 +36,7 @@ groups:
       - alert: PaxosdSlowDisk
         expr: rate(paxosd_flush_duration_seconds_sum[5m]) / rate(paxosd_flush_duration_seconds_count[5m]) > 0.1
         for: 10m
-        labels: { severity: warning }
+        labels: { severity: warning, code: disk-slow }
         annotations:
           summary: Flushes on {{ $labels.instance }} take {{ $value | humanizeDuration }} on average.
           description: >-
@@ -46,7 +46,7 @@ groups:
       - alert: PaxosdDiskFills
         expr: paxosd_disk_free_bytes / paxosd_disk_size_bytes < 0.1
         for: 1m
-        labels: { severity: critical }
+        labels: { severity: critical, code: disk-space }
         annotations:
           summary: The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free space.
           description: >-
@@ -56,7 +56,7 @@ groups:
       - alert: PaxosdApplicationDiffers
         expr: paxosd_application_differs == 1
         for: 1m
-        labels: { severity: critical }
+        labels: { severity: critical, code: app-diverged }
         annotations:
           summary: The application on {{ $labels.instance }} has diverged from the leader's.
           description: >-
@@ -97,7 +97,7 @@ groups:
       - alert: PaxosdPairUnprotected
         expr: max by (job, state) (paxosd_pair_state{state!="protected"}) == 1
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: warning, code: pair-unprotected }
         annotations:
           summary: The two machines of {{ $labels.job }} are in the state "{{ $labels.state }}", so a failure could stop the service.
           description: >-
@@ -106,7 +106,7 @@ groups:
       - alert: PaxosdProgramNowhere
         expr: max by (job) (paxosd_kept_running) == 0
         for: 30s
-        labels: { severity: critical }
+        labels: { severity: critical, code: program-stopped }
         annotations:
           summary: The program of {{ $labels.job }} is not running on any node.
           description: >-
@@ -125,8 +125,23 @@ groups:
       - alert: PaxosdBackupUnhealthy
         expr: min by (job) (paxosd_backup_healthy) == 0
         for: 2m
-        labels: { severity: warning }
+        labels: { severity: warning, code: backup }
         annotations:
           summary: The continuous backup of {{ $labels.job }} is failing, behind or unverified.
           description: >-
             The service is not affected, but recent writes may not be restorable. "paxosd status" shows the cause.
+
+      # Covers every problem that "paxosd status" lists, including one that recurs every minute. It is silent while a rule
+      # above fires with the same code, or while there is no leader.
+      - alert: PaxosdProblem
+        expr: >-
+          max by (job, code) (max_over_time(paxosd_problems[1m]) or paxosd_problems) > 0
+          unless on (job, code) ALERTS{alertname=~"Paxosd.+", alertname!="PaxosdProblem", alertstate="firing"}
+          unless on (job) ALERTS{alertname="PaxosdNoLeader", alertstate="firing"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.job }} has had the problem "{{ $labels.code }}" for 5 minutes.'
+          description: >-
+            "paxosd status" and the status page name the node, the cause and the remedy. If they list no problem, query the
+            instance at which paxosd_problems is not 0.

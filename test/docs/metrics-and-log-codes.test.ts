@@ -35,6 +35,7 @@ function metricsWith(feature?: Feature): Metric[] {
     kept: feature === 'kept' ? {} : undefined,
     stopwatch: new Stopwatch(() => 0),
     disk: {},
+    problems: [],
   };
   return metricsOf(sources as unknown as MetricSources);
 }

@@ -20,12 +20,14 @@ const MANY_ENTRIES = 8_000;
 
 const NO_MOUNTS = whyNoMounts();
 
-/** Waits until a series of the metric `name` satisfies `test`, and returns all samples. */
+/** Waits until a series of the metric `name` satisfies `test`, and returns the samples. */
 function once(all: Cluster, name: string, test: (value: number) => boolean): Promise<Samples> {
   return eventually(`the expected value of ${name}`, async () => {
     const samples = await samplesOf(all);
     const found = [...samples].some(([series, value]) => series.startsWith(`${name}{`) && test(value));
-    return found ? samples : undefined;
+    // A node that is starting has brief problems of its own, which `firing` would make permanent.
+    const others = [...samples].filter(([series]) => !series.startsWith('paxosd_problems'));
+    return found ? new Map(others) : undefined;
   });
 }
 

@@ -77,7 +77,7 @@ describe(promtoolTitle('monitoring'), function () {
   });
 
   withPromtool('has valid alert rules and a dashboard that queries only existing metrics', async () => {
-    expect((await promtool(['check', 'rules', ALERTS])).text).to.contain('13 rules found');
+    expect((await promtool(['check', 'rules', ALERTS])).text).to.contain('14 rules found');
     const queries = await dashboardQueries();
     const known = namesIn(await metrics());
     const queried = queries.join().match(/\b(?:paxosd|process|nodejs)_\w+/g) ?? [];

@@ -96,7 +96,8 @@ async function seriesOf(node: TestNode): Promise<[series: string, value: number]
   const target = `instance="${node.name}",job="paxosd"`;
   return text.split('\n').flatMap((line) => {
     const [, name = '', labels = '', value = ''] = /^(paxosd_\w+)(?:\{(.*)\})? (\S+)$/.exec(line) ?? [];
-    if (name === '') return [];
+    // One slow flush on a busy machine is a problem for a minute, which `firing` would make permanent.
+    if (name === '' || labels === 'code="disk-slow"') return [];
     const all = labels === '' ? target : `${labels},${target}`;
     return [[`${name}{${all}}`, Number(value)]];
   });

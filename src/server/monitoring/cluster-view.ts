@@ -84,6 +84,8 @@ export interface EventView {
 
 /** A problem, its remedy and an optional command for the operator. */
 export interface Problem {
+  /** The label in `paxosd_problems`, which `problemsOf` adds. Releases up to 0.5.0 omit it. */
+  readonly code?: string;
   readonly text: string;
   readonly advice: string;
   readonly command?: string;

@@ -2,7 +2,8 @@ import type { MemberList, MemberStatus } from '../../cluster/members/member-list
 import type { ProgramReport } from '../../cluster/members/program-status.js';
 import { backupMetrics } from './backup-metrics.js';
 import type { AgentStatus } from './status.js';
-import type { DiskSpace } from './cluster-view.js';
+import type { DiskSpace, Problem } from './cluster-view.js';
+import { PROBLEM_CODES } from './problems.js';
 import type { Durations } from '../../common/durations.js';
 import { REQUEST_KINDS, type Stopwatch } from './stopwatch.js';
 import type { Labels, Metric } from './exposition.js';
@@ -16,6 +17,7 @@ export interface MetricSources {
   readonly alarm_delay: Durations;
   readonly disk: DiskSpace | null;
   readonly flush_ms: number;
+  readonly problems: readonly Problem[];
 }
 
 const number = (type: 'counter' | 'gauge', name: string, help: string, value: number | boolean): Metric => ({
@@ -45,7 +47,7 @@ export function metricsOf(sources: MetricSources): Metric[] {
   ];
 }
 
-function service({ status, stopwatch }: MetricSources): Metric[] {
+function service({ status, stopwatch, problems }: MetricSources): Metric[] {
   const { entries, version } = status;
   const missing = Math.max(0, entries.known_chosen_elsewhere - entries.chosen);
   return [
@@ -56,6 +58,15 @@ function service({ status, stopwatch }: MetricSources): Metric[] {
       values: [{ value: 1, labels: { version } }],
     },
     gauge('ready', 'Whether this node is ready to serve requests.', status.ready),
+    {
+      type: 'gauge',
+      name: 'paxosd_problems',
+      help: 'Problems of the cluster that "paxosd status" lists at this node, by code.',
+      values: PROBLEM_CODES.map((code) => ({
+        value: problems.filter((problem) => problem.code === code).length,
+        labels: { code },
+      })),
+    },
     gauge('is_leader', 'Whether this node is the leader.', status.role === 'leader'),
     gauge('round', 'The highest round that this node has promised.', Math.max(0, status.promised_round)),
     counter('election_tries_total', 'Elections started by this node.', stopwatch.tries),

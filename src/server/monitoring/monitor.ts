@@ -96,13 +96,14 @@ export class Monitor {
   readonly cluster = (): Promise<string> => this.#collector.collect();
 
   /** Returns the metrics in the Prometheus text format. */
-  readonly metrics = (): ReturnType<typeof expose> => {
+  readonly metrics = async (): ReturnType<typeof expose> => {
+    const problems = await this.#collector.problems();
     const { status, list, kept, alarmDelay } = this.#options;
     const flush_ms = this.#history.slowestFlush_ms(FLUSH_S);
     const { stopwatch } = this;
     const disk = this.#disk;
     const report = { status: status(), list: list(), kept: kept(), alarm_delay: alarmDelay() };
-    return expose(metricsOf({ ...report, stopwatch, disk, flush_ms }));
+    return expose(metricsOf({ ...report, stopwatch, disk, flush_ms, problems }));
   };
 
   /**

@@ -34,30 +34,54 @@ export interface ProblemInputs {
   readonly has_key: boolean;
 }
 
-/** Lists the problems of a cluster, most severe first, each with a remedy. */
-export function problemsOf(findings: ProblemInputs): Problem[] {
-  const { list, reports } = findings;
+type Check = (inputs: ProblemInputs, command: CommandLine) => readonly Problem[];
+
+/**
+ * The checks by problem code, most severe first. `paxosd status`, the status page and `paxosd_problems` show
+ * their results, and the alert `PaxosdProblem` fires for any code, so a new check needs no metric and no rule.
+ * A released code keeps its meaning.
+ */
+const CHECKS: Readonly<Record<string, Check>> = {
+  'pair-unprotected': ({ list }) => pairProblem(list),
+  'no-leader': ({ list }) => (list.pair?.state === 'waiting' ? [] : withoutLeader(list)),
+  'quorum-disk-full': withoutSpace,
+  'program-stopped': withoutProgram,
+  'no-failover': ({ list }) => withoutEligibleReplica(list),
+  'health-check-failed': ({ list }) => failingCheck(list),
+  'member-absent': forEachMember(absence),
+  'member-behind': forEachMember(lag),
+  'app-diverged': forEachMember(divergence),
+  'member-not-ready': forEachMember(notReady),
+  alarms: (inputs) => alarmProblems(leaderReport(inputs)?.alarms ?? NO_ALARMS),
+  calls: (inputs) => callProblems(leaderReport(inputs)?.calls ?? []),
+  backup: ({ list, reports }) => reports.get(list.self)?.backup?.problems ?? [],
+  'disk-space': fullDisks,
+  'disk-slow': slowDisks,
+  'clock-skew': ({ list }) => clocks(list),
+  'log-time-ahead': (inputs) => logTime(leaderReport(inputs)?.alarms.time_ahead_ms),
+  'foreign-cluster': ({ list, has_key }) => foreignNodeProblems(list, has_key),
+  'change-blocked': ({ list }, command) => stalledChange(list, command),
+  'no-key': ({ reports }) => missingKey(reports.values()),
+};
+
+export const PROBLEM_CODES = Object.keys(CHECKS);
+
+/** Lists the problems of a cluster, most severe first, each with its code and a remedy. */
+export function problemsOf(inputs: ProblemInputs): Problem[] {
+  const { list } = inputs;
   const one = list.members.find(({ id }) => id === (list.leader ?? list.self));
-  const command = commandsVia(one?.address ?? 'HOST:PORT', findings.has_key);
-  return [
-    ...pairProblem(list),
-    ...(list.pair?.state === 'waiting' ? [] : withoutLeader(list)),
-    ...withoutSpace(findings),
-    ...withoutProgram(findings),
-    ...withoutEligibleReplica(list),
-    ...failingCheck(list),
-    ...list.members.flatMap((member) => absence(member, findings, command)),
-    ...list.members.flatMap((member) => memberProblems(member, reports.get(member.id), findings)),
-    ...alarmProblems(reports.get(list.leader ?? 0)?.alarms ?? NO_ALARMS),
-    ...callProblems(reports.get(list.leader ?? 0)?.calls ?? []),
-    ...(reports.get(list.self)?.backup?.problems ?? []),
-    ...disks(findings),
-    ...clocks(list),
-    ...logTime(reports.get(list.leader ?? 0)?.alarms.time_ahead_ms),
-    ...foreignNodeProblems(list, findings.has_key),
-    ...stalledChange(list, command),
-    ...missingKey(reports.values()),
-  ];
+  const command = commandsVia(one?.address ?? 'HOST:PORT', inputs.has_key);
+  return Object.entries(CHECKS).flatMap(([code, check]) =>
+    check(inputs, command).map((problem) => ({ ...problem, code })),
+  );
+}
+
+function forEachMember(check: (member: MemberStatus, ...rest: Parameters<Check>) => Problem[]): Check {
+  return (inputs, command) => inputs.list.members.flatMap((member) => check(member, inputs, command));
+}
+
+function leaderReport({ list, reports }: ProblemInputs): SelfReport | undefined {
+  return reports.get(list.leader ?? 0);
 }
 
 function pairProblem({ pair }: MemberList): Problem[] {
@@ -162,46 +186,40 @@ function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: Co
   ];
 }
 
-function memberProblems(
-  member: MemberStatus,
-  report: SelfReport | undefined,
-  findings: ProblemInputs,
-): Problem[] {
-  const { id, address, behind } = member;
-  const found: Problem[] = [];
-  if (behind !== null && behind >= CAUGHT_UP_ENTRIES) {
-    found.push({
-      text: `Node ${id} is ${behind.toLocaleString('en')} entries behind.`,
-      advice:
-        'It catches up automatically. If the lag does not decrease, check its disk and network. To wait for it:',
-      command: commandsVia(address, findings.has_key)('members --wait'),
-    });
-  }
-  if (report === undefined) return found;
+function lag({ id, address, behind }: MemberStatus, { has_key }: ProblemInputs): Problem[] {
+  if (behind === null || behind < CAUGHT_UP_ENTRIES) return [];
+  const text = `Node ${id} is ${behind.toLocaleString('en')} entries behind.`;
+  const advice =
+    'It catches up automatically. If the lag does not decrease, check its disk and network. To wait for it:';
+  return [{ text, advice, command: commandsVia(address, has_key)('members --wait') }];
+}
+
+function divergence({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {
+  const differs_at = reports.get(id)?.differs_at ?? null;
+  if (differs_at === null) return [];
+  const text =
+    `The application on node ${id} diverged at entry ${differs_at}: ` +
+    'its response differs from the one that clients received.';
+  const advice =
+    'It is a different version or is nondeterministic. Start that node with the previous program.';
+  return [{ text, advice }];
+}
+
+/** Reports a member that is not ready, unless another problem has the cause. */
+function notReady({ id, address, behind }: MemberStatus, inputs: ProblemInputs): Problem[] {
+  const { leader } = inputs.list;
+  const report = inputs.reports.get(id);
+  if (report === undefined || leader === null || (behind ?? 0) >= CAUGHT_UP_ENTRIES) return [];
   const { differs_at, reason, reason_code, suggestion } = report;
-  if (differs_at !== null) {
-    found.push({
-      text:
-        `The application on node ${id} diverged at entry ${differs_at}: ` +
-        'its response differs from the one that clients received.',
-      advice: 'It is a different version or is nondeterministic. Start that node with the previous program.',
-    });
-  }
+  if (reason === null || differs_at !== null) return [];
   // A problem of the leader affects all nodes and is reported only once.
-  const { leader } = findings.list;
-  const is_reportable = leader === null || (behind ?? 0) >= CAUGHT_UP_ENTRIES;
-  const is_leaders = id !== leader && findings.reports.get(leader ?? 0)?.ready === false;
-  const is_program = reason_code === 'program-stopped' || reason_code === 'program-failed';
-  if (reason !== null && differs_at === null && !is_reportable && !is_leaders && !is_program) {
-    const advice = notReadyAdvice(report, id === leader);
-    const command = suggestion && { command: commandsVia(address, findings.has_key)(suggestion.command) };
-    found.push({
-      text: `Node ${id} cannot serve requests: ${suggestion?.text ?? reason}.`,
-      advice,
-      ...command,
-    });
-  }
-  return found;
+  if (id !== leader && leaderReport(inputs)?.ready === false) return [];
+  // `withoutProgram` does not cover a member that has lost contact with a running primary.
+  const is_running = [...inputs.reports.values()].some(({ kept }) => kept !== null && kept.runs_on !== null);
+  if (!is_running && (reason_code === 'program-stopped' || reason_code === 'program-failed')) return [];
+  const text = `Node ${id} cannot serve requests: ${suggestion?.text ?? reason}.`;
+  const command = suggestion && { command: commandsVia(address, inputs.has_key)(suggestion.command) };
+  return [{ text, advice: notReadyAdvice(report, id === leader), ...command }];
 }
 
 function notReadyAdvice({ reason_code, kept }: SelfReport, is_leader: boolean): string {
@@ -247,33 +265,36 @@ function span(ms: number): string {
   return `${count.toLocaleString('en')} ${unit}${count === 1 ? '' : 's'}`;
 }
 
-/** Reports full and slow disks, with one entry of each kind for all affected nodes. */
-function disks({ reports, leader_timeout_ms }: ProblemInputs): Problem[] {
-  const found: Problem[] = [];
-  const all = [...reports.values()];
-  const full = all.flatMap(({ member, disk }) =>
+function fullDisks({ reports }: ProblemInputs): Problem[] {
+  const full = [...reports.values()].flatMap(({ member, disk }) =>
     disk !== null && disk.free_bytes < disk.size_bytes * MIN_FREE_SHARE
       ? [{ member, free_bytes: disk.free_bytes }]
       : [],
   );
-  if (full.length > 0) {
-    const least = Math.min(...full.map(({ free_bytes }) => free_bytes));
-    const left = `${Math.round(least / 2 ** 20).toLocaleString('en')} MiB are left`;
-    const [are, where] = full.length === 1 ? ['is', ''] : ['are', ' on the fullest'];
-    found.push({
+  if (full.length === 0) return [];
+  const least = Math.min(...full.map(({ free_bytes }) => free_bytes));
+  const left = `${Math.round(least / 2 ** 20).toLocaleString('en')} MiB are left`;
+  const [are, where] = full.length === 1 ? ['is', ''] : ['are', ' on the fullest'];
+  return [
+    {
       text: `${theDisks(full)} ${are} nearly full: ${left}${where}.`,
       advice: 'Free disk space, or use larger disks. A node stops when its disk is full.',
-    });
-  }
-  const slow = all.filter(({ flush_ms }) => flush_ms > leader_timeout_ms * SLOW_FLUSH_SHARE);
-  if (slow.length > 0) {
-    const most = Math.max(...slow.map(({ flush_ms }) => flush_ms));
-    found.push({
+    },
+  ];
+}
+
+function slowDisks({ reports, leader_timeout_ms }: ProblemInputs): Problem[] {
+  const slow = [...reports.values()].filter(
+    ({ flush_ms }) => flush_ms > leader_timeout_ms * SLOW_FLUSH_SHARE,
+  );
+  if (slow.length === 0) return [];
+  const most = Math.max(...slow.map(({ flush_ms }) => flush_ms));
+  return [
+    {
       text: `${theDisks(slow)} took ${slow.length === 1 ? '' : 'up to '}${Math.round(most)} ms for a write within the last minute.`,
       advice: `This may cause unnecessary elections. Use faster disks, or add --leader-timeout-ms ${Math.ceil((most * TIMEOUT_PER_FLUSH) / 100) * 100} to the flags of all nodes.`,
-    });
-  }
-  return found;
+    },
+  ];
 }
 
 function theDisks(nodes: readonly { readonly member: number }[]): string {

@@ -5,7 +5,7 @@ import { CAUGHT_UP_ENTRIES, type MemberList, type MemberStatus } from '../../clu
 import type { PeerState } from '../../cluster/members/peer-state.js';
 import { alarmsText, NO_ALARMS } from '../../app/time/format.js';
 import { versionLines } from '../../cluster/members/version-lines.js';
-import type { ClusterView, KeptView, MemberView, SelfReport } from './cluster-view.js';
+import type { ClusterView, KeptView, MemberView, Problem, SelfReport } from './cluster-view.js';
 import { backupText } from '../backup/status.js';
 import { callsText } from '../../app/calls/format.js';
 import { formatEvents } from './format-events.js';
@@ -42,6 +42,12 @@ interface Answer {
   readonly at_ms: number;
 }
 
+interface Collection {
+  readonly at_ms: number;
+  readonly view: Promise<ClusterView>;
+  text?: Promise<string>;
+}
+
 /** Collects the reports of all members on demand and combines them into a `ClusterView`. */
 export class StatusCollector {
   readonly #options: StatusCollectorOptions;
@@ -51,7 +57,7 @@ export class StatusCollector {
   /** The cancel function of each open request. */
   readonly #pending = new Map<AgentIndex, () => void>();
   #has_stopped = false;
-  #last: { readonly at_ms: number; readonly text: Promise<string> } | undefined;
+  #last: Collection | undefined;
 
   constructor(options: StatusCollectorOptions) {
     this.#options = options;
@@ -59,11 +65,22 @@ export class StatusCollector {
 
   /** Returns the cluster view as JSON, cached for `CACHE_MS`. */
   collect(): Promise<string> {
+    const collection = this.#collection();
+    collection.text ??= collection.view.then((view) => JSON.stringify(view));
+    return collection.text;
+  }
+
+  /** Returns the problems of the same view. An unreachable member delays them by at most `REPORT_TIMEOUT_MS`. */
+  async problems(): Promise<readonly Problem[]> {
+    return (await this.#collection().view).troubles;
+  }
+
+  #collection(): Collection {
     const now_ms = this.#options.now_ms();
     if (this.#last === undefined || now_ms - this.#last.at_ms > CACHE_MS) {
-      this.#last = { at_ms: now_ms, text: this.#gather().then((view) => JSON.stringify(view)) };
+      this.#last = { at_ms: now_ms, view: this.#gather() };
     }
-    return this.#last.text;
+    return this.#last;
   }
 
   stop(): void {

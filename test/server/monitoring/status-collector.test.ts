@@ -218,6 +218,7 @@ describe('monitoring: StatusCollector', () => {
     expect(stuck.kept?.member).to.equal(null);
     expect(stuck.troubles).to.eql([
       {
+        code: 'program-stopped',
         text: 'The program is not running on any node, so its clients are waiting.',
         advice: 'Reported reasons: nodes 1 and 2: a; node 3: b.',
       },
