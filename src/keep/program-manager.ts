@@ -222,6 +222,7 @@ export class ProgramManager {
     this.#proxy = new ProgramProxy({
       ...options.proxy,
       listen: fronts.map(({ listen }) => listen),
+      program_ports: ports,
       max_connections: options.max_connections,
       log,
       upstream: (front) => this.#upstream(front),

@@ -146,6 +146,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-proxy-failed': 'An HTTP request received an error from the proxy, or an incomplete response.',
   'keep-proxy-header': 'A trusted load balancer sent no valid PROXY header.',
   'keep-proxy-plaintext': 'The primary runs an earlier release, so client traffic to it is not encrypted.',
+  'keep-proxy-port':
+    'No `--front` of the primary matches one of this node, so its clients are not forwarded.',
   'keep-proxy-untrusted':
     'The proxy discarded forwarding headers from a local peer that is not in `--front-trust`.',
   'keep-refused': 'The proxy refused a connection at its connection limit.',

@@ -171,8 +171,8 @@ export class Candidates {
     const { self, members } = this.#peers;
     const primary = latestPrimary(members.filter(({ node }) => node !== self));
     const port = primary?.fronts.split(',')[front];
+    if (primary?.tunnel === true) return { type: 'tunnel', epoch: primary.runs, address: primary.address };
     if (primary === undefined || port === undefined) return undefined;
-    if (primary.tunnel === true) return { type: 'tunnel', epoch: primary.runs, address: primary.address };
     return { type: 'there', epoch: primary.runs, address: { address: primary.address.address, port } };
   }
 

@@ -86,12 +86,14 @@ export interface ProxyOptions
     > {
   /** By front. */
   readonly listen: readonly Address[];
+  readonly program_ports: readonly number[];
   readonly max_connections: number;
   readonly log: Log;
 }
 
 export class ProgramProxy {
   readonly limits: ProxyLimits;
+  readonly fronts: RouterOptions['fronts'];
   readonly #options: ProxyOptions;
   readonly #log: Log;
   readonly #trusted: TrustedHosts;
@@ -118,7 +120,13 @@ export class ProgramProxy {
       const text = `the proxy refused a connection: the limit of ${max_connections} is reached. Raise --front-max-connections and the limit on open files`;
       log('warn', 'keep-refused', text);
     });
-    const fronts = listen.map((_, front) => ({ mode: modes[front] ?? 'tcp' }));
+    const fronts = listen.map((address, front) => ({
+      proxy_port: Number(address.port),
+      program_port: options.program_ports[front] ?? 0,
+      is_loopback: isLoopback(address),
+      mode: modes[front] ?? 'tcp',
+    }));
+    this.fronts = fronts;
     this.#options = options;
     this.#log = log;
     this.limits = limits;
@@ -213,7 +221,9 @@ export class ProgramProxy {
 
   /** Serves the clients that another node forwards over `socket`. See `AcceptTunnel`. */
   acceptTunnel(socket: Socket): () => void {
-    const tunnel = new TunnelServer(socket, (stream, request) => this.#onStream(stream, request));
+    const tunnel = new TunnelServer(socket, this.fronts, (stream, request) =>
+      this.#onStream(stream, request),
+    );
     this.#tunnels.add(tunnel);
     socket.on('close', () => this.#tunnels.delete(tunnel));
     if (this.#drains > 0) tunnel.drain();

@@ -23,10 +23,12 @@
  *   the program. The writes of any other process on that port would not be replicated (R7).
  * - `#epoch` never decreases, and the remote connections of an earlier epoch are dropped. The caller ends the local
  *   ones with `resetConnections`.
+ * - A stream goes only to the primary's port that `matchMappings` selects. Without one, the client is not forwarded.
  * - `connect` returns no connection on a path that is being drained.
  */
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
+import { formatMappings, matchMappings, type PortMapping } from '../../cluster/common/port-mappings.js';
 import type { Log } from '../../common/logging.js';
 import type { Address } from '../../core/types/address.js';
 import { isRunning } from '../../process/processes.js';
@@ -76,7 +78,7 @@ export interface TunnelDialer {
 }
 
 export interface RouterOptions extends Gate {
-  readonly fronts: readonly { readonly mode: ProxyMode }[];
+  readonly fronts: readonly (PortMapping & { readonly mode: ProxyMode })[];
   /** Undefined while no primary accepts connections. */
   readonly upstream: (front: number) => Upstream | undefined;
   /** Whether the process that listens on the local port belongs to the program. */
@@ -208,14 +210,25 @@ export class Router {
     if (type === 'tunnel') {
       const tunnel = this.#tunnelTo(upstream);
       if (tunnel === undefined || tunnel.drain.is_active) return undefined;
+      const target = this.#frontOnPrimary(front, tunnel);
+      if (target === undefined) return undefined;
       const is_http = this.#options.fronts[front]?.mode === 'http';
-      const channel = await tunnel.open({ front, epoch, is_http, client });
+      const channel = await tunnel.open({ front: target, epoch, is_http, client });
       return channel && { channel, epoch, drain: tunnel.drain };
     }
     const channel = await (type === 'here'
       ? this.connectLocal(front, epoch, client)
       : this.#dial(front, upstream));
     return channel && { channel, epoch, drain: type === 'here' ? this.local_drain : new Drain() };
+  }
+
+  #frontOnPrimary(front: number, { mappings }: TunnelClient): number | undefined {
+    const { fronts, log } = this.#options;
+    const target = mappings.length === 0 ? front : matchMappings(fronts, mappings)[front];
+    if (target !== undefined) return target;
+    const text = `cannot forward the clients of --front ${formatMappings(fronts.slice(front, front + 1))}: no flag of the primary (${formatMappings(mappings)}) matches it. Start all nodes with the same --front flags`;
+    log('warn', 'keep-proxy-port', text);
+    return undefined;
   }
 
   /**

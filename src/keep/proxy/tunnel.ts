@@ -6,7 +6,7 @@
  * handshake. A tunnel instead carries each client as a numbered stream of frames:
  *
  *     TunnelClient (forwarding node)      TunnelServer (primary)
- *                                    <--  Hello
+ *                                    <--  Hello {its --front flags}
  *     Open 1 {front, epoch, client}  -->  connects to the program
  *                                    <--  Accept 1, or Reset 1
  *     Data 1, End 1                  -->
@@ -30,6 +30,7 @@
  *   consumed. A stream that exceeds its window by more than `WINDOW_SLACK_BYTES` is reset.
  */
 import { isIP, type Socket } from 'node:net';
+import type { PortMapping } from '../../cluster/common/port-mappings.js';
 import { atEveryTick } from '../../common/ticks.js';
 import { freeAfterWrite } from './buffer-pool.js';
 import { Channel, type ChannelInput } from './channel.js';
@@ -57,6 +58,9 @@ const HEADER_BYTES = 10;
 const MAX_DATA_BYTES = 64 * 1024;
 const MAX_CONTROL_BYTES = 1024;
 
+/** One `PortMapping` in Hello: the proxy port (2 bytes), the program port (2 bytes) and `is_loopback`. */
+const MAPPING_BYTES = 5;
+
 /**
  * A stream may have this much data in flight. The window of a stream whose receiver keeps up grows, as long
  * as the growth of all streams of the tunnel stays within the budget.
@@ -78,7 +82,7 @@ export const MAX_SILENT_CHECKS = 5;
 
 /** Describes a client connection that a node forwards to the primary. */
 export interface StreamRequest {
-  /** The index of the `--front` flag. */
+  /** The index of the `--front` flag on the primary. */
   readonly front: number;
   readonly epoch: number;
   /** Whether the stream carries HTTP requests whose headers the forwarding node has rewritten. */
@@ -293,6 +297,8 @@ export class TunnelClient extends Tunnel {
   readonly #timer = setTimeout(() => this.close(), RESPONSE_TIMEOUT_MS).unref();
   #last_id = 0;
   #has_hello = false;
+  /** The `--front` flags of the primary. Empty if Hello lists none. */
+  mappings: readonly PortMapping[] = [];
 
   get is_open(): boolean {
     return this.#has_hello && !this.is_closed;
@@ -329,13 +335,14 @@ export class TunnelClient extends Tunnel {
     for (const settle of [...this.#opening.values()]) settle(false);
   }
 
-  protected onControl(type: number, id: number): void {
+  protected onControl(type: number, id: number, payload: Buffer): void {
     if (type === Frame.Accept || type === Frame.Reset) this.#opening.get(id)?.(type === Frame.Accept);
     else if (type === Frame.Drain) this.drain.begin();
     else if (type === Frame.Resume) this.drain.end();
     else if (type === Frame.Hello) {
       clearTimeout(this.#timer);
       this.#has_hello = true;
+      this.mappings = decodeMappings(payload);
       // Before the first stream, this exchange shows each side that the other supports Ping.
       this.send(Frame.Ping);
     }
@@ -351,10 +358,14 @@ export class TunnelServer extends Tunnel {
   #is_retired = false;
 
   /** `onStream` must accept or reset each stream. */
-  constructor(socket: Socket, onStream: (stream: TunnelStream, request: StreamRequest) => void) {
+  constructor(
+    socket: Socket,
+    mappings: readonly PortMapping[],
+    onStream: (stream: TunnelStream, request: StreamRequest) => void,
+  ) {
     super(socket);
     this.#onStream = onStream;
-    this.send(Frame.Hello);
+    this.send(Frame.Hello, 0, encodeMappings(mappings));
   }
 
   /** After `drain`: whether the forwarding node has no HTTP request in progress, and will start none. */
@@ -394,6 +405,30 @@ export class TunnelServer extends Tunnel {
     }
     this.#onStream(stream, request);
   }
+}
+
+/** Returns undefined if the list exceeds a control frame, because the receiver would close the tunnel. */
+function encodeMappings(mappings: readonly PortMapping[]): Buffer | undefined {
+  const payload = Buffer.alloc(mappings.length * MAPPING_BYTES);
+  for (const [i, { proxy_port, program_port, is_loopback }] of mappings.entries()) {
+    const at = i * MAPPING_BYTES;
+    payload.writeUInt16BE(proxy_port, at);
+    payload.writeUInt16BE(program_port, at + 2);
+    payload.writeUInt8(Number(is_loopback), at + 4);
+  }
+  return payload.length > MAX_CONTROL_BYTES ? undefined : payload;
+}
+
+function decodeMappings(payload: Buffer): PortMapping[] {
+  const mappings: PortMapping[] = [];
+  for (let at = 0; at + MAPPING_BYTES <= payload.length; at += MAPPING_BYTES) {
+    mappings.push({
+      proxy_port: payload.readUInt16BE(at),
+      program_port: payload.readUInt16BE(at + 2),
+      is_loopback: payload.readUInt8(at + 4) === 1,
+    });
+  }
+  return mappings;
 }
 
 function parseRequest(payload: Buffer): StreamRequest | undefined {

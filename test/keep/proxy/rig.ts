@@ -69,6 +69,7 @@ export class Rig {
     const gate = new OutputGate(() => undefined);
     const proxy: ProgramProxy = new ProgramProxy({
       listen: [local(port)],
+      program_ports: [8000],
       modes: [undefined],
       trusted: [],
       accepts_proxy: false,

@@ -19,7 +19,7 @@ class Link {
   readonly #sockets: Socket[] = [0, 1].map((side) => this.#socket(side));
   readonly #streams: TunnelStream[] = [];
   readonly client = new TunnelClient(this.#sockets[0]!);
-  readonly server = new TunnelServer(this.#sockets[1]!, (stream) => {
+  readonly server = new TunnelServer(this.#sockets[1]!, [], (stream) => {
     this.#streams.push(stream);
     stream.accept();
   });
