@@ -862,6 +862,9 @@ export class ProgramManager {
       program: run,
       connections: this.#proxy.counts.connections,
       proxy: this.#proxy.counts,
+      fronts: this.#proxy.fronts,
+      // An absolute path may name a file outside the directory, which is specific to this machine.
+      patterns: data.directory && this.#options.directory?.patterns.filter((one) => !one.startsWith('/')),
       url: programUrl(this.#options.supervision, this.#options.fronts[0]?.listen, this.#peers?.address),
       ...data,
       epoch: epochs.epoch,

@@ -407,6 +407,7 @@ export class Node implements StatusSource {
     const { options, state, security, clock } = this.#recovered;
     return new Monitor({
       data_dir: options.data_dir,
+      settings: options,
       now_ms: clock.now_ms,
       state,
       status: () => this.status,

@@ -3,6 +3,7 @@ import type { Durations } from '../../common/durations.js';
 import type { Role } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { Condition } from '../common/condition.js';
+import type { PortMapping } from '../common/port-mappings.js';
 
 /** A member's report on the managed program, sent in its greeting. */
 export type ReplicationReport = NonNullable<Greeting['keeps']>;
@@ -46,6 +47,9 @@ export interface ProgramReport {
   /** The number of clients that are connected to this node's proxy. */
   readonly connections?: number | undefined;
   readonly proxy?: ProxyTotals | undefined;
+  /** The `--front` flags and, if a directory is replicated, the `--keep-ignore` patterns. */
+  readonly fronts?: readonly (PortMapping & { readonly mode: string })[];
+  readonly patterns?: readonly string[] | undefined;
   /** The size of the local replica. */
   readonly bytes: number;
   /** The size of the program's WAL; 0 if it does not run here. */
@@ -115,7 +119,7 @@ export interface HeldBack {
 /** The `kept` section of `/status`: the managed program as seen by one node. */
 export interface KeptStatus extends Omit<
   ProgramReport,
-  'wal_bytes' | 'held_back' | 'lately' | 'problem' | 'not_ready' | 'proxy'
+  'wal_bytes' | 'held_back' | 'lately' | 'problem' | 'not_ready' | 'proxy' | 'fronts' | 'patterns'
 > {
   /** The address of the primary; null if this node knows of none. */
   readonly runs_on: string | null;

@@ -5,6 +5,7 @@ import type { CallsSummary } from '../../app/calls/calls.js';
 import type { KeptStatus, ProgramMoved } from '../../cluster/members/program-status.js';
 import type { Presence } from '../../cluster/members/member-list.js';
 import type { ConditionCode, Suggestion } from '../../cluster/common/condition.js';
+import type { PortMapping } from '../../cluster/common/port-mappings.js';
 
 /** One node's view of the cluster, as shown on the status page at `/`. Times are in milliseconds. */
 export interface ClusterView {
@@ -122,6 +123,9 @@ export interface SelfReport {
   readonly calls: readonly CallsSummary[];
   /** Used only by the node itself, which receives the leader's state in greetings. */
   readonly backup?: BackupStatus | undefined;
+  /** `sharedSettings`, and the `--front` flags if there are any. Releases up to 0.5.0 omit both. */
+  readonly settings?: Readonly<Record<string, string>> | undefined;
+  readonly fronts?: readonly PortMapping[] | undefined;
   /** Per-second history as in `Plots`, plus the number of entries chosen in each second. */
   readonly seconds: Seconds;
   readonly events: readonly (NodeEvent & { readonly ago_ms: number })[];

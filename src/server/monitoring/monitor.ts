@@ -20,6 +20,7 @@ import { Stopwatch } from './stopwatch.js';
 import { StatusCollector } from './status-collector.js';
 import type { Condition } from '../../cluster/common/condition.js';
 import { atEveryTick } from '../../common/ticks.js';
+import { sharedSettings, type SharedOptions } from './shared-settings.js';
 
 const TICK_MS = 1_000;
 
@@ -28,6 +29,7 @@ const FLUSH_S = 60;
 
 export interface MonitorOptions {
   readonly data_dir: string;
+  readonly settings: SharedOptions;
   readonly now_ms: () => number;
   readonly state: AgentState;
   readonly status: () => AgentStatus;
@@ -140,6 +142,7 @@ export class Monitor {
     const { ready, reason, entries, uptime_ms, clients, journal, app, security, kept, alarms, calls } =
       status;
     const { code, suggestion } = this.#options.whyNotReady() ?? {};
+    const program = this.#options.kept();
     return {
       member: this.#options.state.config.self + 1,
       ready,
@@ -158,6 +161,8 @@ export class Monitor {
       alarms: alarms ?? NO_ALARMS,
       calls: calls?.open ?? [],
       ...(status.backup && { backup: status.backup }),
+      settings: sharedSettings(this.#options.state.config, this.#options.settings, program),
+      fronts: program?.fronts,
       seconds: this.#history.seconds,
       events: this.#event_log.events,
     };

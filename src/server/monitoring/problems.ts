@@ -13,6 +13,7 @@ import { quorumSize } from '../../core/types/quorum.js';
 import type { DiskSpace, SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
+import { settingProblems } from './shared-settings.js';
 
 /** Warn below this fraction of free space, because a full disk stops the node. */
 const MIN_FREE_SHARE = 0.1;
@@ -55,6 +56,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   alarms: (inputs) => alarmProblems(leaderReport(inputs)?.alarms ?? NO_ALARMS),
   calls: (inputs) => callProblems(leaderReport(inputs)?.calls ?? []),
   backup: ({ list, reports }) => reports.get(list.self)?.backup?.problems ?? [],
+  'settings-differ': ({ reports }) => settingProblems(reports.values()),
   'disk-space': fullDisks,
   'disk-slow': slowDisks,
   'clock-skew': ({ list }) => clocks(list),

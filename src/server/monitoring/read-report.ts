@@ -68,6 +68,24 @@ function keptIn(value: unknown): SelfReport['kept'] {
   };
 }
 
+function settingsIn(value: unknown): SelfReport['settings'] {
+  return Object.fromEntries(
+    Object.entries(fieldsOf(value)).flatMap(([flag, text]) =>
+      flag.startsWith('--') && typeof text === 'string' ? [[flag, text]] : [],
+    ),
+  );
+}
+
+function frontsIn(value: unknown): SelfReport['fronts'] {
+  return listOf(value)
+    .map(fieldsOf)
+    .map((front) => ({
+      proxy_port: numberIn(front, 'proxy_port'),
+      program_port: numberIn(front, 'program_port'),
+      is_loopback: front['is_loopback'] === true,
+    }));
+}
+
 function alarmsIn(value: unknown): SelfReport['alarms'] {
   const alarms = fieldsOf(value);
   return {
@@ -133,6 +151,8 @@ export function readReport(text: string): SelfReport | undefined {
     kept: keptIn(fields['kept']),
     alarms: alarmsIn(fields['alarms']),
     calls: callsIn(fields['calls']),
+    ...('settings' in fields && { settings: settingsIn(fields['settings']) }),
+    ...(Array.isArray(fields['fronts']) && { fronts: frontsIn(fields['fronts']) }),
     seconds: {
       answers: figures(seconds['answers']),
       median_ms: figures(seconds['median_ms']),

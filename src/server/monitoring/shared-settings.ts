@@ -1,0 +1,86 @@
+/**
+ * The settings on which members must agree, because otherwise a failover changes the service. The backup,
+ * the tiebreaker, `--keep` and the application version are compared by their own components, which act on a difference.
+ */
+import { createHash } from 'node:crypto';
+import { MAX_PENDING_BYTES } from '../../app/time/pending-limit.js';
+import type { AgentOptions } from '../../cluster/common/options.js';
+import { formatMappings, matchMappings, type PortMapping } from '../../cluster/common/port-mappings.js';
+import { list as listed } from '../../cluster/members/plan.js';
+import type { ProgramReport } from '../../cluster/members/program-status.js';
+import type { AgentState } from '../../core/state/state.js';
+import type { Problem, SelfReport } from './cluster-view.js';
+
+/** A longer value ends with a digest, so that a report and a problem stay short. */
+const MAX_VALUE_LENGTH = 100;
+
+export type SharedOptions = Pick<AgentOptions, 'calls' | 'once_calls' | 'max_pending_bytes'>;
+
+/** Returns the values by flag. A flag that has no effect on this node is omitted, and is then not compared. */
+export function sharedSettings(
+  config: AgentState['config'],
+  options: SharedOptions,
+  kept: Pick<ProgramReport, 'fronts' | 'patterns'> | undefined,
+): Record<string, string> {
+  const settings: Record<string, string> = {
+    '--leader-timeout-ms': String(config.leader_timeout_ms),
+    '--heartbeat-ms': String(config.heartbeat_ms),
+  };
+  if (kept?.fronts) settings['--front-mode'] = listText(kept.fronts.map(({ mode }) => mode));
+  if (kept?.patterns) settings['--keep-ignore'] = listText([...new Set(kept.patterns)].sort());
+  if (kept !== undefined || config.is_witness === true) return settings;
+  return {
+    ...settings,
+    '--call': targetNames(options.calls),
+    '--call-once': targetNames(options.once_calls),
+    '--max-pending-bytes': String(options.max_pending_bytes ?? MAX_PENDING_BYTES),
+  };
+}
+
+/** The command or URL of a target may differ between machines, and may contain a secret. */
+function targetNames(targets: readonly string[] = []): string {
+  return listText(targets.flatMap((target) => target.split('=', 1)).sort());
+}
+
+function listText(values: readonly string[]): string {
+  const text = values.join(' ') || '(none)';
+  if (text.length <= MAX_VALUE_LENGTH) return text;
+  return `${text.slice(0, MAX_VALUE_LENGTH)}… (${createHash('sha256').update(text).digest('hex').slice(0, 8)})`;
+}
+
+/** Returns one problem for each flag whose value differs between the members that report it. */
+export function settingProblems(reports: Iterable<SelfReport>): Problem[] {
+  const all = [...reports].sort((a, b) => a.member - b.member);
+  const flags = new Set(all.flatMap(({ settings = {} }) => Object.keys(settings)));
+  const lists = all.flatMap(({ fronts }) => (fronts ? [fronts] : []));
+  const do_fronts_agree = lists.every((one) => lists.every((other) => isSameOrder(one, other)));
+  // The modes are listed in the order of the `--front` flags.
+  if (!do_fronts_agree) flags.delete('--front-mode');
+  return [
+    ...(do_fronts_agree ? [] : difference('--front', all, ({ fronts }) => fronts && formatMappings(fronts))),
+    ...[...flags].flatMap((flag) => difference(flag, all, ({ settings }) => settings?.[flag])),
+  ];
+}
+
+/** The numbers may differ, as on one machine. The order may not, because `--health-url` uses the first port. */
+function isSameOrder(one: readonly PortMapping[], other: readonly PortMapping[]): boolean {
+  return matchMappings(one, other).every((index, position) => index === position);
+}
+
+function difference(
+  flag: string,
+  reports: readonly SelfReport[],
+  valueOf: (report: SelfReport) => string | undefined,
+): Problem[] {
+  const members = new Map<string, number[]>();
+  for (const report of reports) {
+    const value = valueOf(report);
+    if (value !== undefined) members.set(value, [...(members.get(value) ?? []), report.member]);
+  }
+  if (members.size < 2) return [];
+  const values = [...members].map(
+    ([value, ids]) => `${value} on ${ids.length > 1 ? 'nodes' : 'node'} ${listed(ids)}`,
+  );
+  const advice = 'Give all nodes the same value, and restart the changed nodes one at a time.';
+  return [{ text: `The nodes differ in ${flag}: ${values.join('; ')}.`, advice }];
+}

@@ -1,0 +1,54 @@
+import { expect } from 'chai';
+import { readReport } from '../../../src/server/monitoring/read-report.js';
+import { settingProblems, sharedSettings } from '../../../src/server/monitoring/shared-settings.js';
+import { config } from '../../support/make.js';
+
+function problems(...members: object[]): string[] {
+  const reports = members.map((fields, i) => readReport(JSON.stringify({ member: i + 1, ...fields }))!);
+  return settingProblems(reports).map(({ text }) => text);
+}
+
+const withCalls = (...calls: string[]): object => ({
+  settings: sharedSettings(config(0), { calls }, undefined),
+});
+
+function withProgram(ports: number[], mode = 'tcp', patterns: string[] = []): object {
+  const fronts = ports.map((port) => ({
+    proxy_port: 10 * port,
+    program_port: port,
+    is_loopback: false,
+    mode,
+  }));
+  return { fronts, settings: sharedSettings(config(0), {}, { fronts, patterns }) };
+}
+
+describe('monitoring: settings that must agree', () => {
+  it('names the flag, the values and the nodes, but not the command of a call', () => {
+    expect(problems(withCalls('mail=a'), withCalls(), withCalls('mail=b'))).to.eql([
+      'The nodes differ in --call: mail on nodes 1 and 3; (none) on node 2.',
+    ]);
+  });
+
+  it('ignores a witness, an earlier release and a malformed report', () => {
+    const witness = { settings: sharedSettings({ ...config(0), is_witness: true }, {}, undefined) };
+    const malformed = { settings: { '--call': 1, toString: 'a' }, fronts: 1 };
+    expect(problems(withCalls('mail=a'), witness, {}, malformed)).to.eql([]);
+  });
+
+  it('reports reordered or missing ports and other modes, but not the ports of nodes on one machine', () => {
+    const both = withProgram([8, 9]);
+    expect(problems(both, withProgram([6, 7]))).to.eql([]);
+    expect(problems(both, withProgram([9, 8]))).to.eql([
+      'The nodes differ in --front: 80=8 90=9 on node 1; 90=9 80=8 on node 2.',
+    ]);
+    expect(problems(both, withProgram([8]))).to.have.length(1);
+    expect(problems(both, withProgram([8, 9], 'http')).join()).to.include('--front-mode');
+  });
+
+  it('compares long lists of patterns in full and in any order', () => {
+    const ignoring = (...patterns: string[]): object => withProgram([8], 'tcp', patterns);
+    const long = 'a'.repeat(1_000);
+    expect(problems(ignoring(long, 'b'), ignoring('b', long))).to.eql([]);
+    expect(problems(ignoring(long, 'b'), ignoring(long, 'c')).join()).to.have.length.within(1, 400);
+  });
+});
