@@ -14,6 +14,7 @@ import type { DiskSpace, SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
 import { settingProblems } from './shared-settings.js';
+import type { BrokenLink } from '../../cluster/members/link-monitor.js';
 
 /** Warn below this fraction of free space, because a full disk stops the node. */
 const MIN_FREE_SHARE = 0.1;
@@ -49,6 +50,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'program-stopped': withoutProgram,
   'no-failover': ({ list }) => withoutEligibleReplica(list),
   'health-check-failed': ({ list }) => failingCheck(list),
+  'link-broken': ({ list }) => linkProblems(list),
   'member-absent': forEachMember(absence),
   'member-behind': forEachMember(lag),
   'app-diverged': forEachMember(divergence),
@@ -146,10 +148,10 @@ function withoutProgram({ list, reports }: ProblemInputs): Problem[] {
   return [{ text: 'The program is not running on any node, so its clients are waiting.', advice }];
 }
 
-/** Unreachable voters and pairs have their own reports. */
-function withoutEligibleReplica({ members, answering, may_fail, pair }: MemberList): Problem[] {
+/** Unreachable voters, broken links and pairs have their own reports. */
+function withoutEligibleReplica({ members, answering, may_fail, pair, broken_links }: MemberList): Problem[] {
   const has_spare_voter = answering > quorumSize(members.filter(({ role }) => role === 'voter').length);
-  if (may_fail !== 0 || !has_spare_voter || pair !== undefined) return [];
+  if (may_fail !== 0 || !has_spare_voter || pair !== undefined || broken_links !== undefined) return [];
   if (!members.some(({ runs_program }) => runs_program)) return [];
   const advice =
     'A new replica becomes eligible once it has all files. The state of each member shows the cause.';
@@ -164,7 +166,24 @@ function failingCheck({ members }: MemberList): Problem[] {
     .map(({ id }) => ({ text: `The program’s last health check on node ${id} failed.`, advice }));
 }
 
-function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: CommandLine): Problem[] {
+function linkProblems({ broken_links = [] }: MemberList): Problem[] {
+  const advice = 'Check the firewalls and routes. The node ports need UDP and TCP in both directions.';
+  // Both ends of a link may report the same fault.
+  return Array.from(new Set(broken_links.map(describeLink)), (text) => ({ text, advice }));
+}
+
+function describeLink({ member, peer, fault }: BrokenLink): string {
+  switch (fault) {
+    case 'down':
+      return `Node ${member} receives no UDP datagrams from node ${peer}.`;
+    case 'udp':
+      return `Node ${peer} receives no UDP datagrams from node ${member}.`;
+    case 'tcp':
+      return `Node ${member} cannot connect to node ${peer} over TCP.`;
+  }
+}
+
+function absence(member: MemberStatus, { list, refusalOf }: ProblemInputs, command: CommandLine): Problem[] {
   const { id, address, role, presence } = member;
   const refusal = refusalOf(id);
   if (refusal !== undefined) {
@@ -178,6 +197,8 @@ function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: Co
   }
   // A joining member is covered by `stalledChange`.
   if (role === 'joining' || presence === 'here') return [];
+  // An isolated member is running, so it needs neither a restart nor a replacement.
+  if (list.broken_links?.some((link) => link.member === id || link.peer === id) === true) return [];
   return [
     {
       text: `Node ${id} at ${address} ${presence === 'silent' ? 'is unreachable' : 'has never responded'}.`,

@@ -105,7 +105,7 @@ async function run(service: Service, rule: Rule, role: 'leader' | 'follower'): P
   const faulty = all.nodes.find(({ name }) => name === address)!;
   const healthy = others(all, faulty);
   const isNamed = ({ troubles }: ClusterView): boolean =>
-    troubles.some(({ text }) => new RegExp(`[Nn]ode ${id} `).test(text) && /UDP|TCP/.test(text));
+    troubles.some(({ code, text }) => code === 'link-broken' && new RegExp(`[Nn]ode ${id} `).test(text));
 
   await rule(network, all.nodes.indexOf(faulty));
   await expectServed(service, healthy);
