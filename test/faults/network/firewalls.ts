@@ -1,4 +1,5 @@
 /** Each firewall rule, on the leader and on a follower, with `--app` and with `--keep`. */
+import { randomBytes } from 'node:crypto';
 import type { ClusterView } from '../../../src/server/monitoring/cluster-view.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { some } from '../../support/depth.js';
@@ -8,6 +9,7 @@ import type { Network } from '../support/namespaces.js';
 import { ProgramCluster, type RegistersMachine } from '../support/program-cluster.js';
 import type { Rows, World } from '../support/rows.js';
 import { others } from './support.js';
+import type { HttpOptions } from '../../support/node-host.js';
 
 type Rule = (network: Network, host: number) => Promise<void>;
 
@@ -21,9 +23,6 @@ const RULES: Record<string, Rule> = {
 
 const LOAD = { clients: 2, pace_ms: 50 };
 
-/** Too large for a datagram. */
-const LARGE_VALUE = 'x'.repeat(100_000);
-
 /** A cluster under load. */
 interface Service {
   readonly all: Cluster;
@@ -35,7 +34,11 @@ interface Service {
   expectConsistent(): Promise<unknown>;
 }
 
-const PUT = { body: JSON.stringify({ op: 'put', key: 'large', value: LARGE_VALUE }), timeout_ms: 2_000 };
+/** Its value is unique, and too large for a datagram even if it is compressed. */
+function largePut(): HttpOptions {
+  const value = randomBytes(150_000).toString('base64');
+  return { body: JSON.stringify({ op: 'put', key: 'large', value }), timeout_ms: 3_000 };
+}
 
 const MODES: Record<string, (world: World) => Promise<Service>> = {
   async '--keep'({ start }) {
@@ -46,7 +49,7 @@ const MODES: Record<string, (world: World) => Promise<Service>> = {
       program.machines.find((one) => one.node === node)!;
     const writes = async (node: TestNode): Promise<boolean> => {
       const port = machineOf(node).proxy_port;
-      return (await node.request('/', { ...PUT, port })).status === 200;
+      return (await node.request('/', { ...largePut(), port })).status === 200;
     };
     return {
       all,
@@ -61,7 +64,7 @@ const MODES: Record<string, (world: World) => Promise<Service>> = {
     const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: ['--http-requests'] });
     const work = load(all, LOAD);
     const writes = async (node: TestNode): Promise<boolean> =>
-      (await node.request('/requests', PUT)).status === 200;
+      (await node.request('/requests', largePut())).status === 200;
     return {
       all,
       network,
