@@ -68,6 +68,10 @@ export const libc = {
   syncFileRange: bind<[fd: number, offset: number, bytes: number, flags: number]>(
     'int sync_file_range(int, int64_t, int64_t, uint32_t)',
   ),
+  socket: bind<[domain: number, type: number, protocol: number]>('int socket(int, int, int)'),
+  sendto: bind<
+    [fd: number, data: Buffer, bytes: number, flags: number, address: Buffer, address_bytes: number]
+  >('long sendto(int, void *, size_t, int, void *, uint32_t)'),
   clockGettime: bind<[clock: number, time: BigInt64Array]>('int clock_gettime(int, void *)'),
   setfsuid: bind<[uid: number]>('int setfsuid(uint32_t)'),
   setfsgid: bind<[gid: number]>('int setfsgid(uint32_t)'),

@@ -1,5 +1,5 @@
 import { spawn, type ChildProcess } from 'node:child_process';
-import { errorCode } from '../common/errors.js';
+import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 
 /**
@@ -36,28 +36,58 @@ read -r ids && read -r mark && {
   kill -KILL "-\${ids%%|*}" $pids
 }`;
 
+/** The delay before a guard is replaced. The cause of its failure, such as a task limit, may last. */
+const RESTART_MS = 1_000;
+
 /**
  * Kills the application if the node dies from SIGKILL or the OOM killer. Otherwise a busy application would
  * keep running beside its successor, on the same files and ports. The guard is an idle shell outside the
  * node's process group, so signals to that group do not reach it.
  */
 export class AppGuard {
-  readonly #shell: ChildProcess;
+  readonly #log: Log;
+  #shell: ChildProcess | undefined;
   #ids = '';
+  #mark = '';
+  #restart_timer: NodeJS.Timeout | undefined;
+  #has_warned = false;
+  #is_dismissed = false;
 
   /** Create the guard before starting the application, so that it is never unguarded. */
   constructor(log: Log) {
-    this.#shell = spawn('/bin/sh', ['-c', GUARD_SCRIPT], {
-      cwd: '/',
-      env: { PATH: '/usr/bin:/bin' },
-      detached: true,
-      stdio: ['pipe', 'ignore', 'ignore'],
-    });
-    this.#shell.on('error', (error) => {
-      const text = `cannot start /bin/sh to guard the application (${errorCode(error)}); the application may keep running if this node is killed`;
-      log('warn', 'app-unguarded', text);
-    });
-    this.#shell.stdin?.on('error', () => undefined); // The shell failed, which is logged above, or was dismissed.
+    this.#log = log;
+    this.#start();
+  }
+
+  #start(): void {
+    const onError = (error: unknown): void => this.#restart(`could not start (${describeError(error)})`);
+    try {
+      this.#shell = spawn('/bin/sh', ['-c', GUARD_SCRIPT], {
+        cwd: '/',
+        env: { PATH: '/usr/bin:/bin' },
+        detached: true,
+        stdio: ['pipe', 'ignore', 'ignore'],
+      });
+    } catch (error) {
+      return onError(error);
+    }
+    this.#shell.on('error', onError);
+    this.#shell.once('exit', (code, signal) => this.#restart(`exited (${signal ?? code})`));
+    this.#shell.stdin?.on('error', () => undefined); // The shell failed, which is handled above, or was dismissed.
+    this.#register();
+  }
+
+  #restart(cause: string): void {
+    if (this.#is_dismissed) return;
+    const text = `the shell that guards the application ${cause}; retrying. Until then, the application may keep running if this node is killed`;
+    if (!this.#has_warned) this.#log('warn', 'app-unguarded', text);
+    this.#has_warned = true;
+    clearTimeout(this.#restart_timer);
+    this.#restart_timer = setTimeout(() => this.#start(), RESTART_MS).unref();
+  }
+
+  #register(): void {
+    if (this.#ids !== '') this.#shell?.stdin?.write(`${this.#ids}\n${this.#mark}\n`);
   }
 
   /**
@@ -65,19 +95,24 @@ export class AppGuard {
    * processes. `mark` may be empty.
    */
   watch(group: number, mark: string): void {
-    this.#shell.stdin?.write(`${group}\n${mark}\n`);
+    this.#ids = `${group}`;
+    this.#mark = mark;
+    this.#register();
   }
 
   /** Replaces the group by the pids and sessions that are currently known to belong to the application. */
   update(ids: readonly number[]): void {
     const line = ids.join('|');
-    if (line !== '' && line !== this.#ids) this.#shell.stdin?.write(`${line}\n`);
+    if (line === '' || line === this.#ids) return;
+    this.#shell?.stdin?.write(`${line}\n`);
     this.#ids = line;
   }
 
   /** Stops the guard after the group has exited, because its id may be reused. */
   dismiss(): void {
+    this.#is_dismissed = true;
+    clearTimeout(this.#restart_timer);
     // Until the next tick after a failed spawn, `kill` signals an uninitialized pid, which may be 0 or -1.
-    if (this.#shell.pid !== undefined) this.#shell.kill('SIGKILL');
+    if (this.#shell?.pid !== undefined) this.#shell.kill('SIGKILL');
   }
 }

@@ -36,7 +36,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The application could not save or load a snapshot, needs compacted entries, or has state from another log.',
   'app-stopped': 'The node stopped the application.',
   'app-twice': 'The application responded twice to one entry.',
-  'app-unguarded': 'No guard shell could be started, so the application may outlive a killed node.',
+  'app-unguarded':
+    'The guard shell failed. Until it is restarted, the application may outlive a killed node.',
   'app-version':
     "The application's version changed or cannot be derived from its files. See `--app-version`.",
   'app-zombies': "The node is process 1 and does not reap the application's orphans. Use an init process.",

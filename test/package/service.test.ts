@@ -58,7 +58,7 @@ describe('a node as a systemd service', function () {
     expect(setting('ExecStartPre')).to.equal(`+chown ${setting('User')} ${config['key']}`);
   });
 
-  itWith('systemd-notify', 'python3')('notifies systemd of readiness, liveness and shutdown', async () => {
+  itWith('python3')('notifies systemd of readiness, liveness and shutdown', async () => {
     const socket = path('notify');
     const listener = new Program('listener', ['python3', '-c', LISTENER, socket]);
     try {

@@ -1,12 +1,11 @@
-import { spawn } from 'node:child_process';
+import { describeError } from '../../common/errors.js';
+import { libc } from '../../common/linux.js';
 import type { Log } from '../../index.js';
 
-/**
- * Forwards each input line to systemd-notify, because Node.js cannot open the Unix datagram socket that
- * systemd listens on. An idle shell costs little and avoids forking the node for each notification.
- */
-const NOTIFY_SCRIPT = `command -v systemd-notify >/dev/null || exit 127
-while read -r states; do systemd-notify $states; done`;
+const AF_UNIX = 1;
+const SOCK_DGRAM = 2;
+const SOCK_NONBLOCK = 0o4000;
+const SOCK_CLOEXEC = 0o2000000;
 
 /** Watchdog notifications per watchdog timeout. */
 const PINGS_PER_TIMEOUT = 3;
@@ -31,32 +30,43 @@ export function serviceManager(log: Log, env: NodeJS.ProcessEnv = process.env): 
   delete env['WATCHDOG_USEC'];
   delete env['WATCHDOG_PID'];
   if (NOTIFY_SOCKET === undefined) return undefined;
-  const notifier = spawn('/bin/sh', ['-c', NOTIFY_SCRIPT], {
-    env: { PATH: env['PATH'], NOTIFY_SOCKET },
-    stdio: ['pipe', 'ignore', 'ignore'],
-  });
-  const warn = (why: string): void => log('warn', 'service-manager', `cannot notify systemd: ${why}`);
-  notifier.once('error', (error) => warn(error.message));
-  notifier.once('exit', (code) => {
-    if (code === 127) warn('systemd-notify not found; use Type=exec without WatchdogSec in the unit');
-  });
-  notifier.stdin.on('error', () => undefined);
-  // The shell exits with this process and must not keep it alive.
-  notifier.unref();
+  const notify = notifier(NOTIFY_SOCKET, log);
   const limit_ms = WATCHDOG_PID === `${process.pid}` ? Number(WATCHDOG_USEC ?? 0) / 1000 : 0;
-  // systemd before 246 drops a notification whose sender has already exited, as systemd-notify may have. Each
-  // watchdog notification therefore repeats the state; duplicates are ignored.
+  // A send can fail, so each watchdog notification repeats the state. systemd ignores duplicates.
   let state = 'READY=1';
-  const notify = (states: string): unknown => notifier.stdin.writable && notifier.stdin.write(`${states}\n`);
   return {
     started: () => {
       notify(state);
       const ping_ms = limit_ms > 0 ? limit_ms / PINGS_PER_TIMEOUT : PING_MS;
-      setInterval(() => notify(`${state} WATCHDOG=1`), ping_ms).unref();
+      setInterval(() => notify(`${state}\nWATCHDOG=1`), ping_ms).unref();
     },
     stops: () => {
       state = 'STOPPING=1';
       notify(state);
     },
+  };
+}
+
+/**
+ * Returns a function that sends a datagram to `path`, and logs the first of consecutive failures. Node.js has no Unix
+ * datagram sockets, so it calls the C library. The socket stays open, so that a node at its limit of tasks or
+ * descriptors is not taken for a hung one.
+ */
+function notifier(path: string, log: Log): (states: string) => void {
+  // A `struct sockaddr_un`. A leading @ denotes the abstract namespace.
+  const address = Buffer.concat([Buffer.from([AF_UNIX, 0]), Buffer.from(path.replace(/^@/, '\0'))]);
+  let fd: number | undefined;
+  let is_failing = false;
+  return (states) => {
+    const data = Buffer.from(states);
+    try {
+      fd ??= libc.socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+      libc.sendto(fd, data, data.length, 0, address, address.length);
+      is_failing = false;
+    } catch (error) {
+      const text = `cannot notify systemd at ${path}: ${describeError(error)}; retrying`;
+      if (!is_failing) log('warn', 'service-manager', text);
+      is_failing = true;
+    }
   };
 }
