@@ -22,7 +22,7 @@ describe('the address of a node that joins', () => {
   };
   const network: LocalNetwork = {
     resolve: (host) => Promise.resolve(HOSTS[host] ?? [host]),
-    interfaces: () => ['127.0.0.1', '172.17.0.1', '10.0.0.2'],
+    hasAddress: (host) => Promise.resolve(['127.0.0.1', '172.17.0.1', '10.0.0.2'].includes(host)),
     sourceFor: (host) => Promise.resolve(host.startsWith('10.') ? '10.0.0.2' : undefined),
   };
   const at = (text: string) => parseAddress(text, 'test');

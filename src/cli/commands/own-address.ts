@@ -1,12 +1,9 @@
-import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
-import { once } from 'node:events';
-import { isIPv6 } from 'node:net';
-import { networkInterfaces } from 'node:os';
 import { sameAddress } from '../../core/types/address.js';
 import { formatAddress, OptionError, type Address } from '../../index.js';
 import { isLinkLocal, isLoopback, isWildcard } from '../../net/common/hosts.js';
 import { requireReachable } from '../arguments/values.js';
+import { hasAddress, sourceAddress } from '../../net/common/local-address.js';
 
 export interface AddressFlags {
   readonly listen?: Address;
@@ -25,7 +22,7 @@ export interface OwnAddress {
 export interface LocalNetwork {
   /** Resolves to no addresses for an unknown name. */
   readonly resolve: (host: string) => Promise<readonly string[]>;
-  readonly interfaces: () => readonly string[];
+  readonly hasAddress: (host: string) => Promise<boolean>;
   /** The source address of packets to `host`; undefined if there is no route. */
   readonly sourceFor: (host: string) => Promise<string | undefined>;
 }
@@ -50,11 +47,13 @@ export async function ownAddress(flags: AddressFlags, network = SYSTEM): Promise
     const others = entries.filter((entry) => !isSelf(entry)).map(({ at }) => at);
     return { self: named, listen: listen ?? named, others };
   }
-  const interfaces = network.interfaces();
-  const isLocal = (host: string): boolean =>
-    interfaces.includes(host) || isLoopback({ address: host, port: '' });
+  const all_hosts = entries.flatMap(({ hosts }) => hosts);
+  const local_hosts = await localAmong(all_hosts, network);
   const local = entries
-    .filter(({ at, hosts }) => hosts.some(isLocal) && (listen === undefined || listen.port === at.port))
+    .filter(
+      ({ at, hosts }) =>
+        hosts.some((host) => local_hosts.has(host)) && (listen === undefined || listen.port === at.port),
+    )
     .map(({ at }) => at);
   const [self] = local;
   if (local.length > 1) {
@@ -79,21 +78,16 @@ export async function ownAddress(flags: AddressFlags, network = SYSTEM): Promise
   return `there is no route to ${join.map(formatAddress).join(', ')}`;
 }
 
+async function localAmong(hosts: readonly string[], network: LocalNetwork): Promise<Set<string>> {
+  const local = new Set<string>();
+  for (const host of hosts) {
+    if (isLoopback({ address: host, port: '' }) || (await network.hasAddress(host))) local.add(host);
+  }
+  return local;
+}
+
 const SYSTEM: LocalNetwork = {
   resolve: async (host) => (await lookup(host, { all: true }).catch(() => [])).map(({ address }) => address),
-  interfaces: () =>
-    Object.values(networkInterfaces()).flatMap((addresses = []) => addresses.map(({ address }) => address)),
-  // Connecting a UDP socket selects a route without sending a packet.
-  sourceFor: async (host) => {
-    const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
-    try {
-      socket.connect(1, host);
-      await once(socket, 'connect');
-      return socket.address().address;
-    } catch {
-      return undefined;
-    } finally {
-      socket.close();
-    }
-  },
+  hasAddress,
+  sourceFor: (host) => sourceAddress(host).catch(() => undefined),
 };
