@@ -7,7 +7,7 @@ import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 import { listenerOn } from './program/health.js';
 import type { KeptDatabases } from './databases/node/kept-databases.js';
-import { isUsedByOther } from './program/port-owner.js';
+import { isUsedByOther, type PrimaryProgram } from './program/port-owner.js';
 import type { Program } from './program/supervisor.js';
 import { conditionIf, type Condition } from '../cluster/common/condition.js';
 
@@ -39,12 +39,12 @@ export class Eligibility {
     return this.#port_conflict ?? this.#options.databases()?.conflict;
   }
 
-  /** Checks a node that is not the primary. `is_replica`: the program runs elsewhere. */
-  async pollStandby(is_replica: boolean): Promise<void> {
-    const { ports, program, log } = this.#options;
+  /** Checks a node that is not the primary. `primary` is undefined unless another node runs the program. */
+  async pollStandby(primary: PrimaryProgram | undefined): Promise<void> {
+    const { program, log } = this.#options;
     try {
       this.#ineligible = conditionIf('program-missing', await program.fault());
-      const port = is_replica ? ports.find(isUsedByOther) : undefined;
+      const port = primary && (await this.#usedPort(primary));
       if (port === undefined) this.#port_conflict = undefined;
       else {
         this.#port_conflict ??= `${listenerOn(port)} listens on the program's port ${port}. Stop that process`;
@@ -57,6 +57,11 @@ export class Eligibility {
       log('warn', 'keep-ineligible', `this node cannot become the primary: ${problem}`);
     }
     this.#logged = problem;
+  }
+
+  async #usedPort(primary: PrimaryProgram): Promise<number | undefined> {
+    for (const port of this.#options.ports) if (await isUsedByOther(port, primary)) return port;
+    return undefined;
   }
 
   /** Forgets the results of `pollStandby`, once this node is the primary. */

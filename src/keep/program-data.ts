@@ -38,6 +38,7 @@ import { Migration } from './primary/migration.js';
 import type { MixedCluster } from './legacy/mixed-cluster.js';
 import { removePlaceholders } from './legacy/placeholder.js';
 import { assertInvariant } from '../core/state/invariants.js';
+import type { PrimaryProgram } from './program/port-owner.js';
 
 /** The flags that name the program's data. */
 export interface DataSettings {
@@ -257,9 +258,18 @@ export class ProgramData {
     return this.#contents !== 'empty' && epochs.node !== node && this.#options.peers()?.primary !== undefined;
   }
 
+  /** Undefined unless another node runs the program. The report of an earlier epoch names a process that has exited. */
+  get #primary_program(): PrimaryProgram | undefined {
+    const peers = this.#options.peers();
+    const primary = peers?.primary;
+    if (!this.#is_replica || primary?.runs !== this.#epochs.epoch) return undefined;
+    return { host: peers?.hostOf(primary.node), pid: primary.pid };
+  }
+
   /** Called every second, but never during a checkout. */
   async pollDatabases(): Promise<void> {
-    if (this.#is_idle && !this.#volumes.is_stalled) await this.#eligibility.pollStandby(this.#is_replica);
+    if (!this.#is_idle || this.#volumes.is_stalled) return;
+    await this.#eligibility.pollStandby(this.#primary_program);
   }
 
   /** Called every second, also while other work waits for a volume. */

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { unlessInaccessible } from '../common/path-errors.js';
-import { allProcesses, processInfo } from './processes.js';
+import { allProcesses } from './processes.js';
 
 /** The program's descendants inherit this variable, even if they call setsid and close their files. */
 const NAME = 'PAXOSD_KEPT';
@@ -41,9 +41,9 @@ function environmentOf(pid: number): string {
   return unlessInaccessible(() => `\0${readFileSync(`/proc/${pid}/environ`, 'utf8')}`, '');
 }
 
-/** Whether a process belongs to the program of any node. After `su -`, only an ancestor has the tag. */
-export function isTagged(pid: number): boolean {
-  if (environmentOf(pid).includes(`\0${NAME}=`)) return true;
-  const parent = processInfo(pid)?.parent ?? 0;
-  return parent > 1 && isTagged(parent);
+/** Returns the entry that identifies the run of a process, unless it has cleared or overwritten its environment. */
+export function markOf(pid: number): string | undefined {
+  return environmentOf(pid)
+    .split('\0')
+    .find((entry) => entry.startsWith(`${RUN}=`));
 }

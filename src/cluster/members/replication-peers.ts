@@ -257,6 +257,13 @@ export class ReplicationPeers {
     return this.#options.here.prove !== undefined;
   }
 
+  /** Returns the IP address of another member, if it is known. */
+  hostOf(node: number): string | undefined {
+    const { state, here } = this.#options;
+    const member = state.learner.membership.members.find(({ id }) => id === node);
+    return member && peerAddress(state, here, indexOf(member))?.address;
+  }
+
   /** Opens a proxy tunnel to the member with this address. */
   dialTunnel(address: Address): Socket {
     const { state, here } = this.#options;

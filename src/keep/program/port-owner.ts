@@ -7,8 +7,10 @@
  * processes. Several sockets can share a port, and the program must have all of them.
  */
 import { linesOf } from '../common/lines.js';
-import { isTagged } from '../../process/process-tags.js';
-import { openFilesOf, processesWithOpen } from '../../process/processes.js';
+import { markOf } from '../../process/process-tags.js';
+import { openFilesOf, processInfo } from '../../process/processes.js';
+import { ProcessTree } from '../../process/process-tree.js';
+import { hasAddress } from '../../net/common/local-address.js';
 
 /** The value of the state column for a listening socket. */
 const LISTENING = '0A';
@@ -99,19 +101,45 @@ function ownerOf(sockets: readonly string[], pids: readonly number[]): number | 
   return hidden;
 }
 
-/** The last listener that `isUsedByOther` found on each port. */
-const listeners = new Map<number, { readonly socket: string; readonly is_other: boolean }>();
+/** The program of this cluster, as the primary reports it. */
+export interface PrimaryProgram {
+  /** The primary's IP address, if it is known. */
+  readonly host: string | undefined;
+  /** A process of the program, on the primary's machine. */
+  readonly pid: number | undefined;
+}
+
+/** The last result of `isUsedByOther` for each port, which saves a scan of all processes. */
+const listeners = new Map<number, { readonly key: string; readonly is_other: boolean }>();
 
 /**
- * Whether a process that no node started listens on `port`. Another node on this machine may be the primary.
+ * Whether `port` has a listener that a failover would not stop. The primary may run on this machine too, so its
+ * program is exempt. The program of another cluster is not.
  */
-export function isUsedByOther(port: number): boolean {
-  const [socket] = socketsAt(port, '127.0.0.1');
-  if (socket === undefined) return false;
-  if (listeners.get(port)?.socket !== socket) {
-    listeners.set(port, { socket, is_other: !processesWithOpen(socket).some(isTagged) });
+export async function isUsedByOther(port: number, primary: PrimaryProgram): Promise<boolean> {
+  const sockets = socketsAt(port, '127.0.0.1');
+  if (sockets.length === 0) return false;
+  const key = [primary.host, primary.pid, ...sockets].join();
+  if (listeners.get(port)?.key !== key) {
+    listeners.set(port, { key, is_other: !(await belongTo(primary, sockets)) });
   }
-  return listeners.get(port)?.is_other === true;
+  // A program that exits during the scan has no owner, but its port is free.
+  return listeners.get(port)?.is_other === true && socketsAt(port, '127.0.0.1').join() === sockets.join();
+}
+
+async function belongTo({ host, pid }: PrimaryProgram, sockets: readonly string[]): Promise<boolean> {
+  // Machines that boot from one image often assign the same pids.
+  if (host === undefined || !(await hasAddress(host))) return false;
+  // The primary checks its own ports, which has to suffice if it reports no pid.
+  if (pid === undefined) return true;
+  const session = processInfo(pid)?.session;
+  if (session === undefined || session === 0) return false;
+  // Each run has a session of its own. The tag alone would miss Redis, which overwrites its environment.
+  const mark = markOf(pid);
+  const tree = new ProcessTree({ roots: [pid, session], ...(mark !== undefined && { mark }) });
+  tree.update();
+  const pids = tree.members.map((member) => member.pid);
+  return ownerOf(sockets, pids) !== undefined;
 }
 
 /** Returns the sockets that accept connections to `host` and `port`, named as in `/proc/PID/fd`. */
