@@ -2,7 +2,7 @@ import { isBehind, target } from '../core/liveness/catchup.js';
 import type { LearnerState } from '../core/state/learner-state.js';
 import { formatAddress, nameOf, type Address } from '../core/types/address.js';
 import type { AgentIndex, Entry } from '../core/types/ids.js';
-import { addressAt } from '../core/types/membership.js';
+import { addressAt, indexOf } from '../core/types/membership.js';
 import { textOf } from '../core/types/value.js';
 import { Driver, type DriverCallbacks } from '../driver/driver.js';
 import { LargeValueTransport } from '../driver/large-value-transport.js';
@@ -23,7 +23,7 @@ import { Versions } from '../app/upgrade/versions.js';
 import { NodeBackup } from './backup/node-backup.js';
 import { newClientPort } from './client-port.js';
 import { logSource } from '../app/log-source.js';
-import { clientServers, peerAddress } from '../cluster/common/listening.js';
+import { clientServers, configuredAddress, peerAddress } from '../cluster/common/listening.js';
 import { afterTimeout, randomHex } from '../cluster/common/platform.js';
 import { shareDescriptors } from '../cluster/common/descriptors.js';
 import { limitSnapshotTransfers } from '../cluster/snapshots/snapshot-transfer-limit.js';
@@ -54,6 +54,7 @@ import { lacksApplication, missingApplication, whyNotReady } from './monitoring/
 import { replacementCondition } from '../app/runtime/app-summary.js';
 import type { BlockingCondition, Condition } from '../cluster/common/condition.js';
 import { atEveryTick, atNextTick } from '../common/ticks.js';
+import { AddressWatch } from '../cluster/common/address-watch.js';
 
 /** The period of the work on the data directory that must not depend on commits. */
 const MAINTENANCE_MS = 1_000;
@@ -94,6 +95,7 @@ export class Node implements StatusSource {
   /** The state that members exchange about a managed program. */
   readonly replication: ReplicationPeers;
   readonly #listener: ClientListener;
+  readonly #address_watch: AddressWatch;
   #stopMaintenance: (() => void) | undefined;
   #status_sources: NodeSources | undefined;
 
@@ -124,6 +126,7 @@ export class Node implements StatusSource {
     this.#versions = this.#newVersions();
     this.replication = this.#newReplicationPeers();
     this.#listener = this.#newListener();
+    this.#address_watch = this.#newAddressWatch();
     security.attach(
       () => this.#peers.routes,
       () => this.#listener.recheck(),
@@ -274,6 +277,7 @@ export class Node implements StatusSource {
   #maintain(): void {
     const { journal, snapshots } = this.#recovered;
     void journal.checkPath();
+    void this.#address_watch.poll();
     void snapshots.maintain();
     this.#backup.flushBefore(snapshots.newest);
   }
@@ -388,6 +392,24 @@ export class Node implements StatusSource {
       onOlder: (members) => this.#driver.dispatch({ type: 'older', members }),
       onOutdated: (peer, committed) => this.#driver.dispatch({ type: 'outdated', peer, committed }),
       onForgotten: (other) => this.#callbacks.onRemoved(removalOf(state, identity, options, other)),
+    });
+  }
+
+  #newAddressWatch(): AddressWatch {
+    const { options, identity, state, address, clock, log } = this.#recovered;
+    return new AddressWatch({
+      configured: configuredAddress(identity, options.listen),
+      bound: address,
+      isIsolated: () => {
+        const peers = state.learner.membership.members
+          .map(indexOf)
+          .filter((one) => one !== state.config.self);
+        return peers.length > 0 && !peers.some((peer) => this.#peers.peerState(peer).is_present);
+      },
+      onMoved: (error) => this.#callbacks.onFatal(error),
+      lookup: options.lookup,
+      now_ms: clock.now_ms,
+      log,
     });
   }
 

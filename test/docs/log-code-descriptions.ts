@@ -190,7 +190,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'other-list': 'A node was initialized with different `--peers`.',
   'outranked-prepare': "Ignored a Prepare below this candidate's round.",
   'own-disk-refused': "The other members reject this node's disk as replaced or restored.",
-  'own-name': "The node's host name resolves to an address that other machines cannot reach.",
+  'own-name':
+    "Other machines cannot reach the node's listen address, because it is a loopback address or has been removed.",
   'peer-silent': 'Messages to an unreachable member are throttled.',
   'persist-*': 'A journal record was appended, with its type as the suffix.',
   platform: 'A warning from Node.js.',

@@ -4,8 +4,14 @@ import type { AgentState } from '../../core/state/state.js';
 import { addressAt } from '../../core/types/membership.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { Identity } from '../../journal/identity.js';
-import { numericAddress } from '../../net/agents/peer-resolver.js';
-import { isWildcard, isLoopback, isNumeric, type LocalEndpoint } from '../../net/common/hosts.js';
+import { numericAddress, systemLookup, type Lookup } from '../../net/agents/peer-resolver.js';
+import {
+  isLinkLocal,
+  isLoopback,
+  isNumeric,
+  isWildcard,
+  type LocalEndpoint,
+} from '../../net/common/hosts.js';
 import { ListenError } from '../../net/common/listen-error.js';
 import { errorCode } from '../../common/errors.js';
 import type { AgentOptions } from './options.js';
@@ -34,24 +40,43 @@ export function peerAddress(
 }
 
 /**
- * Ranks local addresses by how likely peers are to reach them: non-loopback first, then the peers' address
- * family.
+ * Ranks the addresses of this node's name by how likely peers are to reach them: non-loopback first, then an address
+ * family that all peers have. A node uses one family, and cannot communicate with a node that uses the other.
  */
-function reachabilityScore({ agents, self }: Identity): (host: string) => number {
-  const others = agents.filter((other) => isNumeric(other) && !sameAddress(other, self));
-  const isSameKind = (host: string): boolean =>
-    others.every(({ address }) => isIPv6(address) === isIPv6(host));
-  return (host) => (isLoopback({ address: host, port: '' }) ? 0 : 2) + Number(isSameKind(host));
+async function reachabilityScore(
+  hosts: readonly string[],
+  peers: readonly Address[],
+  lookup: Lookup,
+): Promise<(host: string) => number> {
+  const hostsOf = async (peer: Address): Promise<readonly string[]> => {
+    const found = isNumeric(peer) ? [peer.address] : await lookup(peer.address).catch(() => []);
+    return found.filter((host) => !isLinkLocal(host));
+  };
+  const has_choice = new Set(hosts.filter((host) => !isLinkLocal(host)).map(isIPv6)).size > 1;
+  const resolved = has_choice ? await Promise.all(peers.map(hostsOf)) : [];
+  const isCommon = (host: string): boolean =>
+    resolved.every((found) => found.length === 0 || found.some((one) => isIPv6(one) === isIPv6(host)));
+  return (host) => (isLoopback({ address: host, port: '' }) ? 0 : 2) + Number(isCommon(host));
 }
 
-/** Resolves the listen address: `--listen` if given, otherwise the stored one. */
+/** Returns `--listen` if given, otherwise the stored listen address. It may have a host name. */
+export function configuredAddress(identity: Identity, listen: Address | undefined): Address {
+  return listen ?? identity.listen ?? identity.self;
+}
+
+/** Resolves the configured listen address. */
 export async function resolveListenAddress(
   identity: Identity,
-  { listen, lookup, log }: Pick<AgentOptions, 'listen' | 'lookup' | 'log'>,
+  { listen, join = [], lookup = systemLookup, log }: Pick<AgentOptions, 'listen' | 'join' | 'lookup' | 'log'>,
 ): Promise<Address> {
-  const wanted = listen ?? identity.listen ?? identity.self;
+  const wanted = configuredAddress(identity, listen);
+  if (isNumeric(wanted)) return wanted;
+  // Unlike the current members, these are the same at every start, so a restarted node retains its family.
+  const peers = [...identity.agents, ...join].filter((peer) => !sameAddress(peer, identity.self));
   try {
-    const found = await numericAddress(wanted, lookup, reachabilityScore(identity));
+    const hosts = await lookup(wanted.address);
+    const score = await reachabilityScore(hosts, peers, lookup);
+    const found = await numericAddress(wanted, () => Promise.resolve(hosts), score);
     if (isLoopback(found) && !isLoopback(wanted)) {
       log?.(
         'warn',

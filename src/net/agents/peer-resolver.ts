@@ -162,7 +162,7 @@ function reachable(here: Address, found: readonly string[]): readonly string[] {
   return found.filter((host) => !isLinkLocal(host) && (takesAll || isIPv6(host) === isIPv6(here.address)));
 }
 
-async function systemLookup(host: string): Promise<readonly string[]> {
+export async function systemLookup(host: string): Promise<readonly string[]> {
   return (await lookup(host, { all: true })).map(({ address }) => address);
 }
 
