@@ -13,6 +13,8 @@ const STAT = {
   parent: 1,
   session: 3,
   flags: 6,
+  user_ticks: 11,
+  system_ticks: 12,
   threads: 17,
   started: 19,
   code: 23,
@@ -31,6 +33,10 @@ export interface ProcessInfo {
   readonly session: number;
   /** In clock ticks since boot. It distinguishes processes that had the same pid. */
   readonly started: number;
+  /** Its CPU time, in clock ticks of 10 ms. */
+  readonly cpu_ticks: number;
+  /** Whether it is in an uninterruptible wait, which is usually one for the disk. */
+  readonly is_blocked: boolean;
   readonly is_stopped: boolean;
   readonly is_exiting: boolean;
   /** The addresses of its code and stack. Undefined during an exec, until the environment is in place. */
@@ -54,6 +60,8 @@ export function processInfo(pid: number): ProcessInfo | undefined {
     parent: Number(fields[STAT.parent]),
     session: Number(fields[STAT.session]),
     started: Number(fields[STAT.started]),
+    cpu_ticks: Number(fields[STAT.user_ticks]) + Number(fields[STAT.system_ticks]),
+    is_blocked: state === 'D',
     is_stopped: state === 'T',
     is_exiting: (flags & PF_EXITING) !== 0,
     image: is_in_exec ? undefined : `${fields[STAT.code]} ${fields[STAT.stack]}`,

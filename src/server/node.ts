@@ -55,6 +55,7 @@ import { replacementCondition } from '../app/runtime/app-summary.js';
 import type { BlockingCondition, Condition } from '../cluster/common/condition.js';
 import { atEveryTick, atNextTick } from '../common/ticks.js';
 import { AddressWatch } from '../cluster/common/address-watch.js';
+import { watchActivity } from '../process/activity.js';
 
 /** The period of the work on the data directory that must not depend on commits. */
 const MAINTENANCE_MS = 1_000;
@@ -617,6 +618,8 @@ export class Node implements StatusSource {
       handover,
       unanswered_index,
       explain,
+      // The application writes a snapshot, and this process verifies and flushes it.
+      watchProgress: () => watchActivity(process.pid),
       driver: this.#driver,
       log,
       randomHex,

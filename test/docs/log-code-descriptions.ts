@@ -229,6 +229,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'snapshot-repaired': 'The missing objects of a snapshot were fetched from a peer.',
   'snapshot-resumed': 'An interrupted snapshot transfer was resumed.',
   'snapshot-unreadable': 'A snapshot could not be opened or read. It is left unchanged.',
+  'snapshot-wait': 'A stopping node waits for its final snapshot, which is making progress.',
   'stale-accepted': 'Ignored an Accepted for an inactive round.',
   'stale-nack': 'Ignored a Nack for an inactive round.',
   'stale-promise': 'Ignored a Promise for an inactive round.',

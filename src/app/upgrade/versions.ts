@@ -31,9 +31,10 @@ import {
 } from './rollout-state.js';
 import { countWitnesses, type VersionStep, type VoterVersion } from './version-step.js';
 import type { Condition } from '../../cluster/common/condition.js';
+import { awaitSnapshot, FINAL_SNAPSHOT_MS, type FinalSnapshotOptions } from './final-snapshot.js';
 
 /**
- * Time limit for a cutover during shutdown, and for the final snapshot. A container is killed ten seconds
+ * Time limit for a cutover during shutdown, and for a `CrashSnapshot`. A container is killed ten seconds
  * after the stop signal, and the application needs part of that to exit.
  */
 const SHUTDOWN_STEP_MS = 4_500;
@@ -56,7 +57,7 @@ const POLL_MS = 100;
 /** Poll interval during a cutover, when clients are waiting. */
 const FAST_POLL_MS = 5;
 
-export interface VersionsOptions {
+export interface VersionsOptions extends Pick<FinalSnapshotOptions, 'watchProgress'> {
   readonly state: AgentState;
   readonly application: Pick<
     Application,
@@ -178,6 +179,7 @@ export class Versions {
     const is_small = snapshots.state_bytes <= SMALL_STATE_BYTES;
     if (!is_small) await this.#wait(SHUTDOWN_PEERS_MS);
     if (!is_small && !this.#is_needed) return;
+    const until_ms = this.#options.now_ms() + FINAL_SNAPSHOT_MS;
     for (let saves = 0; saves < MAX_LAST_SAVES; saves++) {
       // Drain first: a response sent after the snapshot would have to be reproduced by the new version.
       await this.#cutover.rest(SHUTDOWN_PEERS_MS);
@@ -189,7 +191,7 @@ export class Versions {
           log('warn', 'state-not-saved', text);
         },
       );
-      await this.#wait(SHUTDOWN_STEP_MS, saved);
+      await awaitSnapshot(saved, until_ms, this.#options);
       // Repeat if another stopping node has made this one leader, because clients may have received more
       // responses.
       if (state.proposer.term === undefined) return;

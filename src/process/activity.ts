@@ -1,0 +1,45 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { unlessInaccessible } from '../common/path-errors.js';
+import { ProcessTree } from './process-tree.js';
+import { processInfo } from './processes.js';
+
+/** Timers, heartbeats and these checks stay below both limits in an interval of a few seconds. */
+const MIN_BYTES = 1024 * 1024;
+const MIN_CPU_TICKS = 20;
+
+/**
+ * Distinguishes slow work from a hang, for processes that report no progress. The returned function reports whether
+ * `root` and its descendants have computed, read or written since its last call, or are waiting for the disk, as
+ * in a long flush. It returns true if `/proc` cannot be read, so the caller needs a time limit.
+ */
+export function watchActivity(root: number): () => boolean {
+  const tree = new ProcessTree({ roots: [root] });
+  let previous = new Map<number, { readonly bytes: number; readonly cpu_ticks: number }>();
+  const isActive = (): boolean => {
+    const before = previous;
+    try {
+      tree.update();
+      previous = new Map(tree.members.map(({ pid, cpu_ticks }) => [pid, { bytes: ioBytes(pid), cpu_ticks }]));
+      return [...previous].some(
+        ([pid, { bytes, cpu_ticks }]) =>
+          bytes - (before.get(pid)?.bytes ?? 0) >= MIN_BYTES ||
+          cpu_ticks - (before.get(pid)?.cpu_ticks ?? 0) >= MIN_CPU_TICKS ||
+          waitsForDisk(pid),
+      );
+    } catch {
+      return true;
+    }
+  };
+  isActive();
+  return isActive;
+}
+
+function ioBytes(pid: number): number {
+  const text = unlessInaccessible(() => readFileSync(`/proc/${pid}/io`, 'latin1'), '');
+  return [...text.matchAll(/^[rw]char: (\d+)/gm)].reduce((sum, [, bytes]) => sum + Number(bytes), 0);
+}
+
+function waitsForDisk(pid: number): boolean {
+  const threads = unlessInaccessible(() => readdirSync(`/proc/${pid}/task`), []);
+  return threads.some((thread) => processInfo(Number(thread))?.is_blocked === true);
+}
