@@ -12,6 +12,8 @@ cd "$(dirname "$0")/.."
 
 readonly NODE_MAJOR=24
 readonly OUTPUT=${PACKAGE_DIR:-build}
+# Debian policy requires an email address. The project has none, so the builder of a package supplies it.
+readonly MAINTAINER=${DEBFULLNAME:-paxosd contributors}
 declare -rA DEBIAN_ARCH=([x64]=amd64 [arm64]=arm64) CONDA_PLATFORM=([x64]=linux-64 [arm64]=linux-aarch64)
 
 fail() {
@@ -111,6 +113,7 @@ lay_out() {
   for file in bash:bash-completion/completions/paxosd zsh:zsh/site-functions/_paxosd fish:fish/vendor_completions.d/paxosd.fish; do
     node dist/src/cli/paxosd.js completion "${file%:*}" | install -D --mode=644 /dev/stdin "$root/share/${file#*:}"
   done
+  gzip --best --no-name <CHANGELOG.md >"$root/share/doc/paxosd/NEWS.gz"
   ln -s ../../../lib/paxosd/docs "$root/share/doc/paxosd/manual"
 
   local licenses=$root/share/doc/paxosd/copyright
@@ -123,6 +126,11 @@ lay_out() {
   cat "$work/$arch/licenses" >>"$licenses"
 }
 
+debian_changelog() {
+  printf 'paxosd (%s) unstable; urgency=medium\n\n  * See NEWS.gz for the changes in each release.\n\n -- %s <%s>  %s\n' \
+    "$version" "$MAINTAINER" "${DEBEMAIL:-}" "$(date --rfc-email --utc --reference=CHANGELOG.md)"
+}
+
 build() {
   local arch=$1 name=paxosd-$version-linux-$1 deb=$work/$1/deb
   lay_out "$arch" "$work/$name"
@@ -132,8 +140,10 @@ build() {
   mkdir -p "$deb/DEBIAN"
   mv "$work/$name" "$deb/usr"
   mv "$deb"/usr/share/zsh/{site-functions,vendor-completions}
+  debian_changelog | gzip --best --no-name >"$deb/usr/share/doc/paxosd/changelog.gz"
   sed "s/@VERSION@/$version/; s/@ARCH@/${DEBIAN_ARCH[$arch]}/; s/@SIZE@/$(du -sk "$deb/usr" | cut -f1)/" \
     packaging/control >"$deb/DEBIAN/control"
+  echo "Maintainer: $MAINTAINER${DEBEMAIL:+ <$DEBEMAIL>}" >>"$deb/DEBIAN/control"
   (cd "$deb" && find usr -type f -exec md5sum {} +) >"$deb/DEBIAN/md5sums"
   install packaging/prerm.sh "$deb/DEBIAN/prerm"
   install packaging/reload-units.sh "$deb/DEBIAN/postinst"
