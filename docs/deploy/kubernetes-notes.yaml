@@ -62,7 +62,7 @@ spec:
       labels: { app: notes }
     spec:
       # A stopping primary finishes its requests and switches over first.
-      terminationGracePeriodSeconds: 120
+      terminationGracePeriodSeconds: 125
       # The pause container becomes process 1 and reaps the program's orphans.
       shareProcessNamespace: true
       securityContext:
@@ -94,6 +94,9 @@ spec:
             - { name: data, mountPath: /data }
             - { name: key, mountPath: /run/secrets/paxosd, readOnly: true }
             - { name: config, mountPath: /etc/paxosd, readOnly: true }
+          # Kubernetes removes a terminating pod from its services asynchronously, so connections still arrive.
+          lifecycle:
+            preStop: { exec: { command: [sleep, '5'] } }
           ports:
             - { name: node-udp, containerPort: 7001, protocol: UDP }
             - { name: node, containerPort: 7001, protocol: TCP }

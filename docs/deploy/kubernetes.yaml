@@ -67,7 +67,7 @@ spec:
     metadata:
       labels: { app: paxosd }
     spec:
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 65
       # The pause container becomes process 1 and reaps the application's orphans.
       shareProcessNamespace: true
       securityContext:
@@ -107,6 +107,9 @@ spec:
           env: *env
           securityContext: *restricted
           volumeMounts: *mounts
+          # Kubernetes removes a terminating pod from its services asynchronously, so connections still arrive.
+          lifecycle:
+            preStop: { exec: { command: [sleep, '5'] } }
           ports:
             - { name: node-udp, containerPort: 7001, protocol: UDP }
             - { name: node, containerPort: 7001, protocol: TCP }
