@@ -81,7 +81,7 @@ export function addStart(program: Command): Command {
     .requiredOption('--data-dir <dir>', "the node's data directory")
     .option(
       '--join <host:port,…>',
-      'members of the cluster to join if the data directory is empty; may include this node; later it only selects IPv4 or IPv6',
+      'members of the cluster to join if the data directory is empty; may include this node; ignored once it has joined',
       targetsOf('--join'),
     )
     .option(
@@ -130,7 +130,6 @@ export async function startOptions(flags: StartFlags): Promise<AgentOptions> {
     ...backupOptions(flags, data_dir),
     data_dir,
     ...(listen !== undefined && { listen }),
-    ...(flags.join !== undefined && { join: flags.join }),
     ...(http !== undefined && { http }),
     ...(http_requests !== undefined && { http_requests }),
   };

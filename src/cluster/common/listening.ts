@@ -4,14 +4,8 @@ import type { AgentState } from '../../core/state/state.js';
 import { addressAt } from '../../core/types/membership.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { Identity } from '../../journal/identity.js';
-import { numericAddress, systemLookup, type Lookup } from '../../net/agents/peer-resolver.js';
-import {
-  isLinkLocal,
-  isLoopback,
-  isNumeric,
-  isWildcard,
-  type LocalEndpoint,
-} from '../../net/common/hosts.js';
+import { numericAddress } from '../../net/agents/peer-resolver.js';
+import { isWildcard, isLoopback, isNumeric, type LocalEndpoint } from '../../net/common/hosts.js';
 import { ListenError } from '../../net/common/listen-error.js';
 import { errorCode } from '../../common/errors.js';
 import type { AgentOptions } from './options.js';
@@ -40,23 +34,14 @@ export function peerAddress(
 }
 
 /**
- * Ranks the addresses of this node's name by how likely peers are to reach them: non-loopback first, then an address
- * family that all peers have. A node uses one family, and cannot communicate with a node that uses the other.
+ * Ranks local addresses by how likely peers are to reach them: non-loopback first, then the peers' address
+ * family.
  */
-async function reachabilityScore(
-  hosts: readonly string[],
-  peers: readonly Address[],
-  lookup: Lookup,
-): Promise<(host: string) => number> {
-  const hostsOf = async (peer: Address): Promise<readonly string[]> => {
-    const found = isNumeric(peer) ? [peer.address] : await lookup(peer.address).catch(() => []);
-    return found.filter((host) => !isLinkLocal(host));
-  };
-  const has_choice = new Set(hosts.filter((host) => !isLinkLocal(host)).map(isIPv6)).size > 1;
-  const resolved = has_choice ? await Promise.all(peers.map(hostsOf)) : [];
-  const isCommon = (host: string): boolean =>
-    resolved.every((found) => found.length === 0 || found.some((one) => isIPv6(one) === isIPv6(host)));
-  return (host) => (isLoopback({ address: host, port: '' }) ? 0 : 2) + Number(isCommon(host));
+function reachabilityScore({ agents, self }: Identity): (host: string) => number {
+  const others = agents.filter((other) => isNumeric(other) && !sameAddress(other, self));
+  const isSameKind = (host: string): boolean =>
+    others.every(({ address }) => isIPv6(address) === isIPv6(host));
+  return (host) => (isLoopback({ address: host, port: '' }) ? 0 : 2) + Number(isSameKind(host));
 }
 
 /** Returns `--listen` if given, otherwise the stored listen address. It may have a host name. */
@@ -67,16 +52,11 @@ export function configuredAddress(identity: Identity, listen: Address | undefine
 /** Resolves the configured listen address. */
 export async function resolveListenAddress(
   identity: Identity,
-  { listen, join = [], lookup = systemLookup, log }: Pick<AgentOptions, 'listen' | 'join' | 'lookup' | 'log'>,
+  { listen, lookup, log }: Pick<AgentOptions, 'listen' | 'lookup' | 'log'>,
 ): Promise<Address> {
   const wanted = configuredAddress(identity, listen);
-  if (isNumeric(wanted)) return wanted;
-  // Unlike the current members, these are the same at every start, so a restarted node retains its family.
-  const peers = [...identity.agents, ...join].filter((peer) => !sameAddress(peer, identity.self));
   try {
-    const hosts = await lookup(wanted.address);
-    const score = await reachabilityScore(hosts, peers, lookup);
-    const found = await numericAddress(wanted, () => Promise.resolve(hosts), score);
+    const found = await numericAddress(wanted, lookup, reachabilityScore(identity));
     if (isLoopback(found) && !isLoopback(wanted)) {
       log?.(
         'warn',

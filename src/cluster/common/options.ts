@@ -65,8 +65,6 @@ export interface AgentOptions {
   readonly backup_sync?: boolean;
   /** Minimum journal growth between snapshots, in bytes. */
   readonly snapshot_log_bytes?: number;
-  /** The expected members. If this node's name has IPv4 and IPv6 addresses, it uses a family that they all have. */
-  readonly join?: readonly Address[];
   /** Resolves a host name to IP addresses. Default: the system resolver. */
   readonly lookup?: (name: string) => Promise<readonly string[]>;
   /** The address for `/healthz`, `/readyz` and `/status`. If absent, HTTP is disabled. */

@@ -1,6 +1,5 @@
 import { expect } from 'chai';
 import { AddressWatch } from '../../../src/cluster/common/address-watch.js';
-import { resolveListenAddress } from '../../../src/cluster/common/listening.js';
 import type { Address } from '../../../src/core/types/address.js';
 
 const at = (address: string): Address => ({ address, port: '7' });
@@ -45,22 +44,5 @@ describe('a node that listens on a host name', () => {
     expect(await outcome([NEW, OLD], [NEW, OLD])).to.deep.equal([]);
     expect(await outcome([NEW], undefined)).to.deep.equal([]);
     expect(await outcome([NEW], [OLD, NEW], false)).to.deep.equal([]);
-  });
-
-  it('uses an address family that the founding members and the entries of --join have', async () => {
-    const hosts: Record<string, string[]> = {
-      own: ['fd00::1', OLD],
-      dual: ['fd00::2', '10.0.0.2'],
-      ipv4: ['fe80::3', '10.0.0.3'],
-    };
-    const lookup = (name: string): Promise<string[]> =>
-      hosts[name] ? Promise.resolve(hosts[name]) : Promise.reject(new Error('ENOTFOUND'));
-    const chosen = async (agents: string[], join: string[]): Promise<string> => {
-      const identity = { self: at('own'), agents: agents.map(at), journal: '' };
-      return (await resolveListenAddress(identity, { join: join.map(at), lookup })).address;
-    };
-    expect(await chosen(['own'], ['dual', 'ipv4', 'unknown'])).to.equal(OLD);
-    expect(await chosen(['own', 'ipv4'], [])).to.equal(OLD);
-    expect(await chosen(['own'], ['dual', 'unknown'])).to.equal('fd00::1');
   });
 });
