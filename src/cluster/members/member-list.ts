@@ -152,12 +152,7 @@ export function memberList(
   const leader = knownLeader(state);
   const present = members.filter(({ role }) => role !== 'gone');
 
-  const reachable = voters
-    .map((voter) => ({
-      id: voter + 1,
-      ...(voter === config.self ? { ineligible, keeps, version, standby, is_present: true } : stateOf(voter)),
-    }))
-    .filter(({ is_present }) => is_present);
+  const reachable = reachableVoters(state, stateOf, { ineligible, keeps, version, standby });
   return {
     self: config.self + 1,
     leader: leader === undefined ? null : leader + 1,
@@ -284,6 +279,17 @@ function versionFields({
 type ReachableVoter = Pick<PeerState, 'ineligible' | 'keeps' | 'version' | 'standby'> & {
   readonly id: number;
 };
+
+function reachableVoters(
+  { config, learner }: AgentState,
+  stateOf: PeerStateLookup,
+  local: Omit<ReachableVoter, 'id'>,
+): ReachableVoter[] {
+  return learner.membership.voters.flatMap((voter) => {
+    const reported = voter === config.self ? { ...local, is_present: true } : stateOf(voter);
+    return reported.is_present ? [{ ...reported, id: voter + 1 }] : [];
+  });
+}
 
 /** A pair is protected only if the tiebreaker is usable and either voter could serve alone. */
 function protection(
