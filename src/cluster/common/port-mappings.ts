@@ -17,32 +17,41 @@ type Mappings = readonly PortMapping[];
 
 /** Returns, for each of `own`, the index in `primary` that leads to the same service; undefined if none does. */
 export function matchMappings(own: Mappings, primary: Mappings): (number | undefined)[] {
-  const has_common_port = own.some(
-    (one) =>
-      indexBy('program_port', one, primary) !== undefined ||
-      indexBy('proxy_port', one, primary) !== undefined,
+  const by_program_port = namesServices('program_port', own, primary);
+  const by_proxy_port = namesServices('proxy_port', own, primary);
+  // As on one machine: no number suggests any other order.
+  const by_position = own.every(
+    (one, position) =>
+      indexBy('proxy_port', one, primary) === undefined &&
+      (indexBy('program_port', one, primary) ?? position) === position,
   );
-  const is_subset = hasProgramPorts(own, primary) || hasProgramPorts(primary, own);
   const is_single = own.length === 1 && primary.length === 1;
+
   return own.map((one, position) => {
     if (primary[position]?.program_port === one.program_port) return position;
-    const exact = indexBy('program_port', one, primary);
-    if (exact !== undefined) {
-      // With the program ports 8001 and 8002 here and 8000 and 8001 there, the common number is a coincidence.
-      const is_confirmed = is_subset || primary[exact]?.proxy_port === one.proxy_port;
-      return is_confirmed ? exact : undefined;
+    const same_proxy = indexBy('proxy_port', one, primary);
+    if (same_proxy !== undefined && primary[same_proxy]?.program_port === one.program_port) return same_proxy;
+    if (by_program_port) {
+      const is_contradicted = by_proxy_port && same_proxy !== undefined;
+      return is_contradicted ? undefined : indexBy('program_port', one, primary);
     }
-    const inferred = has_common_port ? indexBy('proxy_port', one, primary) : position;
+    if (!by_proxy_port && !by_position) return undefined;
+    const inferred = by_proxy_port ? same_proxy : position;
     const other = inferred === undefined ? undefined : primary[inferred];
-    // A program port that another flag of this node names is another service.
-    if (other === undefined || indexBy('program_port', other, own) !== undefined) return undefined;
+    if (other === undefined) return undefined;
     const would_expose = other.is_loopback && !one.is_loopback && !is_single;
     return would_expose ? undefined : inferred;
   });
 }
 
-function hasProgramPorts(all: Mappings, some: Mappings): boolean {
-  return some.every((one) => indexBy('program_port', one, all) !== undefined);
+/**
+ * Whether one node has all of the other's ports of this kind. If they share only some, such as 8001 and 8002 here and
+ * 8000 and 8001 there, the common number may be a coincidence.
+ */
+function namesServices(port: 'proxy_port' | 'program_port', own: Mappings, primary: Mappings): boolean {
+  const hasAll = (all: Mappings, some: Mappings): boolean =>
+    some.every((one) => indexBy(port, one, all) !== undefined);
+  return hasAll(own, primary) || hasAll(primary, own);
 }
 
 function indexBy(port: 'proxy_port' | 'program_port', one: PortMapping, all: Mappings): number | undefined {

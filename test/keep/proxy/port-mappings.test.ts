@@ -23,6 +23,10 @@ const CASES: Record<string, [own: string, primary: string, expected: (number | u
   'nodes on one machine': ['81=6 lo:91=7', '80=8 lo:90=9', [0, 1]],
   'a public port at the position of a private one': ['81=6', 'lo:90=9 80=8', [undefined]],
   'overlapping ranges on one machine': ['81=8 91=9', '80=7 90=8', [undefined, undefined]],
+  'overlapping proxy ports': ['81=31 82=41', '80=30 81=40', [undefined, undefined]],
+  'contradicting port numbers': ['80=9 lo:81=8', '80=8 lo:81=9', [undefined, undefined]],
+  'equal proxy ports and overlapping program ports': ['80=8 81=9', '80=7 81=8', [0, 1]],
+  'one common program port at the same position': ['81=3 91=5', '80=3 90=4', [0, 1]],
   'a single flag': ['81=6', 'lo:80=8', [0]],
 };
 
