@@ -341,13 +341,16 @@ export class ProgramData {
     const { primary } = this.#options.state();
     const volume = conditionIf('volume-failed', this.#volumes.problem);
     if (volume !== undefined) return volume;
+    // The leader may not check links itself, and then needs this report to replace an isolated primary.
+    const replica = this.#options.peers()?.replica_problem;
+    if (replica?.code === 'isolated') return replica;
     // The other conditions predict whether a preparation will succeed, so they must not demote a running primary.
     if (primary !== undefined && primary.stage !== 'preparing') return undefined;
     const initial =
       this.#contents === 'empty' ? conditionIf('initial-database-failed', this.#initial.problem) : undefined;
     const machine =
       primary === undefined ? (this.#directory?.ineligible ?? this.#eligibility.ineligible) : undefined;
-    return this.mismatch ?? initial ?? machine ?? this.#options.peers()?.replica_problem;
+    return this.mismatch ?? initial ?? machine ?? replica;
   }
 
   /** Why this replica is not ready, although it would be promoted if it were the only candidate. */

@@ -168,7 +168,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'leads-on': 'A leadership transfer failed, and this node remains the leader.',
   'left-behind': 'A member on an older release needs entries that were compacted.',
   'log-dropped': 'Log lines were dropped because standard error was blocked.',
-  'member-accepted': "A member's votes are counted again.",
+  'member-accepted': 'A member that was rejected or isolated takes part again.',
   'member-isolated':
     'A running member has no working links to a majority, so the cluster continues without it. Check its firewall.',
   'member-found': "A member's host name was resolved.",

@@ -8,7 +8,8 @@
  * 1. A voter is *isolated* if it lacks working links to a majority.
  * 2. The isolated voters are *excluded* if another voter could serve with a majority that contains none of them.
  *
- * An excluded voter is treated like one that has crashed, and the usual failover follows. Without the second
+ * The others ignore an excluded voter as a leader or candidate, and the usual failover follows. Its votes still
+ * count, because another voter may fail in a way that these checks do not detect. Without the second
  * condition nothing changes, so a cluster in which TCP fails everywhere still commits small entries over UDP.
  *
  * Exclusion only drops messages, which Paxos tolerates at any time. If nodes disagree about it, that costs time and
@@ -16,6 +17,7 @@
  */
 import type { AgentIndex } from '../../core/types/ids.js';
 import { quorumSize } from '../../core/types/quorum.js';
+import { MessageType, type PeerMessage } from '../../core/types/message.js';
 
 /**
  * - `down`: no greeting of the peer arrives.
@@ -58,6 +60,11 @@ export function excludedVoters(
     (voter) => hasMajority(voter, rest, (fault) => fault !== undefined) && canServe(voter),
   );
   return has_successor ? isolated : [];
+}
+
+/** Whether a message must be dropped if its sender is excluded. */
+export function claimsLeadership({ type }: Pick<PeerMessage, 'type'>): boolean {
+  return type === MessageType.Prepare || type === MessageType.AcceptRequest || type === MessageType.Heartbeat;
 }
 
 /** Returns the `links` field of a greeting, such as `2:tcp,3:down`; undefined if all links work. */

@@ -26,7 +26,10 @@ const SILENCE_MS = 1_200;
 /** A round trip may take this long, or two leader timeouts if that is more. It allows for two lost TCP handshakes. */
 const MIN_ROUND_TRIP_MS = 3_000;
 
-export const PROBE_INTERVAL_MS = 2_000;
+const PROBE_INTERVAL_MS = 2_000;
+
+/** On a slow link, probes overlap. */
+const MAX_PROBES = 8;
 
 /**
  * A conclusion takes effect after it has held for this long. If all links fail together, the nodes notice that up to
@@ -46,7 +49,7 @@ export interface LinkMonitorOptions {
   readonly voters: () => readonly AgentIndex[];
   readonly leader_timeout_ms: number;
   /** Connects to a peer's TCP port. Returns a function that cancels the attempt. */
-  readonly probe: (peer: AgentIndex, onConnected: () => void) => () => void;
+  readonly probe: (peer: AgentIndex, timeout_ms: number, onConnected: () => void) => () => void;
   /** See `excludedVoters`. */
   readonly canServe: (voter: AgentIndex) => boolean;
   readonly onExclusion: (voter: AgentIndex, is_excluded: boolean) => void;
@@ -62,7 +65,8 @@ interface Link {
   since_echo_ms: number;
   since_connection_ms: number;
   since_probe_ms: number;
-  cancelProbe?: () => void;
+  /** The functions that cancel the latest probes. */
+  readonly probes: (() => void)[];
 }
 
 export class LinkMonitor {
@@ -97,6 +101,7 @@ export class LinkMonitor {
         since_echo_ms: 0,
         since_connection_ms: 0,
         since_probe_ms: 0,
+        probes: [],
       });
       return;
     }
@@ -139,8 +144,10 @@ export class LinkMonitor {
     link.since_probe_ms += elapsed_ms;
     if (link.since_probe_ms >= PROBE_INTERVAL_MS) {
       link.since_probe_ms = 0;
-      link.cancelProbe?.();
-      link.cancelProbe = this.#options.probe(peer, () => (link.since_connection_ms = 0));
+      if (link.probes.length === MAX_PROBES) link.probes.shift()?.();
+      link.probes.push(
+        this.#options.probe(peer, MAX_PROBES * PROBE_INTERVAL_MS, () => (link.since_connection_ms = 0)),
+      );
     }
     const limit_ms = Math.max(MIN_ROUND_TRIP_MS, 2 * this.#options.leader_timeout_ms);
     if (link.since_echo_ms > limit_ms) return 'udp';
@@ -155,7 +162,7 @@ export class LinkMonitor {
   }
 
   stop(): void {
-    for (const link of this.#links.values()) link.cancelProbe?.();
+    for (const link of this.#links.values()) for (const cancel of link.probes) cancel();
   }
 }
 

@@ -47,9 +47,10 @@ import type { NotReadyReason } from '../../core/types/event.js';
 import { blocking, type BlockingCondition, type Condition } from '../common/condition.js';
 import { ineligibleFields } from '../common/peer-condition.js';
 import { atNextTick } from '../../common/ticks.js';
-import { LinkMonitor, PROBE_INTERVAL_MS, type BrokenLink } from './link-monitor.js';
+import { LinkMonitor, type BrokenLink } from './link-monitor.js';
 import { probePort } from '../../net/common/probe-port.js';
 import type { PortStatus } from '../../driver/ports.js';
+import { claimsLeadership } from './isolation.js';
 
 /** Upper bound on the wait for a peer to record this incarnation. */
 const MAX_GREETING_TIMEOUT_MS = 400;
@@ -212,27 +213,29 @@ export class Peers {
       self,
       leader_timeout_ms,
       voters: () => state.learner.membership.voters,
-      probe: (peer, onConnected) => {
+      probe: (peer, timeout_ms, onConnected) => {
         const route = this.routes.find(({ index }) => index === peer);
         if (route === undefined) return () => undefined;
         const onStatus = (status: PortStatus): void => {
           if (status === 'listens') onConnected();
         };
-        return probePort(here, route.address, onStatus, PROBE_INTERVAL_MS);
+        return probePort(here, route.address, onStatus, timeout_ms);
       },
       canServe: (voter) => {
         const { ineligible, keeps } =
           voter === self
             ? { ineligible: this.#options.ineligible(), keeps: this.keeps }
             : this.peerState(voter);
-        return ineligible === undefined && keeps?.is_failing !== true;
+        // A failure of the program stays in `problem` after `is_failing` has expired.
+        const has_problem = keeps !== undefined && (keeps.is_failing || keeps.problem !== undefined);
+        return ineligible === undefined && !has_problem;
       },
       onExclusion: (voter, is_excluded) => {
         // For this node, `#checkReadiness` logs the condition.
         if (voter === self) return;
-        const text = `continuing without member ${voter + 1}, which has no working links to a majority; "paxosd status" names them`;
+        const text = `member ${voter + 1} can no longer lead or run the program, because it has no working links to a majority; "paxosd status" names them`;
         if (is_excluded) log('warn', 'member-isolated', text);
-        else log('info', 'member-accepted', `accepting the votes of member ${voter + 1} again`);
+        else log('info', 'member-accepted', `member ${voter + 1} is no longer excluded`);
       },
       now_ms: clock.now_ms,
     });
@@ -378,11 +381,8 @@ export class Peers {
     // This may be the first message after a downgrade of the peer. The core must know about the downgrade
     // before it responds.
     if (type === MessageType.Prepare && !isLeadershipCheck(message.entry)) this.#checkReleases();
-    return this.#mayAccept(from);
-  }
-
-  #mayAccept(from: AgentIndex): boolean {
-    return this.#greetings.mayAccept(from) && !this.#links.isExcluded(from);
+    if (this.#links.isExcluded(from) && claimsLeadership(message)) return false;
+    return this.#greetings.mayAccept(from);
   }
 
   #checkReleases(): void {
@@ -399,7 +399,8 @@ export class Peers {
     const { committed } = greeting;
     const { state } = this.#options;
     // A follower may be the only member that still has the entries missing here.
-    if (isBehind(state) && committed > state.learner.committed && this.#mayAccept(from)) {
+    const may_fetch = this.#greetings.mayAccept(from) && !this.#links.isExcluded(from);
+    if (isBehind(state) && committed > state.learner.committed && may_fetch) {
       this.#options.onOutdated(from, committed);
     }
     // Compute the lag now, so that entries chosen after the greeting do not count.
@@ -418,7 +419,8 @@ export class Peers {
 
   peerState(peer: AgentIndex): PeerState {
     const reported = this.#reported.get(peer) ?? NOTHING_REPORTED;
-    const is_present = this.#last_received.has(peer) && this.#isPresent(peer);
+    const is_present =
+      this.#last_received.has(peer) && this.#isPresent(peer) && !this.#links.isExcluded(peer);
     const ignoring = is_present ? this.#ignored_configurations.refusal(peer) : undefined;
     return {
       refusal: this.refusal(peer) ?? (is_present ? ignoring : this.#options.trust?.refusalOf(peer)),
@@ -580,7 +582,7 @@ export class Peers {
    */
   #isPresent(peer: AgentIndex): boolean {
     const { request_timeout_ms } = this.#options.state.config;
-    if (this.#greetings.refusal(peer) !== undefined || this.#links.isExcluded(peer)) return false;
+    if (this.#greetings.refusal(peer) !== undefined) return false;
     const now_ms = this.#options.clock.now_ms();
     const last = this.#last_received.get(peer);
     if (last === undefined) return now_ms - this.#started_ms <= request_timeout_ms;

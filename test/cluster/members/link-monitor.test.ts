@@ -27,7 +27,7 @@ class Nodes {
           self,
           voters: () => indices(count),
           leader_timeout_ms: 400,
-          probe: (peer, onConnected) => {
+          probe: (peer, _timeout_ms, onConnected) => {
             if (!this.drops(self, peer, 'tcp')) onConnected();
             return () => undefined;
           },
