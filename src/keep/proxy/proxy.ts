@@ -221,8 +221,11 @@ export class ProgramProxy {
 
   /** Serves the clients that another node forwards over `socket`. See `AcceptTunnel`. */
   acceptTunnel(socket: Socket): () => void {
-    const tunnel = new TunnelServer(socket, this.fronts, (stream, request) =>
-      this.#onStream(stream, request),
+    const tunnel = new TunnelServer(
+      socket,
+      this.fronts,
+      (stream, request) => this.#onStream(stream, request),
+      this.#options.peers()?.leader_timeout_ms,
     );
     this.#tunnels.add(tunnel);
     socket.on('close', () => this.#tunnels.delete(tunnel));

@@ -75,6 +75,7 @@ export interface TunnelDialer {
   /** With a cluster key, the connection is encrypted and authenticated. */
   readonly dialTunnel: (address: Address) => Socket;
   readonly has_key: boolean;
+  readonly leader_timeout_ms?: number;
 }
 
 export interface RouterOptions extends Gate {
@@ -270,7 +271,7 @@ export class Router {
     if (performance.now() - this.#tunnel_ms < TUNNEL_RETRY_MS) return undefined;
     this.#tunnel_ms = performance.now();
     const socket = this.#options.peers()?.dialTunnel(address);
-    this.#tunnel = socket && new TunnelClient(socket);
+    this.#tunnel = socket && new TunnelClient(socket, this.#options.peers()?.leader_timeout_ms);
     return undefined;
   }
 

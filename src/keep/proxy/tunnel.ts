@@ -190,7 +190,11 @@ abstract class Tunnel {
   #supports_ping = false;
   readonly #stopChecks = atEveryTick(PING_INTERVAL_MS, () => this.checkLiveness());
 
-  constructor(socket: Socket) {
+  readonly #max_silent_checks: number;
+
+  /** A pause that causes no failover must not reset clients either, so a long leader timeout extends the limit. */
+  constructor(socket: Socket, leader_timeout_ms = 0) {
+    this.#max_silent_checks = Math.max(MAX_SILENT_CHECKS, (2 * leader_timeout_ms) / PING_INTERVAL_MS);
     this.#socket = socket;
     socket.on('data', (chunk: Buffer) => this.#read(chunk)).resume();
     socket.on('error', () => this.close()).on('end', () => this.close());
@@ -211,7 +215,7 @@ abstract class Tunnel {
     const is_silent = expects_input && this.reads === this.#checked_reads;
     this.#checked_reads = this.reads;
     this.#silent_checks = is_silent ? this.#silent_checks + 1 : 0;
-    if (this.#silent_checks >= MAX_SILENT_CHECKS) this.close();
+    if (this.#silent_checks >= this.#max_silent_checks) this.close();
     // A side that receives data pings too: on a slow link, the sender's own Ping is queued behind that data.
     else if (expects_input) this.send(Frame.Ping);
   }
@@ -362,8 +366,9 @@ export class TunnelServer extends Tunnel {
     socket: Socket,
     mappings: readonly PortMapping[],
     onStream: (stream: TunnelStream, request: StreamRequest) => void,
+    leader_timeout_ms?: number,
   ) {
-    super(socket);
+    super(socket, leader_timeout_ms);
     this.#onStream = onStream;
     this.send(Frame.Hello, 0, encodeMappings(mappings));
   }
