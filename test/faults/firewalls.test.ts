@@ -6,5 +6,5 @@ describeRows(
   'faults: a firewall on one machine',
   import.meta.resolve('./network/firewalls.js'),
   rows,
-  isOnPath('python3') ? undefined : 'no python3',
+  ['python3', 'strace'].every(isOnPath) ? undefined : 'no python3 or strace',
 );

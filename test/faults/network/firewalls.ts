@@ -2,13 +2,13 @@
 import { randomBytes } from 'node:crypto';
 import type { ClusterView } from '../../../src/server/monitoring/cluster-view.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
-import { some } from '../../support/depth.js';
-import { eventually } from '../../support/process.js';
+import { slowRows, some } from '../../support/depth.js';
+import { eventually, Program } from '../../support/process.js';
 import { expectConsistent, load, type Load } from '../support/load.js';
 import type { Network } from '../support/namespaces.js';
 import { ProgramCluster, type RegistersMachine } from '../support/program-cluster.js';
 import type { Rows, World } from '../support/rows.js';
-import { others } from './support.js';
+import { others, STABLE_LEADER_FLAGS } from './support.js';
 import type { HttpOptions } from '../../support/node-host.js';
 
 type Rule = (network: Network, host: number) => Promise<void>;
@@ -138,4 +138,29 @@ const cells = Object.entries(RULES).flatMap(([traffic, rule]) =>
   ),
 );
 
-export const rows: Rows = Object.fromEntries(some(1, cells));
+/** The stalled follower still greets, so the other one stays excluded, and only its votes complete a majority. */
+async function stallOtherFollower({ start }: World): Promise<void> {
+  const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
+  const work = load(all, LOAD);
+  const leader = await all.leader();
+  const [isolated, stalled] = others(all, leader);
+  await network.firewall(all.nodes.indexOf(isolated!), 'incoming', 'syn');
+  await leader.process.logged('member-isolated');
+  const delay = ['-e', 'trace=fdatasync,fsync', '-e', 'inject=fdatasync,fsync:delay_enter=200s'];
+  const strace = new Program('strace', ['strace', '-f', ...delay, '-p', String(stalled!.process.pid)]);
+  try {
+    await strace.until('a delayed flush', () => strace.stderr.includes('sync(') || undefined);
+    await work.more(50);
+  } finally {
+    await strace.end('SIGKILL');
+  }
+  await network.heal();
+  await expectConsistent(all, work);
+}
+
+export const rows: Rows = {
+  ...Object.fromEntries(some(1, cells)),
+  ...slowRows({
+    "an isolated follower still votes when the other follower's disk stalls": stallOtherFollower,
+  }),
+};
