@@ -82,7 +82,7 @@ export interface ProxyOptions
     ProxySettings,
     Pick<
       RouterOptions,
-      'upstream' | 'isProgram' | 'listenerOf' | 'onInput' | 'onOutput' | 'pacedBytes' | 'peers'
+      'upstream' | 'isProgram' | 'listenerOf' | 'onInput' | 'onOutput' | 'onResponse' | 'pacedBytes' | 'peers'
     > {
   /** By front. */
   readonly listen: readonly Address[];

@@ -13,6 +13,7 @@ import { BLOCK_BYTES, copyChunk, freeAfterWrite, MAX_BLOCK_BYTES } from './buffe
 import { Channel, type ChannelInput } from './channel.js';
 import { SOCKET_OPTIONS } from './dial.js';
 import type { ProxyLimits } from './limits.js';
+import { ResponseTimer, type OnResponse } from './response-timer.js';
 import { resetAfterOutput, resetNow, surviveWriteErrors, wasReset } from './sockets.js';
 
 /** The memory that one buffered read uses in addition to its bytes. */
@@ -37,11 +38,14 @@ export interface Gate {
   readonly onOutput: (bytes: number, send: () => void) => void;
   /** How much a client may send to the program per replication cycle; undefined if that is not limited. */
   readonly pacedBytes?: () => number | undefined;
+  /** Called with the times of each response, when the gate releases it. */
+  readonly onResponse?: OnResponse;
 }
 
 export class SocketChannel extends Channel {
   readonly #socket: Socket;
   readonly #gate: Gate | undefined;
+  readonly #timer: ResponseTimer | undefined;
   /** Input that waits in the gate or for the listener. */
   #buffered_bytes = 0;
   #written_ms = -Infinity;
@@ -64,6 +68,7 @@ export class SocketChannel extends Channel {
     });
     this.#socket = socket;
     this.#gate = gate;
+    this.#timer = gate?.onResponse && new ResponseTimer(gate.onResponse);
     gate?.onInput(false);
     surviveWriteErrors(socket, (code) => {
       this.#write_error ??= code;
@@ -116,6 +121,7 @@ export class SocketChannel extends Channel {
     const socket = this.#socket;
     if (socket.destroyed) return true;
     this.#written_ms = performance.now();
+    this.#timer?.noteInput(this.#written_ms);
     // Small chunks that the gate releases together leave in one system call.
     if (socket.writableCorked === 0 && chunk.length < socket.writableHighWaterMark) {
       socket.cork();
@@ -198,8 +204,9 @@ export class SocketChannel extends Channel {
 
   #pass(input: ChannelInput, bytes: number): void {
     if (this.is_closed) return;
-    if (this.#gate === undefined) this.receive(input);
-    else this.#gate.onOutput(bytes, () => this.receive(input));
+    if (this.#gate === undefined) return this.receive(input);
+    const send = (): void => this.receive(input);
+    this.#gate.onOutput(bytes, bytes > 0 && this.#timer !== undefined ? this.#timer.timed(send) : send);
   }
 }
 
