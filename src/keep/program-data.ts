@@ -32,7 +32,7 @@ import { ControlClient, unlessUnavailable } from './replica/control.js';
 import { tryResolveLinks } from './sqlite/paths.js';
 import { hasOtherFiles } from './primary/state-machine.js';
 import type { ProgramState } from './primary/state.js';
-import { conditionIf, type Condition } from '../cluster/common/condition.js';
+import { conditionIf, isExclusion, type Condition } from '../cluster/common/condition.js';
 import { chooseMode, type EpochEnd, type KeepFlags, type KeptData, type Mode } from './program/mode.js';
 import { Migration } from './primary/migration.js';
 import type { MixedCluster } from './legacy/mixed-cluster.js';
@@ -61,6 +61,7 @@ export interface ProgramDataOptions extends DataSettings {
   readonly ports: readonly number[];
   readonly program: Program;
   readonly state: () => ProgramState;
+  readonly hasClients: () => boolean;
   /** Undefined until the node has started. */
   readonly peers: () => ReplicationPeers | undefined;
 }
@@ -114,7 +115,12 @@ export class ProgramData {
       log,
     });
     this.#eligibility = new Eligibility({ ports, databases: () => this.#active_databases, program, log });
-    this.#volumes = new VolumeMonitor({ volumes: () => this.#listVolumes(), log });
+    this.#volumes = new VolumeMonitor({
+      volumes: () => this.#listVolumes(),
+      timer: () => options.peers()?.flush_timer,
+      isServing: () => this.#is_primary && options.hasClients(),
+      log,
+    });
   }
 
   /** The databases of `--keep DIR` are on the volume of the directory. */
@@ -343,7 +349,7 @@ export class ProgramData {
     if (volume !== undefined) return volume;
     // The leader may not check links itself, and then needs this report to replace an isolated primary.
     const replica = this.#options.peers()?.replica_problem;
-    if (replica?.code === 'isolated') return replica;
+    if (isExclusion(replica)) return replica;
     // The other conditions predict whether a preparation will succeed, so they must not demote a running primary.
     if (primary !== undefined && primary.stage !== 'preparing') return undefined;
     const initial =

@@ -184,6 +184,7 @@ export class ProgramManager {
       ports,
       program,
       state: () => this.#state,
+      hasClients: () => this.#proxy.counts.connections > 0,
       peers: () => this.#peers,
     });
     this.#data = data;

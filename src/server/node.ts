@@ -56,6 +56,10 @@ import type { BlockingCondition, Condition } from '../cluster/common/condition.j
 import { atEveryTick, atNextTick } from '../common/ticks.js';
 import { AddressWatch } from '../cluster/common/address-watch.js';
 import { watchActivity } from '../process/activity.js';
+import { FLUSHES_PER_TEST, PaceMonitor } from '../cluster/members/pace-monitor.js';
+import { flushRepeatedly } from '../common/probe-file.js';
+import { watchWork } from '../cluster/common/work-watch.js';
+import { journalPath } from '../journal/segment.js';
 
 /** The period of the work on the data directory that must not depend on commits. */
 const MAINTENANCE_MS = 1_000;
@@ -80,6 +84,7 @@ export class Node implements StatusSource {
   readonly #refused = new Counters<string>();
   readonly #socket: AgentSocket;
   #has_started = false;
+  readonly #pace: PaceMonitor;
   readonly #peers: Peers;
   readonly #monitor: Monitor;
   readonly #driver: Driver;
@@ -106,6 +111,7 @@ export class Node implements StatusSource {
     this.#recovered = recovered;
     this.#callbacks = callbacks;
     this.#socket = this.#newSocket();
+    this.#pace = this.#newPaceMonitor();
     this.#peers = this.#newPeers();
     this.#monitor = this.#newMonitor();
     this.#scheduler = new Scheduler(
@@ -358,6 +364,19 @@ export class Node implements StatusSource {
     });
   }
 
+  #newPaceMonitor(): PaceMonitor {
+    const { options, state, clock, flushes } = this.#recovered;
+    const pace = new PaceMonitor({
+      leader_timeout_ms: state.config.leader_timeout_ms,
+      test: (directory) => flushRepeatedly(directory, FLUSHES_PER_TEST),
+      watchWork,
+      now_ms: clock.now_ms,
+    });
+    const directory = journalPath(options.data_dir);
+    flushes.watch({ writing: () => pace.onFlushStart(directory), durable: () => pace.onFlushEnd(directory) });
+    return pace;
+  }
+
   #newPeers(): Peers {
     const { options, identity, state, journal, began, notes, security, clock, log, application } =
       this.#recovered;
@@ -370,6 +389,7 @@ export class Node implements StatusSource {
       clock,
       log,
       directory: options.data_dir,
+      pace: this.#pace,
       socket: this.#socket,
       here: security.here,
       trust: security.trust,
@@ -575,6 +595,7 @@ export class Node implements StatusSource {
         !lacksApplication(state, application.summary) &&
         (this.#versions.appReport.standby !== undefined ||
           replacementCondition(application, true) === undefined),
+      isSlow: () => this.#pace.is_in_doubt,
       backup: () => backupCopyText(this.#backup.status, this.#backup.is_sync),
       syncProblem: () => this.#backup.sync_problem,
       command: this.#peers.command,
@@ -649,6 +670,7 @@ export class Node implements StatusSource {
       servers: () => clientServers(this.#listener.address, state),
       credentials: async () => (await pass?.path()) ?? '',
       here: security.here,
+      flush_timer: this.#pace,
       onRuns: (moved) => this.#monitor.programRuns(moved),
       now_ms: clock.now_ms,
     });

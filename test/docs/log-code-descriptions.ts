@@ -170,7 +170,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'log-dropped': 'Log lines were dropped because standard error was blocked.',
   'member-accepted': 'A member that was rejected or isolated takes part again.',
   'member-isolated':
-    'A running member has no working links to a majority, so the cluster continues without it. Check its firewall.',
+    'A running member has no working links to a majority or is too slow, so the cluster continues without it. Check its firewall and disk.',
   'member-found': "A member's host name was resolved.",
   'member-notes': 'The member metadata could not be written. The node retries.',
   'member-refused': "A member's votes are ignored, for example because its disk was replaced.",
@@ -191,7 +191,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'outranked-prepare': "Ignored a Prepare below this candidate's round.",
   'own-disk-refused': "The other members reject this node's disk as replaced or restored.",
   'own-name':
-    "Other machines cannot reach the node's listen address, because it is a loopback address or has been removed.",
+    "Other machines cannot reach the node's listen address, because it is a loopback address, has been removed, or has an IP version that they may lack.",
   'peer-silent': 'Messages to an unreachable member are throttled.',
   'persist-*': 'A journal record was appended, with its type as the suffix.',
   platform: 'A warning from Node.js.',

@@ -14,6 +14,9 @@ import { CommandFailure } from '../terminal/failure.js';
 import { asTyped } from '../terminal/shell.js';
 import { requestMembers, type MembersResponse } from './members-request.js';
 import { ownAddress, type AddressFlags, type OwnAddress } from './own-address.js';
+import { isIPv6 } from 'node:net';
+import { systemLookup } from '../../net/agents/peer-resolver.js';
+import { isLoopback } from '../../net/common/hosts.js';
 
 /** A running node lists the members within milliseconds, and a lost machine may drop packets silently. */
 const LIST_TIMEOUT_MS = 3_000;
@@ -156,7 +159,17 @@ async function findCluster(
   const waiting =
     `no member responds at ${nodes.map(formatAddress).join(', ')}. ` +
     'If the cluster does not exist yet, run "paxosd init --bootstrap" on the first machine';
-  return { waiting };
+  return { waiting: waiting + (await dualStackHint(nodes)) };
+}
+
+/** A node listens on one address of its host name, and this machine may lack that IP version. */
+async function dualStackHint(nodes: readonly Address[]): Promise<string> {
+  for (const { address, port } of nodes.filter((node) => !isLoopback(node))) {
+    const hosts = await systemLookup(address).catch(() => []);
+    if (new Set(hosts.map((host) => isIPv6(host))).size < 2) continue;
+    return `. ${address} has IPv4 and IPv6 addresses; its node listens on both only with --listen [::]:${port}`;
+  }
+  return '';
 }
 
 /** Returns the addresses at which a node runs. Every node responds to plain text, whatever its key. */

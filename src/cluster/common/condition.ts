@@ -8,6 +8,7 @@ export const CONDITION_CODES = [
   // The cluster.
   'rejected',
   'isolated',
+  'too-slow',
   'no-quorum',
   'no-leader',
   'leader-not-ready',
@@ -56,6 +57,11 @@ export interface Condition {
 /** Returns the condition for a check that yields a text only if it fails. */
 export function conditionIf(code: ConditionCode, text: string | undefined): Condition | undefined {
   return text === undefined ? undefined : { code, text };
+}
+
+/** Whether the other voters continue without this node (`isolation.ts`). */
+export function isExclusion(condition: Condition | undefined): boolean {
+  return condition?.code === 'isolated' || condition?.code === 'too-slow';
 }
 
 /** The parts of a text that ends with a command, for a display that shows the command separately. */

@@ -4,8 +4,14 @@ import type { AgentState } from '../../core/state/state.js';
 import { addressAt } from '../../core/types/membership.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { Identity } from '../../journal/identity.js';
-import { numericAddress } from '../../net/agents/peer-resolver.js';
-import { isWildcard, isLoopback, isNumeric, type LocalEndpoint } from '../../net/common/hosts.js';
+import { numericAddress, systemLookup } from '../../net/agents/peer-resolver.js';
+import {
+  isWildcard,
+  isLinkLocal,
+  isLoopback,
+  isNumeric,
+  type LocalEndpoint,
+} from '../../net/common/hosts.js';
 import { ListenError } from '../../net/common/listen-error.js';
 import { errorCode } from '../../common/errors.js';
 import type { AgentOptions } from './options.js';
@@ -49,6 +55,11 @@ export function configuredAddress(identity: Identity, listen: Address | undefine
   return listen ?? identity.listen ?? identity.self;
 }
 
+/** Whether other machines could use this address. */
+function isPublished(host: string): boolean {
+  return !isLinkLocal(host) && !isLoopback({ address: host, port: '' });
+}
+
 /** Resolves the configured listen address. */
 export async function resolveListenAddress(
   identity: Identity,
@@ -56,7 +67,17 @@ export async function resolveListenAddress(
 ): Promise<Address> {
   const wanted = configuredAddress(identity, listen);
   try {
-    const found = await numericAddress(wanted, lookup, reachabilityScore(identity));
+    const hosts = isNumeric(wanted) ? [] : await (lookup ?? systemLookup)(wanted.address);
+    const found = await numericAddress(wanted, () => Promise.resolve(hosts), reachabilityScore(identity));
+    const unused = hosts.find((host) => isPublished(host) && isIPv6(host) !== isIPv6(found.address));
+    if (unused !== undefined) {
+      log?.(
+        'warn',
+        'own-name',
+        `${wanted.address} also resolves to ${unused}, but this node listens only on ${found.address}. If another ` +
+          `machine lacks that IP version, start this node with --listen [::]:${wanted.port}`,
+      );
+    }
     if (isLoopback(found) && !isLoopback(wanted)) {
       log?.(
         'warn',

@@ -56,7 +56,10 @@ export interface GreetingsOptions extends Omit<GreetingContext, 'notes'> {
   /** Why this node is not ready; empty if it is. */
   notReadyReason(): string;
   /** The greeting fields that describe this node's state rather than its identity. */
-  peerState(): Pick<Greeting, 'committed' | 'changes' | 'release' | 'unfit' | 'unfit_code' | 'links'> &
+  peerState(): Pick<
+    Greeting,
+    'committed' | 'changes' | 'release' | 'unfit' | 'unfit_code' | 'links' | 'pace'
+  > &
     AppReport;
   greet(to: AgentIndex, greeting: Greeting): void;
   /** Persists the peer metadata. Resolves when it is durable. */

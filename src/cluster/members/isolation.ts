@@ -8,6 +8,8 @@
  * 1. A voter is *isolated* if it lacks working links to a majority.
  * 2. The isolated voters are *excluded* if another voter could serve with a majority that contains none of them.
  *
+ * A voter that reports itself as slow (`pace-monitor.ts`) is excluded likewise, if that majority is fast.
+ *
  * The others ignore an excluded voter as a leader or candidate, and the usual failover follows. Its votes still
  * count, because another voter may fail in a way that these checks do not detect. Without the second
  * condition nothing changes, so a cluster in which TCP fails everywhere still commits small entries over UDP.
@@ -22,7 +24,7 @@ import { MessageType, type PeerMessage } from '../../core/types/message.js';
 /**
  * - `down`: no greeting of the peer arrives.
  * - `udp`: its greetings arrive, but show that it does not receive this node's.
- * - `tcp`: its greetings arrive, but this node cannot connect to it.
+ * - `tcp`: its greetings arrive, but this node cannot connect to it and send a full packet.
  */
 export const LINK_FAULTS = ['down', 'udp', 'tcp'] as const;
 export type LinkFault = (typeof LINK_FAULTS)[number];
@@ -30,36 +32,79 @@ export type LinkFault = (typeof LINK_FAULTS)[number];
 /** The faults that one voter has found, by peer. */
 export type LinkFaults = ReadonlyMap<AgentIndex, LinkFault>;
 
+/** A `moderate` machine keeps its roles, but is no reason to take them from a `slow` one. */
+export const PACES = ['fast', 'moderate', 'slow'] as const;
+export type Pace = (typeof PACES)[number];
+
+/** Why a voter is excluded. These are condition codes. */
+export type Exclusion = 'isolated' | 'too-slow';
+
+/** Each completes "member 2 …". */
+export const EXCLUSION_TEXTS: Readonly<Record<Exclusion, string>> = {
+  isolated: 'has no working links to a majority',
+  'too-slow': 'writes to its disk much more slowly than the other voters',
+};
+
 /**
- * `reports` has an entry for each voter whose greetings arrive, and one for this node if it votes. `voters` is the
- * number of all voters, and `canServe` is whether one could lead and run the program.
+ * A conclusion takes effect after it has held for this long, which exceeds the interval of the TCP probes. If all links
+ * or disks fail together, the first node to notice would otherwise appear to be the faulty one.
  */
-export function excludedVoters(
-  reports: ReadonlyMap<AgentIndex, LinkFaults>,
-  voters: number,
-  canServe: (voter: AgentIndex) => boolean,
-): AgentIndex[] {
-  const hasMajority = (
-    voter: AgentIndex,
-    among: readonly AgentIndex[],
-    isBroken: (fault: LinkFault | undefined) => boolean,
-  ): boolean => {
-    const linked = among.filter(
-      (other) => !isBroken(reports.get(voter)?.get(other)) && !isBroken(reports.get(other)?.get(voter)),
-    );
-    return linked.length >= quorumSize(voters);
-  };
+export const SETTLE_MS = 2_500;
+
+export interface VoterReport {
+  readonly faults: LinkFaults;
+  /** Undefined if its release reports none. */
+  readonly pace: Pace | undefined;
+}
+
+export interface ExclusionInputs {
+  /** Has an entry for each voter whose greetings arrive, and one for this node if it votes. */
+  readonly reports: ReadonlyMap<AgentIndex, VoterReport>;
+  /** The number of all voters. */
+  readonly voters: number;
+  /** Whether a voter could lead and run the program. */
+  readonly canServe: (voter: AgentIndex) => boolean;
+  readonly isExcluded: (voter: AgentIndex) => boolean;
+}
+
+export function excludedVoters(inputs: ExclusionInputs): Map<AgentIndex, Exclusion> {
+  const { reports, isExcluded } = inputs;
   const all = [...reports.keys()];
+  const excluded = new Map<AgentIndex, Exclusion>();
   // The leader timeout already handles `down`, and that report is briefly outdated whenever a node returns.
   const isolated = all.filter(
-    (voter) => !hasMajority(voter, all, (fault) => fault === 'udp' || fault === 'tcp'),
+    (voter) => !hasMajority(inputs, voter, all, (fault) => fault === 'udp' || fault === 'tcp'),
   );
-  if (isolated.length === 0) return [];
-  const rest = all.filter((voter) => !isolated.includes(voter));
-  const has_successor = rest.some(
-    (voter) => hasMajority(voter, rest, (fault) => fault !== undefined) && canServe(voter),
+  const linked = all.filter((voter) => !isolated.includes(voter));
+  if (isolated.length > 0 && hasSuccessor(inputs, linked)) {
+    for (const voter of isolated) excluded.set(voter, 'isolated');
+  }
+  const paceOf = (voter: AgentIndex): Pace | undefined => reports.get(voter)?.pace;
+  for (const voter of linked.filter((one) => paceOf(one) === 'slow')) {
+    // A failover slows the successor briefly, which must not end the exclusion.
+    const better = linked.filter((one) =>
+      isExcluded(voter) ? paceOf(one) !== 'slow' : paceOf(one) === 'fast',
+    );
+    if (hasSuccessor(inputs, better)) excluded.set(voter, 'too-slow');
+  }
+  return excluded;
+}
+
+/** Whether one of `among` could serve with a majority that consists only of them. */
+function hasSuccessor(inputs: ExclusionInputs, among: readonly AgentIndex[]): boolean {
+  return among.some(
+    (voter) => hasMajority(inputs, voter, among, (fault) => fault !== undefined) && inputs.canServe(voter),
   );
-  return has_successor ? isolated : [];
+}
+
+function hasMajority(
+  { reports, voters }: ExclusionInputs,
+  voter: AgentIndex,
+  among: readonly AgentIndex[],
+  isBroken: (fault: LinkFault | undefined) => boolean,
+): boolean {
+  const works = (from: AgentIndex, to: AgentIndex): boolean => !isBroken(reports.get(from)?.faults.get(to));
+  return among.filter((other) => works(voter, other) && works(other, voter)).length >= quorumSize(voters);
 }
 
 /** Whether a message must be dropped if its sender is excluded. */

@@ -3,8 +3,7 @@
  * with their reports (`isolation.ts`).
  *
  * UDP needs no further message: each greeting echoes the counter of the last greeting that its sender received, so a
- * changing echo shows a round trip. TCP is tested by connecting and disconnecting. The peer's kernel completes that
- * connection, so a busy peer passes too.
+ * changing echo shows a round trip. TCP is tested with a short connection (`link-probe.ts`).
  *
  * A crash or a pause must not look like a faulty link. The time without a success is therefore counted only while
  * both nodes are running: the peer's greetings must be arriving, and a long gap between two ticks is not counted.
@@ -14,9 +13,14 @@ import type { Greeting } from '../../core/types/message.js';
 import {
   excludedVoters,
   formatLinkFaults,
+  PACES,
   parseLinkFaults,
+  SETTLE_MS,
+  type Exclusion,
   type LinkFault,
   type LinkFaults,
+  type Pace,
+  type VoterReport,
 } from './isolation.js';
 
 /** Nodes greet and tick at least once a second. */
@@ -28,16 +32,10 @@ const MIN_ROUND_TRIP_MS = 3_000;
 
 const PROBE_INTERVAL_MS = 2_000;
 
-/** On a slow link, probes overlap. */
+/** On a slow link, probes overlap. Beyond this number, the oldest is cancelled. */
 const MAX_PROBES = 8;
 
-/**
- * A conclusion takes effect after it has held for this long. If all links fail together, the nodes notice that up to
- * one probe interval apart, and the first of them would otherwise appear to be isolated.
- */
-const SETTLE_MS = PROBE_INTERVAL_MS + 500;
-
-/** A lasting fault between two running voters, which the member with the ID `member` has found. */
+/** A lasting fault that the running member with the ID `member` has found in its link to a running voter. */
 export interface BrokenLink {
   readonly member: number;
   readonly peer: number;
@@ -48,18 +46,30 @@ export interface LinkMonitorOptions {
   readonly self: AgentIndex;
   readonly voters: () => readonly AgentIndex[];
   readonly leader_timeout_ms: number;
-  /** Connects to a peer's TCP port. Returns a function that cancels the attempt. */
-  readonly probe: (peer: AgentIndex, timeout_ms: number, onConnected: () => void) => () => void;
-  /** See `excludedVoters`. */
+  /** See `probeLink`. */
+  readonly probe: (peer: AgentIndex, is_padded: boolean, onSuccess: () => void) => () => void;
+  /** This node's pace. */
+  readonly pace: () => Pace;
+  /** See `ExclusionInputs`. */
   readonly canServe: (voter: AgentIndex) => boolean;
-  readonly onExclusion: (voter: AgentIndex, is_excluded: boolean) => void;
+  /** `exclusion` is undefined when it ends. */
+  readonly onExclusion: (voter: AgentIndex, exclusion: Exclusion | undefined) => void;
   readonly now_ms: () => number;
 }
 
+/** The latest results for one peer, which may be brief. A pair decides on them (`tiebreaker/timing.ts`). */
+export interface PeerChecks {
+  /** The faults that this node and the peer have found in their link. */
+  readonly own_fault: LinkFault | undefined;
+  readonly peer_fault: LinkFault | undefined;
+  readonly own_pace: Pace;
+  readonly peer_pace: Pace | undefined;
+}
+
 interface Link {
-  /** The peer's last echo, and the faults that it has reported. */
+  /** The peer's last echo and report. */
   echo: number;
-  reported: LinkFaults;
+  reported: VoterReport;
   /** The counted time since the last greeting, change of the echo, connection, and attempt to connect. */
   since_greeting_ms: number;
   since_echo_ms: number;
@@ -73,9 +83,10 @@ export class LinkMonitor {
   readonly #options: LinkMonitorOptions;
   readonly #links = new Map<AgentIndex, Link>();
   readonly #settling_links = new Settling<BrokenLink>(({ member, peer }) => `${member} ${peer}`);
-  readonly #settling_exclusions = new Settling<AgentIndex>(String);
+  readonly #settling_exclusions = new Settling<[AgentIndex, Exclusion]>(([voter]) => `${voter}`);
   #ticked_ms: number;
-  #excluded: readonly AgentIndex[] = [];
+  #own_faults: LinkFaults = new Map();
+  #excluded: ReadonlyMap<AgentIndex, Exclusion> = new Map();
   /** The `links` field of this node's greetings. */
   report: string | undefined;
   broken: readonly BrokenLink[] = [];
@@ -86,12 +97,29 @@ export class LinkMonitor {
   }
 
   /** `voter` may be this node. */
-  isExcluded(voter: AgentIndex): boolean {
-    return this.#excluded.includes(voter);
+  exclusionOf(voter: AgentIndex): Exclusion | undefined {
+    return this.#excluded.get(voter);
   }
 
-  onGreeting(from: AgentIndex, { heard: echo, links }: Pick<Greeting, 'heard' | 'links'>): void {
-    const reported = parseLinkFaults(links);
+  isExcluded(voter: AgentIndex): boolean {
+    return this.#excluded.has(voter);
+  }
+
+  checksOf(peer: AgentIndex): PeerChecks {
+    const reported = this.#links.get(peer)?.reported;
+    return {
+      own_fault: this.#own_faults.get(peer),
+      peer_fault: reported?.faults.get(this.#options.self),
+      own_pace: this.#options.pace(),
+      peer_pace: reported?.pace,
+    };
+  }
+
+  onGreeting(
+    from: AgentIndex,
+    { heard: echo, links, pace }: Pick<Greeting, 'heard' | 'links' | 'pace'>,
+  ): void {
+    const reported = { faults: parseLinkFaults(links), pace: PACES.find((known) => known === pace) };
     const link = this.#links.get(from);
     if (link === undefined) {
       this.#links.set(from, {
@@ -113,16 +141,26 @@ export class LinkMonitor {
 
   /** Call once per greeting interval. */
   tick(): void {
-    const { self, now_ms } = this.#options;
+    const { self, pace, canServe, now_ms } = this.#options;
     const voters = this.#options.voters();
     const elapsed_ms = Math.min(now_ms() - this.#ticked_ms, MAX_TICK_MS);
     this.#ticked_ms = now_ms();
 
+    const others = new Map<AgentIndex, VoterReport>();
+    // Links to other members are not probed, so their results would be outdated when one becomes a voter.
+    for (const [member, link] of this.#links) {
+      if (voters.includes(member)) continue;
+      link.since_connection_ms = 0;
+      link.since_greeting_ms += elapsed_ms;
+      cancelProbes(link);
+      if (link.since_greeting_ms < SILENCE_MS) others.set(member, link.reported);
+    }
+
     const own = new Map<AgentIndex, LinkFault>();
-    const reports = new Map<AgentIndex, LinkFaults>();
+    const reports = new Map<AgentIndex, VoterReport>();
     for (const voter of voters) {
       const link = this.#links.get(voter);
-      if (voter === self) reports.set(self, own);
+      if (voter === self) reports.set(self, { faults: own, pace: pace() });
       else if (link === undefined || link.since_greeting_ms >= SILENCE_MS) own.set(voter, 'down');
       else {
         const fault = this.#advance(voter, link, elapsed_ms);
@@ -130,10 +168,16 @@ export class LinkMonitor {
         reports.set(voter, link.reported);
       }
     }
+    this.#own_faults = own;
     this.report = formatLinkFaults(own);
-    this.broken = this.#settling_links.update(brokenLinks(reports), elapsed_ms);
-    const excluded = excludedVoters(reports, voters.length, this.#options.canServe);
-    this.#setExcluded(this.#settling_exclusions.update(excluded, elapsed_ms));
+    this.broken = this.#settling_links.update(brokenLinks(new Map([...reports, ...others])), elapsed_ms);
+    const excluded = excludedVoters({
+      reports,
+      voters: voters.length,
+      canServe,
+      isExcluded: (voter) => this.isExcluded(voter),
+    });
+    this.#setExcluded(new Map(this.#settling_exclusions.update([...excluded], elapsed_ms)));
   }
 
   /** Counts time for a peer that is running, starts a probe if one is due, and returns the link's fault. */
@@ -145,30 +189,35 @@ export class LinkMonitor {
     if (link.since_probe_ms >= PROBE_INTERVAL_MS) {
       link.since_probe_ms = 0;
       if (link.probes.length === MAX_PROBES) link.probes.shift()?.();
-      link.probes.push(
-        this.#options.probe(peer, MAX_PROBES * PROBE_INTERVAL_MS, () => (link.since_connection_ms = 0)),
-      );
+      // A release that reports no pace would count the padding as a client without TLS.
+      const is_padded = link.reported.pace !== undefined;
+      link.probes.push(this.#options.probe(peer, is_padded, () => (link.since_connection_ms = 0)));
     }
     const limit_ms = Math.max(MIN_ROUND_TRIP_MS, 2 * this.#options.leader_timeout_ms);
     if (link.since_echo_ms > limit_ms) return 'udp';
     return link.since_connection_ms > PROBE_INTERVAL_MS + limit_ms ? 'tcp' : undefined;
   }
 
-  #setExcluded(excluded: readonly AgentIndex[]): void {
+  #setExcluded(excluded: ReadonlyMap<AgentIndex, Exclusion>): void {
+    const { onExclusion } = this.#options;
     const before = this.#excluded;
     this.#excluded = excluded;
-    for (const voter of excluded) if (!before.includes(voter)) this.#options.onExclusion(voter, true);
-    for (const voter of before) if (!excluded.includes(voter)) this.#options.onExclusion(voter, false);
+    for (const [voter, exclusion] of excluded) if (!before.has(voter)) onExclusion(voter, exclusion);
+    for (const voter of before.keys()) if (!excluded.has(voter)) onExclusion(voter, undefined);
   }
 
   stop(): void {
-    for (const link of this.#links.values()) for (const cancel of link.probes) cancel();
+    for (const link of this.#links.values()) cancelProbes(link);
   }
 }
 
-function brokenLinks(reports: ReadonlyMap<AgentIndex, LinkFaults>): BrokenLink[] {
+function cancelProbes({ probes }: Link): void {
+  for (const cancel of probes.splice(0)) cancel();
+}
+
+function brokenLinks(reports: ReadonlyMap<AgentIndex, VoterReport>): BrokenLink[] {
   const broken: BrokenLink[] = [];
-  for (const [voter, faults] of reports) {
+  for (const [voter, { faults }] of reports) {
     for (const [peer, fault] of faults) {
       if (reports.has(peer)) broken.push({ member: voter + 1, peer: peer + 1, fault });
     }

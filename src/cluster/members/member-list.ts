@@ -9,8 +9,9 @@ import type { ForeignNode } from './foreign-nodes.js';
 import type { PeerState } from './peer-state.js';
 import type { Rollout } from './rollout.js';
 import { VERSION } from '../common/version.js';
-import type { Condition } from '../common/condition.js';
+import { isExclusion, type Condition } from '../common/condition.js';
 import type { BrokenLink } from './link-monitor.js';
+import { EXCLUSION_TEXTS } from './isolation.js';
 
 /** A member that lags by fewer entries counts as caught up, because a leader can have this many in flight. */
 export const CAUGHT_UP_ENTRIES = 1024;
@@ -50,8 +51,10 @@ export interface MemberList {
   readonly neighbours?: readonly ForeignNode[];
   /** Absent unless the reporting node has a tiebreaker and is one of a pair. */
   readonly pair?: PairStatus;
-  /** The lasting faults between running voters; absent if there are none. */
+  /** The lasting faults between running members; absent if there are none. */
   readonly broken_links?: readonly BrokenLink[];
+  /** The IDs of the running members that report themselves as slow; absent if there are none. */
+  readonly slow_members?: readonly number[];
 }
 
 /** The state of two members with a tiebreaker (docs/deploy.md). */
@@ -130,6 +133,7 @@ export interface MemberListExtras {
   readonly unanswered?: string | undefined;
   readonly pair?: PairStatus | undefined;
   readonly broken_links?: readonly BrokenLink[];
+  readonly slow_members?: readonly number[];
   readonly in_progress?: string | undefined;
   readonly blocked_by?: string | undefined;
   readonly neighbours?: readonly ForeignNode[];
@@ -145,7 +149,7 @@ export function memberList(
   ineligible: Condition | undefined,
   extras: MemberListExtras = {},
 ): MemberList {
-  const { version, standby, keeps, clockAhead_ms, broken_links = [] } = extras;
+  const { version, standby, keeps, clockAhead_ms, broken_links = [], slow_members = [] } = extras;
   const { unanswered = '', in_progress, blocked_by, neighbours: foreign_nodes = [] } = extras;
   const { config, learner } = state;
   const { members, voters } = learner.membership;
@@ -201,6 +205,7 @@ export function memberList(
     answering: reachable.length,
     ...protection(reachable, voters.length, extras.pair, broken_links),
     ...(broken_links.length > 0 && { broken_links }),
+    ...(slow_members.length > 0 && { slow_members }),
     change: in_progress ?? null,
     waits_for: blocked_by ?? null,
     deciding: learner.active_version?.version ?? null,
@@ -310,7 +315,7 @@ function tolerance(
   broken_links: readonly BrokenLink[],
 ): number {
   const lasting = fullyLinked(reachable, broken_links).filter(
-    ({ ineligible }) => ineligible?.code !== 'disk-full',
+    ({ ineligible }) => ineligible?.code !== 'disk-full' && !isExclusion(ineligible),
   );
   const spare = Math.min(lasting.length - quorum, failuresToOutage(lasting, quorum) - 1);
   return Math.min(reachable.length - quorum, Math.max(0, spare));
@@ -350,10 +355,16 @@ function failuresToOutage(voters: readonly ReachableVoter[], quorum: number): nu
   );
 }
 
-const ABSENT = { silent: 'silent', unheard: 'never heard', refused: 'refused' } as const;
+const ABSENT = {
+  silent: 'silent',
+  unheard: 'never heard',
+  refused: 'refused',
+  isolated: 'isolated',
+  'too-slow': 'too slow',
+} as const;
 
-function absenceOf({ is_excluded }: PeerState, presence: keyof typeof ABSENT): string {
-  return is_excluded ? 'isolated' : ABSENT[presence];
+function absenceOf({ exclusion }: PeerState, presence: keyof typeof ABSENT): string {
+  return ABSENT[exclusion ?? presence];
 }
 
 function presenceOf({ refusal, is_present, idle_ms }: PeerState): Presence {
@@ -383,7 +394,7 @@ export function whyNoSuccessor(id: number, address: string, peerState: PeerState
   const { refusal, is_present, idle_ms, behind = 0, release, ineligible } = peerState;
   const name = `member ${id}`;
   if (refusal !== undefined) return `the votes of ${name} are ignored: ${refusal}`;
-  if (peerState.is_excluded) return `${name} has no working links to a majority`;
+  if (peerState.exclusion) return `${name} ${EXCLUSION_TEXTS[peerState.exclusion]}`;
   if (!is_present && idle_ms === undefined) return `${name} has not responded since this node started`;
   if (!is_present) return `${name} has not responded for ${Math.round((idle_ms ?? 0) / 1000)} s`;
   if (release === undefined) {

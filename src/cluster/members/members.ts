@@ -87,6 +87,7 @@ export class Members {
       ...change,
       pair: this.options.pair?.(),
       broken_links: peers.broken_links,
+      slow_members: peers.slow_members,
       foreign_nodes,
       version,
       ...standby,

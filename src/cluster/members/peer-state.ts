@@ -3,6 +3,8 @@ import type { Greeting } from '../../core/types/message.js';
 import { readRollout, type Rollout } from './rollout.js';
 import type { Condition } from '../common/condition.js';
 import { readCondition } from '../common/peer-condition.js';
+import type { Exclusion } from './isolation.js';
+import type { PeerChecks } from './link-monitor.js';
 
 /** The greeting fields that describe the sender's application. */
 export type AppReport = Pick<
@@ -39,7 +41,8 @@ export interface PeerState {
   /** Whether it can be expected to vote. */
   readonly is_present: boolean;
   /** Set if it is running, but the cluster continues without it (`isolation.ts`). It is then not present. */
-  readonly is_excluded?: true;
+  readonly exclusion?: Exclusion | undefined;
+  readonly checks?: PeerChecks;
   /** Undefined if no message has arrived since this node started. */
   readonly idle_ms: number | undefined;
   /** Its lag in entries at its last report; undefined if it has not reported. */
@@ -75,7 +78,7 @@ export interface PeerState {
 }
 
 /** The part of `PeerState` that comes from greetings. */
-export type ReportedState = Omit<PeerState, 'refusal' | 'is_present' | 'is_excluded' | 'idle_ms'>;
+export type ReportedState = Omit<PeerState, 'refusal' | 'is_present' | 'exclusion' | 'checks' | 'idle_ms'>;
 
 export const NOTHING_REPORTED: ReportedState = {
   behind: undefined,

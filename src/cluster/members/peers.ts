@@ -48,9 +48,9 @@ import { blocking, type BlockingCondition, type Condition } from '../common/cond
 import { ineligibleFields } from '../common/peer-condition.js';
 import { atNextTick } from '../../common/ticks.js';
 import { LinkMonitor, type BrokenLink } from './link-monitor.js';
-import { probePort } from '../../net/common/probe-port.js';
-import type { PortStatus } from '../../driver/ports.js';
-import { claimsLeadership } from './isolation.js';
+import { claimsLeadership, EXCLUSION_TEXTS, type Exclusion } from './isolation.js';
+import type { PaceMonitor } from './pace-monitor.js';
+import { probeLink } from '../../net/common/link-probe.js';
 
 /** Upper bound on the wait for a peer to record this incarnation. */
 const MAX_GREETING_TIMEOUT_MS = 400;
@@ -67,9 +67,10 @@ const KEYED_GREETING_TIMEOUT_MS = 2_000;
  */
 const MIN_IDLE_MS = 800;
 
-const ISOLATED: Condition = {
-  code: 'isolated',
-  text: 'this node has no working links to a majority, so the others continue without it. Allow UDP and TCP between the node ports, in both directions',
+const EXCLUSION_REMEDIES: Readonly<Record<Exclusion, string>> = {
+  isolated:
+    'Allow UDP and TCP between the node ports, in both directions, and check the MTU and the limit on open files',
+  'too-slow': 'Check the disk, and the limits on I/O, CPU time and memory',
 };
 
 const NOWHERE: Address = { address: '', port: '' };
@@ -84,6 +85,7 @@ export interface PeersOptions {
   /** Peer metadata recorded by earlier incarnations. */
   readonly notes: MemberMetadataMap;
   readonly socket: AgentSocket;
+  readonly pace: PaceMonitor;
   /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
   readonly clock: Clock;
@@ -202,6 +204,7 @@ export class Peers {
     );
     trust?.renew(others, unreachable);
     this.#poller.poll();
+    this.#options.pace.tick();
     this.#links.tick();
     void this.#checkReadiness();
   }
@@ -213,14 +216,11 @@ export class Peers {
       self,
       leader_timeout_ms,
       voters: () => state.learner.membership.voters,
-      probe: (peer, timeout_ms, onConnected) => {
+      probe: (peer, is_padded, onSuccess) => {
         const route = this.routes.find(({ index }) => index === peer);
-        if (route === undefined) return () => undefined;
-        const onStatus = (status: PortStatus): void => {
-          if (status === 'listens') onConnected();
-        };
-        return probePort(here, route.address, onStatus, timeout_ms);
+        return route === undefined ? () => undefined : probeLink(here, route.address, is_padded, onSuccess);
       },
+      pace: () => this.#options.pace.pace,
       canServe: (voter) => {
         const { ineligible, keeps } =
           voter === self
@@ -230,12 +230,15 @@ export class Peers {
         const has_problem = keeps !== undefined && (keeps.is_failing || keeps.problem !== undefined);
         return ineligible === undefined && !has_problem;
       },
-      onExclusion: (voter, is_excluded) => {
+      onExclusion: (voter, exclusion) => {
         // For this node, `#checkReadiness` logs the condition.
         if (voter === self) return;
-        const text = `member ${voter + 1} can no longer lead or run the program, because it has no working links to a majority; "paxosd status" names them`;
-        if (is_excluded) log('warn', 'member-isolated', text);
-        else log('info', 'member-accepted', `member ${voter + 1} is no longer excluded`);
+        if (exclusion === undefined) {
+          log('info', 'member-accepted', `member ${voter + 1} is no longer excluded`);
+        } else {
+          const text = `member ${voter + 1} can no longer lead or run the program, because it ${EXCLUSION_TEXTS[exclusion]}; "paxosd status" has the details`;
+          log('warn', 'member-isolated', text);
+        }
       },
       now_ms: clock.now_ms,
     });
@@ -243,6 +246,15 @@ export class Peers {
 
   get broken_links(): readonly BrokenLink[] {
     return this.#links.broken;
+  }
+
+  get slow_members(): number[] {
+    const { state, pace } = this.#options;
+    const isSlow = (index: AgentIndex): boolean =>
+      index === state.config.self
+        ? pace.pace === 'slow'
+        : this.#isRecentlyActive(index) && this.#links.checksOf(index).peer_pace === 'slow';
+    return state.learner.membership.members.filter((member) => isSlow(indexOf(member))).map(({ id }) => id);
   }
 
   #ownState(): ReturnType<GreetingsOptions['peerState']> {
@@ -253,6 +265,7 @@ export class Peers {
       changes: membership.no,
       release: VERSION,
       links: this.#links.report,
+      pace: this.#options.pace.pace,
       ...ineligible,
       ...this.#options.application(),
     };
@@ -426,7 +439,8 @@ export class Peers {
       refusal: this.refusal(peer) ?? (is_present ? ignoring : this.#options.trust?.refusalOf(peer)),
       is_present: is_present && ignoring === undefined,
       idle_ms: this.lastSeen(peer)?.ms_ago,
-      ...(this.#links.isExcluded(peer) && { is_excluded: true }),
+      exclusion: this.#links.exclusionOf(peer),
+      checks: this.#links.checksOf(peer),
       ...reported,
     };
   }
@@ -558,7 +572,13 @@ export class Peers {
   #currentCondition(): Condition | undefined {
     const text = this.#greetings.rejection;
     if (text !== undefined) return { code: 'rejected', text };
-    if (this.#links.isExcluded(this.#options.state.config.self)) return ISOLATED;
+    const code = this.#links.exclusionOf(this.#options.state.config.self);
+    if (code !== undefined) {
+      return {
+        code,
+        text: `this node ${EXCLUSION_TEXTS[code]}, so the cluster continues without it. ${EXCLUSION_REMEDIES[code]}`,
+      };
+    }
     return this.#options.appCondition() ?? this.#quorumCondition();
   }
 

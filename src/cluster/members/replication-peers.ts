@@ -32,6 +32,7 @@ import type { Driver } from '../../driver/driver.js';
 import type { AttachmentStore } from '../../snapshots/attachment-store.js';
 import { nextConfiguration } from './plan.js';
 import { blocking, type BlockingCondition, type Condition } from '../common/condition.js';
+import type { FlushTimer } from './pace-monitor.js';
 
 export interface ReplicationPeersOptions {
   readonly state: AgentState;
@@ -52,6 +53,7 @@ export interface ReplicationPeersOptions {
    */
   readonly credentials: () => Promise<string>;
   readonly here: LocalEndpoint;
+  readonly flush_timer: FlushTimer;
   /** Called when the program starts running on this node. */
   readonly onRuns: (moved: ProgramMoved) => void;
   readonly now_ms: () => number;
@@ -93,6 +95,10 @@ export class ReplicationPeers {
     const { now_ms, onRuns } = options;
     this.#options = options;
     this.#watch = new ProgramWatch({ self: this.self, now_ms, onRuns });
+  }
+
+  get flush_timer(): FlushTimer {
+    return this.#options.flush_timer;
   }
 
   /** Registers the component that runs the program on this node. */
@@ -299,7 +305,7 @@ export class ReplicationPeers {
       }
       const peerState = peers.peerState(indexOf(member));
       const { keeps, refusal, is_present, idle_ms = Infinity, behind = Infinity } = peerState;
-      if (keeps === undefined || refusal !== undefined || peerState.is_excluded) return [];
+      if (keeps === undefined || refusal !== undefined || peerState.exclusion) return [];
       return [{ node, address, role, is_present, idle_ms, behind, ...keeps }];
     });
   }

@@ -17,7 +17,13 @@ import { Bucket, type ClaimTarget } from './bucket.js';
 import type { ClaimOutcome } from './claim.js';
 import { bucketDigest, pairStatus, type TiebreakerReport } from './pair-status.js';
 import type { TiebreakerStore } from './store-probe.js';
-import { FailureDetector, ReadmissionDelay, TICKS_PER_TIMEOUT } from './timing.js';
+import {
+  FailureDetector,
+  isContested,
+  ReadmissionDelay,
+  TICKS_PER_TIMEOUT,
+  whyNotRecovered,
+} from './timing.js';
 
 /** The interval between checks of the bucket, and the interval after a failed one. */
 const CHECK_INTERVAL_MS = 60_000;
@@ -39,6 +45,8 @@ export interface TiebreakerOptions {
   readonly dispatch: (event: Event) => void;
   /** Whether this node's application or replica could serve clients. */
   readonly isFit: () => boolean;
+  /** Whether its latest writes were slow. */
+  readonly isSlow?: () => boolean;
   /** See `PairInputs.backup`. */
   readonly backup: () => string;
   /** See `PairInputs.sync_problem`. */
@@ -196,7 +204,10 @@ export class Tiebreaker {
       return `it has not stored entry ${committed} yet; if this persists, check its log`;
     }
     const seconds = Math.ceil((this.#readmission.remaining * state.config.leader_timeout_ms) / 1000);
-    return seconds > 0 ? `it must stay reachable for another ${seconds} s` : undefined;
+    if (seconds === 0) return undefined;
+    return (
+      whyNotRecovered(peers.peerState(indexOf(member))) ?? `it must stay reachable for another ${seconds} s`
+    );
   }
 
   /** Takes the next step, if any. Call after each greeting, election and configuration entry. */
@@ -312,7 +323,7 @@ export class Tiebreaker {
 
   #lead(): void {
     const { term } = this.#options.state.proposer;
-    const { generation, no, tiebreaker, members } = this.#membership;
+    const { generation, no, tiebreaker } = this.#membership;
     if (term === undefined || term.configures > no) return;
     if (term.electorate.generation !== generation) return;
     const other = this.#other;
@@ -325,12 +336,19 @@ export class Tiebreaker {
     if (this.#phase !== 'running' || !peer.is_present || peer.tiebreaker === undefined) return;
     if (peer.ineligible?.code === 'stopping') return this.#demote(other, peer.ineligible.text);
     if (peer.tiebreaker.bucket !== this.#digest) return;
-    // A voter that is leaving would be removed instead of demoted.
-    if (other.leaving === undefined && !members.some(({ leaving }) => leaving === true)) {
-      if (this.#isSpent(peer)) return this.#demote(other, 'the claim must be renewed');
-      if (this.#new_marker !== undefined) return this.#demote(other, 'the tiebreaker is being replaced');
-    }
+    const reason = this.#whyRenew(other, peer);
+    if (reason !== undefined) return this.#demote(other, reason);
     if (tiebreaker.armed !== true && this.#marker !== undefined) this.#logTiebreaker(this.#marker);
+  }
+
+  /** Why the pair needs a new generation, which a brief demotion of the follower starts. */
+  #whyRenew(other: Member, peer: PeerState): string | undefined {
+    // A voter that is leaving would be removed instead of demoted.
+    const is_leaving =
+      other.leaving !== undefined || this.#membership.members.some(({ leaving }) => leaving === true);
+    if (is_leaving || isContested(peer)) return undefined;
+    if (this.#isSpent(peer)) return 'the claim must be renewed';
+    return this.#new_marker === undefined ? undefined : 'the tiebreaker is being replaced';
   }
 
   /** Logs the first marker or its replacement, once all voters that could lead have the same bucket. */
@@ -373,12 +391,14 @@ export class Tiebreaker {
   }
 
   #claim(): void {
-    const { state, dispatch, isFit, now_ms, log } = this.#options;
+    const { state, dispatch, isFit, isSlow, now_ms, log } = this.#options;
     if (!this.#detector.has_failure || this.#phase !== 'running' || isUsingClaim(state)) return;
     const findings = this.#findings;
     const target = this.#target;
     const peer = this.#peer;
-    if (target === undefined || peer === undefined || !this.#detector.isDue(peer, isFit())) return;
+    if (target === undefined || peer === undefined || !this.#detector.isDue(peer, isFit(), isSlow?.())) {
+      return;
+    }
     if (
       whyNoClaim(state) !== undefined ||
       state.not_ready?.blocks_election === true ||

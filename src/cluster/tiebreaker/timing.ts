@@ -48,7 +48,8 @@ export class FailureDetector {
     if (leader !== undefined) this.#led_last = leader === state.config.self;
     const is_stalled = this.#tickProgress();
     const has_failed =
-      peer !== undefined && (this.#isUnreachable(peer) || leader === undefined || is_stalled);
+      peer !== undefined &&
+      (this.#isUnreachable(peer) || leader === undefined || is_stalled || this.#isImpaired(peer));
     if (!has_failed || isUsingClaim(state)) this.#failed_ticks = 0;
     else {
       if (this.#failed_ticks === 0) this.#appended = state.journal.appended;
@@ -56,12 +57,26 @@ export class FailureDetector {
     }
   }
 
-  /** Whether this node should claim now. One whose own disk has stalled never should. */
-  isDue(peer: PeerState, is_fit: boolean): boolean {
+  /**
+   * Whether the peer is running, but the service would be better without it. Connections go from the follower to the
+   * leader, so a leader that only cannot connect itself keeps the second copy of the data.
+   */
+  #isImpaired({ checks }: PeerState): boolean {
+    if (checks === undefined) return false;
+    if (checks.peer_pace === 'slow' && checks.own_pace === 'fast') return true;
+    return checks.own_fault === 'tcp' && (!this.#led_last || checks.peer_fault === 'tcp');
+  }
+
+  /**
+   * Whether this node should claim now. One whose own disk has stalled never should, and one whose disk `is_slow` lets
+   * a faster peer win.
+   */
+  isDue(peer: PeerState, is_fit: boolean, is_slow = false): boolean {
     if (this.state.journal.durable < this.#appended) return false;
     const [first, second] = this.#isUnreachable(peer) ? UNREACHABLE_PEER : STALLED_PEER;
     const usual = this.#led_last || peer.ineligible?.code === 'stopping' ? first : second;
-    const wait = is_fit ? (peer.idle_ms === undefined ? UNSEEN_PEER : usual) : INELIGIBLE;
+    const is_slower = is_slow && !this.#isUnreachable(peer) && peer.checks?.peer_pace === 'fast';
+    const wait = is_fit && !is_slower ? (peer.idle_ms === undefined ? UNSEEN_PEER : usual) : INELIGIBLE;
     return this.#failed_ticks > wait * TICKS_PER_TIMEOUT;
   }
 
@@ -78,6 +93,26 @@ export class FailureDetector {
     this.#committed = committed;
     return this.#idle_ticks >= ((term?.large_length ?? 0) > 0 ? LARGE_VALUE : 1) * TICKS_PER_TIMEOUT;
   }
+}
+
+/**
+ * Whether either voter may be claiming because the other is impaired. Small entries are still chosen then, so the
+ * leader could renew the claim by demoting its follower, and would win even if it is the faulty one.
+ */
+export function isContested({ checks }: PeerState): boolean {
+  if (checks === undefined) return false;
+  const paces = [checks.own_pace, checks.peer_pace];
+  return checks.peer_fault === 'tcp' || (paces.includes('slow') && paces.includes('fast'));
+}
+
+/** Why a demoted peer would impair the service again as a voter. */
+export function whyNotRecovered({ checks }: PeerState): string | undefined {
+  if (checks?.peer_fault === 'tcp') return 'it cannot send data to the leader over TCP';
+  if (checks?.peer_fault !== undefined) {
+    return 'UDP does not work in both directions between it and the leader';
+  }
+  const is_slower = checks?.peer_pace === 'slow' && checks.own_pace !== 'slow';
+  return is_slower ? 'it cannot write to its disk in time' : undefined;
 }
 
 /** Delays the readmission of a failed peer, so that an unstable machine does not interrupt service repeatedly. */
@@ -105,8 +140,13 @@ export class ReadmissionDelay {
     this.#healthy_ticks = 0;
   }
 
-  onDemotedTick({ is_present, behind = Infinity, ineligible }: PeerState): void {
-    const is_healthy = is_present && behind < CAUGHT_UP_ENTRIES && ineligible?.code !== 'stopping';
+  onDemotedTick(peer: PeerState): void {
+    const { is_present, behind = Infinity, ineligible } = peer;
+    const is_healthy =
+      is_present &&
+      whyNotRecovered(peer) === undefined &&
+      behind < CAUGHT_UP_ENTRIES &&
+      ineligible?.code !== 'stopping';
     this.#healthy_ticks = is_healthy ? this.#healthy_ticks + 1 : 0;
   }
 

@@ -236,6 +236,8 @@ const GREETING = {
   witness: optional(FLAG),
   /** The sender's faulty links to voters (spec.md, "Link checks"); absent if there are none. */
   links: optional(TEXT),
+  /** How fast the sender completes durable writes (spec.md, "Slow machines"). Absent in releases up to 0.5.0. */
+  pace: optional(TEXT),
   /** Absent if the sender was started without a tiebreaker. */
   tiebreaker: optional({ kind: 'object', required: true, fields: TIEBREAKER }),
   /** The code of the reason in `unfit`. Absent in releases up to 0.4.0. */

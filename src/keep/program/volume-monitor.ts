@@ -6,12 +6,13 @@
  * A stalled volume blocks system calls indefinitely, and the node must still vote. All calls are therefore
  * asynchronous and made one at a time, so stalled volumes occupy only one thread of libuv's pool.
  */
-import { constants } from 'node:fs';
-import { open, rm, statfs, type FileHandle } from 'node:fs/promises';
+import { statfs, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorCode, hasCode } from '../../common/errors.js';
+import { errorCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { DiskSpace } from './disk-space.js';
+import { createUnnamed, PROBE_DATA } from '../../common/probe-file.js';
+import type { FlushTimer } from '../../cluster/members/pace-monitor.js';
 
 /** A healthy volume is probed at every this many polls, so that an idle node rarely flushes. */
 export const POLLS_PER_PROBE = 5;
@@ -24,12 +25,6 @@ export const DEADLINE_POLLS = 10;
 
 /** A volume that ran out of inodes needs this many, because the failover itself frees a few. */
 const RECOVERED_INODES = 64;
-
-/** `O_DIRECTORY` differs between architectures. */
-const O_TMPFILE = 0o20_000_000 | constants.O_DIRECTORY;
-
-/** Too large to be stored in an inode, so it needs a block. */
-const PROBE_DATA = Buffer.alloc(4_096, 1);
 
 /** These describe the process, or a directory that is created when it is needed. */
 const UNRELATED_ERRORS = ['EMFILE', 'ENFILE', 'ENOMEM', 'ENOENT'];
@@ -55,20 +50,11 @@ export interface Volume {
 export interface VolumeMonitorOptions {
   readonly volumes: () => readonly Volume[];
   readonly log: Log;
+  /** Times the probes, which detects a volume that is only slow. */
+  readonly timer?: () => FlushTimer | undefined;
+  /** Whether clients may be waiting for the program on this node. */
+  readonly isServing?: () => boolean;
   readonly create?: (directory: string) => Promise<FileHandle>;
-}
-
-/** Creates a file without a name, which other programs never see and a crash cannot leave behind. */
-async function createUnnamed(directory: string): Promise<FileHandle> {
-  try {
-    return await open(directory, O_TMPFILE | constants.O_WRONLY, 0o600);
-  } catch (error) {
-    if (!hasCode(error, 'ENOTSUP') && !hasCode(error, 'EISDIR')) throw error;
-  }
-  const path = join(directory, `.paxosd-probe-${process.pid}`);
-  const file = await open(path, constants.O_CREAT | constants.O_WRONLY | constants.O_NOFOLLOW, 0o600);
-  await rm(path).catch(() => undefined);
-  return file;
 }
 
 export class VolumeMonitor {
@@ -121,15 +107,18 @@ export class VolumeMonitor {
     }
     this.#full = full;
     if (full !== undefined) return;
-    // A broken volume is probed at every poll, so that its recovery is noticed at once.
-    if (this.#broken === undefined) {
+    // Probe at every poll if a change must be noticed at once: a recovery, or a failure that delays clients.
+    if (this.#broken === undefined && this.#options.isServing?.() !== true) {
       this.#polls_to_probe--;
       if (this.#polls_to_probe > 0) return;
     }
     this.#polls_to_probe = POLLS_PER_PROBE;
     const flushed = new Set<number>();
     for (const { name, directory } of volumes) {
+      const timer = this.#options.timer?.();
+      timer?.onFlushStart(directory);
       const text = await this.#probe(name, directory, flushed);
+      timer?.onFlushEnd(directory);
       if (text !== undefined) {
         this.#report({ name, text });
         return;

@@ -11,6 +11,7 @@ import {
 } from '../../app/runtime/app-summary.js';
 import {
   blocking,
+  isExclusion,
   type Activity,
   type BlockingCondition,
   type Condition,
@@ -82,7 +83,7 @@ function addClusterConditions(state: AgentState, inputs: ConditionInputs, add: A
   const { peers, leader_reason = '' } = inputs;
   const has_leader = knownLeader(state) !== undefined;
   const is_leader = proposer.term !== undefined;
-  if (peers?.code === 'isolated') add(peers, 'serve', 'lead', 'promote');
+  if (isExclusion(peers)) add(peers, 'serve', 'lead', 'promote');
   else add((is_leader || !has_leader) && peers, 'serve');
   add(!has_leader && CONDITIONS.no_leader, 'serve');
   add(isBehind(state) && CONDITIONS.behind, 'serve');

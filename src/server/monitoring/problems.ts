@@ -51,6 +51,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'no-failover': ({ list }) => withoutEligibleReplica(list),
   'health-check-failed': ({ list }) => failingCheck(list),
   'link-broken': ({ list }) => linkProblems(list),
+  'member-slow': ({ list }) => slowMembers(list),
   'member-absent': forEachMember(absence),
   'member-behind': forEachMember(lag),
   'app-diverged': forEachMember(divergence),
@@ -167,9 +168,16 @@ function failingCheck({ members }: MemberList): Problem[] {
 }
 
 function linkProblems({ broken_links = [] }: MemberList): Problem[] {
-  const advice = 'Check the firewalls and routes. The node ports need UDP and TCP in both directions.';
+  const advice =
+    'Check the firewalls, routes, MTU and limits on open files. The node ports need UDP and TCP in both directions.';
   // Both ends of a link may report the same fault.
   return Array.from(new Set(broken_links.map(describeLink)), (text) => ({ text, advice }));
+}
+
+function slowMembers({ slow_members = [] }: MemberList): Problem[] {
+  const advice =
+    'Check its disk, and its limits on I/O, CPU time and memory. Faster nodes take over its roles.';
+  return slow_members.map((id) => ({ text: `Node ${id} cannot write to its disk in time.`, advice }));
 }
 
 function describeLink({ member, peer, fault }: BrokenLink): string {
@@ -179,7 +187,7 @@ function describeLink({ member, peer, fault }: BrokenLink): string {
     case 'udp':
       return `Node ${peer} receives no UDP datagrams from node ${member}.`;
     case 'tcp':
-      return `Node ${member} cannot connect to node ${peer} over TCP.`;
+      return `Node ${member} cannot send data to node ${peer} over TCP.`;
   }
 }
 
@@ -197,7 +205,8 @@ function absence(member: MemberStatus, { list, refusalOf }: ProblemInputs, comma
   }
   // A joining member is covered by `stalledChange`.
   if (role === 'joining' || presence === 'here') return [];
-  // An isolated member is running, so it needs neither a restart nor a replacement.
+  // An excluded member is running, so it needs neither a restart nor a replacement.
+  if (list.slow_members?.includes(id) === true) return [];
   if (list.broken_links?.some((link) => link.member === id || link.peer === id) === true) return [];
   return [
     {

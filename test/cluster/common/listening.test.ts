@@ -21,6 +21,22 @@ describe('the listen address of a node with a host name', () => {
     expect(await found(['2001:db8::1', '10.0.0.1'], '10.0.0.2:7', 'db-3:7')).to.equal('10.0.0.1');
   });
 
+  it('causes a warning if the name also has a usable address of the other IP version', async () => {
+    const warningsFor = async (...addresses: string[]): Promise<string> => {
+      const self = at('db-1:7');
+      const texts: string[] = [];
+      await resolveListenAddress(
+        { self, agents: [self], journal: '' },
+        { lookup: () => Promise.resolve(addresses), log: (_level, _code, text) => void texts.push(text) },
+      );
+      return texts.join();
+    };
+    expect(await warningsFor('2001:db8::1', '10.0.0.1'))
+      .to.include('10.0.0.1')
+      .and.include('--listen [::]:7');
+    expect(await warningsFor('fe80::1', '::1', '10.0.0.1', '10.1.0.1')).to.equal('');
+  });
+
   it('is an error if the name has only link-local addresses', async () => {
     const refusal: unknown = await found(['fe80::1']).catch((reason: unknown) => reason);
     expect(refusal)

@@ -1,5 +1,10 @@
 import { expect } from 'chai';
-import { excludedVoters, parseLinkFaults, type LinkFault } from '../../../src/cluster/members/isolation.js';
+import {
+  excludedVoters,
+  parseLinkFaults,
+  type LinkFault,
+  type Pace,
+} from '../../../src/cluster/members/isolation.js';
 import { LinkMonitor } from '../../../src/cluster/members/link-monitor.js';
 import type { AgentIndex } from '../../../src/core/types/ids.js';
 import { SeededRandom } from '../../support/random.js';
@@ -16,6 +21,7 @@ class Nodes {
   readonly paused = new Set<number>();
   readonly unable = new Set<number>();
   drops: Drops = () => false;
+  paces: Pace[] = [];
   exclusions = 0;
   #now_ms = 0;
   readonly #echoes = new Map<string, number>();
@@ -27,12 +33,13 @@ class Nodes {
           self,
           voters: () => indices(count),
           leader_timeout_ms: 400,
-          probe: (peer, _timeout_ms, onConnected) => {
+          probe: (peer, _is_padded, onConnected) => {
             if (!this.drops(self, peer, 'tcp')) onConnected();
             return () => undefined;
           },
+          pace: () => this.paces[self] ?? 'fast',
           canServe: (voter) => !this.unable.has(voter),
-          onExclusion: (_, is_excluded) => (this.exclusions += Number(is_excluded)),
+          onExclusion: (_, exclusion) => (this.exclusions += Number(exclusion !== undefined)),
           now_ms: () => this.#now_ms,
         }),
     );
@@ -53,6 +60,7 @@ class Nodes {
           this.monitors[to]!.onGreeting(from, {
             heard: this.#echoes.get(`${to} ${from}`) ?? 0,
             links: this.monitors[from]!.report,
+            pace: this.paces[from] ?? 'fast',
           });
         }
         this.monitors[from]!.tick();
@@ -119,6 +127,24 @@ describe('link checks', () => {
     }
   });
 
+  it('exclude a slow voter only for a fast majority, and then until it recovers or that majority is slow', () => {
+    const nodes = new Nodes(3);
+    const steps: [Pace[], number[]][] = [
+      [['slow', 'slow', 'slow'], []],
+      [['slow', 'fast', 'moderate'], []],
+      [['slow', 'fast', 'fast'], [0]],
+      [['slow', 'moderate', 'moderate'], [0]],
+      [['slow', 'slow', 'fast'], []],
+      [['slow', 'fast', 'fast'], [0]],
+      [['moderate', 'fast', 'fast'], []],
+    ];
+    for (const [paces, excluded] of steps) {
+      nodes.paces = paces;
+      nodes.run(3_200);
+      for (const node of indices(3)) expect(nodes.excludedBy(node), paces.join()).to.deep.equal(excluded);
+    }
+  });
+
   it('only report a single broken link, also on the node that it does not affect', () => {
     const nodes = new Nodes(3);
     nodes.drops = (from, to) => from + to === 3;
@@ -147,16 +173,20 @@ describe('link checks', () => {
     const pairs = all.flatMap((a) => all.slice(a + 1).map((b) => [a, b] as const));
     let cases = 0;
     for (let code = 0; code < 3 ** pairs.length; code++) {
-      const reports = new Map(all.map((voter) => [voter, new Map<AgentIndex, LinkFault>()]));
+      const reports = new Map(
+        all.map((voter) => [voter, { faults: new Map<AgentIndex, LinkFault>(), pace: undefined }]),
+      );
       for (const [i, [a, b]] of pairs.entries()) {
         const fault = ([undefined, 'tcp', 'down'] as const)[Math.floor(code / 3 ** i) % 3];
-        if (fault !== undefined) reports.get(a)!.set(b, fault);
+        if (fault !== undefined) reports.get(a)!.faults.set(b, fault);
       }
-      const excluded = excludedVoters(reports, 5, () => true);
+      const excluded = [
+        ...excludedVoters({ reports, voters: 5, canServe: () => true, isExcluded: () => false }).keys(),
+      ];
       if (excluded.length === 0) continue;
       cases++;
       const working = pairs.filter(
-        ([a, b]) => !reports.get(a)!.has(b) && !excluded.includes(a) && !excluded.includes(b),
+        ([a, b]) => !reports.get(a)!.faults.has(b) && !excluded.includes(a) && !excluded.includes(b),
       );
       const has_leader = all.some((voter) => working.filter((pair) => pair.includes(voter)).length >= 2);
       expect(has_leader, `links ${code}`).to.equal(true);

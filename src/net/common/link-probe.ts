@@ -1,0 +1,34 @@
+/**
+ * The TCP probe of the link checks (spec.md, "Link checks"). A connection alone proves too little: a path with a
+ * wrong MTU completes the handshake and drops every full packet. The probe therefore sends more than one Ethernet frame
+ * of white space, and succeeds when the peer closes the connection in response.
+ */
+import { connect } from 'node:net';
+import type { Address } from '../../core/types/address.js';
+import { connectFrom } from './hosts.js';
+
+const PADDING = Buffer.alloc(2_000, '\t');
+
+/** Shorter than any first packet, and not the start of any client's message. */
+const PREFIX = PADDING.subarray(0, 64);
+
+export function isLinkProbe(first_chunk: Buffer): boolean {
+  return PREFIX.equals(first_chunk.subarray(0, PREFIX.length));
+}
+
+/** Has no timeout, and returns a function that cancels the probe. Without `is_padded`, it only connects. */
+export function probeLink(
+  self: Address,
+  peer: Address,
+  is_padded: boolean,
+  onSuccess: () => void,
+): () => void {
+  const socket = connect({ host: peer.address, port: Number(peer.port), ...connectFrom(self) });
+  socket.on('error', () => undefined);
+  socket.once('connect', () => {
+    socket.once('close', onSuccess);
+    if (is_padded) socket.resume().end(PADDING);
+    else socket.destroy();
+  });
+  return () => socket.off('close', onSuccess).destroy();
+}

@@ -1,0 +1,36 @@
+import { expect } from 'chai';
+import { once } from 'node:events';
+import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { onFirstByte } from '../../src/net/common/first-byte.js';
+import { probeLink } from '../../src/net/common/link-probe.js';
+
+describe('the TCP probe of a link', () => {
+  let server: Server;
+  afterEach(() => server.close());
+
+  async function probe(onConnection: (socket: Socket) => void): Promise<void> {
+    server = createServer({ allowHalfOpen: true }, onConnection).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const address = { address: '127.0.0.1', port: `${(server.address() as AddressInfo).port}` };
+    await new Promise<void>((resolve) => probeLink(address, address, true, resolve));
+  }
+
+  it('succeeds only after the peer has received more than an Ethernet frame', async () => {
+    let bytes = 0;
+    await probe((socket) =>
+      socket.on('data', ({ length }) => (bytes += length)).on('end', () => socket.end()),
+    );
+    expect(bytes).to.be.above(1_500);
+  });
+
+  it('is not mistaken for a client by a node with a key', async () => {
+    const callers: unknown[] = [];
+    await probe((socket) =>
+      onFirstByte(socket, (caller) => {
+        callers.push(caller);
+        socket.destroy();
+      }),
+    );
+    expect(callers).to.deep.equal([]);
+  });
+});
