@@ -5,6 +5,7 @@ import { ENOUGH_SEEDS, run, unseen, type Options } from './model/run.js';
 import { EVERY } from '../support/depth.js';
 import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 import { REPLICATION_MUTANTS } from '../../tools/mutants/replication.js';
+import { FIREWALLS, NO_FIREWALL } from '../simulator/world/link-checks.js';
 
 type Mutant = keyof typeof REPLICATION_MUTANTS;
 
@@ -75,6 +76,22 @@ describe('keep, model', function () {
       counters.merge(seen);
     }
     expect(unseen(counters, ENOUGH_SEEDS), 'situations that no run reached').to.deep.equal([]);
+  });
+
+  for (const [packets, firewallOn] of Object.entries(FIREWALLS)) {
+    it(`replaces a primary that drops ${packets}`, () => {
+      let replaced = 0;
+      for (let seed = 1; seed <= (EVERY ? 50 : 4); seed++) {
+        const { violation, counters } = run(seed, { firewallOn });
+        expect(violation?.message, `seed ${seed}`).to.equal(undefined);
+        replaced += counters.get('primaries behind a firewall');
+      }
+      expect(replaced).to.be.above(0);
+    });
+  }
+
+  it('detects the outage if the link checks miss the firewall', () => {
+    expect(findSeed('liveness', { firewallOn: () => NO_FIREWALL })).to.be.below(5);
   });
 
   it('is deterministic for a given seed', () => {

@@ -220,7 +220,8 @@ export class Nemesis {
    */
   get leastLiving(): number {
     // Between a change of voters and the next term, the previous voters are needed too.
-    const { actions, spares } = this.world.plan;
+    const { actions, spares, firewall } = this.world.plan;
+    if (firewall !== undefined) return this.nodes.length;
     if (spares !== undefined || actions.some(({ kind }) => kind === 'voters')) return this.nodes.length;
     const longest = Math.max(...this.nodes.map(({ agents }) => agents.length));
     return majorityOf(longest);

@@ -21,6 +21,7 @@ import { Random } from './world/random.js';
 import { Schedule } from './world/schedule.js';
 import { addresses, World } from './world/world.js';
 import { LONGEST_DELAY_MS } from './world/bucket.js';
+import { FIREWALLS, LinkChecks, REPLACEMENT_MS, type Firewall } from './world/link-checks.js';
 
 /** After healing, the cluster has this long to agree on a leader and a log and to complete all requests. */
 export const LIVENESS_LIMIT_MS = 60_000;
@@ -143,8 +144,11 @@ class Simulation {
       const first = this.#nodes.slice(0, this.plan.nodes);
       for (const node of first) await node.initialise();
       if (this.plan.prehistory > 0) await writeInitialLog(this.#world, first);
+      const firewallOn = this.plan.firewall && FIREWALLS[this.plan.firewall];
+      if (firewallOn) this.#startLinkChecks(firewallOn(0));
       await this.#safetyPhase();
       await this.#livenessPhase();
+      if (firewallOn) await this.#firewallPhase(firewallOn);
       if (this.plan.bucket !== undefined) await this.#failoverPhase();
       this.#history.finish();
     } catch (thrown) {
@@ -174,6 +178,24 @@ class Simulation {
       if (this.#world.stirred) await this.#world.settle();
       if (schedule.events > MAX_EVENTS) throw new SimulationFailure('storm', `${MAX_EVENTS} events`);
     }
+  }
+
+  #startLinkChecks(firewall: Firewall): void {
+    const { schedule, network } = this.#world;
+    network.firewall = firewall;
+    this.#world.link_checks = new LinkChecks({
+      schedule,
+      nodes: this.plan.nodes,
+      drops: (from, to, transport) => network.isCut(from, to, transport),
+      processOf: (node) => {
+        const { incarnation } = this.#nodes[node]!;
+        return incarnation?.paused === false ? incarnation : undefined;
+      },
+      onOwnExclusion: (node, is_excluded) => {
+        const not_ready = is_excluded ? { text: 'excluded', blocks_election: true } : undefined;
+        this.#nodes[node]?.incarnation?.driver.dispatch({ type: 'not-ready', not_ready });
+      },
+    });
   }
 
   async #safetyPhase(): Promise<void> {
@@ -215,6 +237,25 @@ class Simulation {
     await this.#await(began_ms, () => this.#lacks([...majority]));
     this.#world.counters.most('most ms until idle', Math.round(schedule.now_ms - began_ms));
     if (!this.#has_mismatched_lists && this.plan.bucket === undefined) await this.#expectQuiet([...majority]);
+  }
+
+  /** Checks that a leader behind a firewall is replaced, and that its successor stays, also after the repair. */
+  async #firewallPhase(firewallOn: (node: number) => Firewall): Promise<void> {
+    const { schedule, network, counters } = this.#world;
+    const faulty = this.#nodes.find(({ state }) => state?.proposer.term !== undefined)!;
+    const healthy = this.#nodes.filter((node) => node !== faulty);
+    network.firewall = firewallOn(faulty.index);
+    for (const client of this.#clients) client.requestOnce();
+    await this.#advance(schedule.now_ms + REPLACEMENT_MS);
+    const lack = this.#lacksLeader(healthy);
+    if (lack !== undefined) throw new SimulationFailure('liveness', `without node ${faulty.index}: ${lack}`);
+    const terms = counters.get('terms');
+    await this.#await(schedule.now_ms, () => this.#lacks(healthy));
+    await this.#advance(schedule.now_ms + REPLACEMENT_MS);
+    network.heal();
+    await this.#advance(schedule.now_ms + QUIET_MS);
+    await this.#await(schedule.now_ms, () => this.#lacks(this.#nodes));
+    if (counters.get('terms') !== terms) throw new SimulationFailure('unrest', 'the successor was replaced');
   }
 
   /**

@@ -8,6 +8,7 @@ import type { Incarnation, World } from './incarnation.js';
 import { Node } from './node.js';
 import { isFailing } from '../../../src/keep/primary/state-machine.js';
 import type { Member } from '../../../src/keep/primary/events.js';
+import { LinkChecks, NO_FIREWALL, REPLACEMENT_MS, type Firewall } from '../../simulator/world/link-checks.js';
 
 export interface Result {
   readonly seed: number;
@@ -80,6 +81,9 @@ class Run implements World {
   #leader: Node | undefined;
   /** A healthy node that can reach the log but no other member. */
   #isolated: Node | undefined;
+  /** A node that cannot commit, although its reports arrive. */
+  #behind_firewall: Node | undefined;
+  #link_checks: LinkChecks | undefined;
   #sessions = 0;
   #commits = 0;
 
@@ -142,13 +146,50 @@ class Run implements World {
     }
   }
 
+  /** Checks that a primary behind a firewall is replaced, and does not get its role back. Pairs use the tiebreaker. */
+  runWithFirewall(firewallOn: (node: number) => Firewall): void {
+    const { schedule, checker, counters, nodes, log } = this;
+    const advance = (ms: number): void => {
+      const end_ms = schedule.now_ms + ms;
+      while (schedule.step(end_ms));
+    };
+    if (nodes.length < 3) return;
+    let firewall = NO_FIREWALL;
+    this.#link_checks = new LinkChecks({
+      schedule,
+      nodes: nodes.length,
+      drops: (...packet) => firewall(...packet),
+      processOf: (node) => nodes[node]?.incarnation,
+    });
+    advance(HEALING_MS);
+
+    const faulty = nodes[log.epochs.node]!;
+    firewall = firewallOn(faulty.machine.index);
+    faulty.is_cut = true;
+    this.#behind_firewall = faulty;
+    const expectService = (when: string): void => {
+      const { length } = checker.commits;
+      advance(REPLACEMENT_MS);
+      const is_served = checker.seen > length && log.epochs.node !== faulty.machine.index;
+      checker.expect(is_served, 'liveness', () => `no other primary serves clients ${when}`);
+    };
+    expectService('while the firewall exists');
+    firewall = NO_FIREWALL;
+    this.#heal();
+    expectService('after the repair');
+    counters.add('primaries behind a firewall');
+  }
+
   /** Reports the leader and the eligible members to a node, as seen from that node. */
   #view(node: Node): void {
     const { schedule, nodes, log } = this;
     schedule.after(VIEW_MS, () => this.#view(node));
     if (node.incarnation === undefined) return;
-    const isKnown = (other: Node): boolean =>
-      other === node || (!other.is_cut && !node.is_cut && other !== this.#isolated);
+    const isKnown = (other: Node): boolean => {
+      if (this.#link_checks?.excludes(node.machine.index, other.machine.index)) return false;
+      if (other === node || other === this.#behind_firewall) return true;
+      return !other.is_cut && !node.is_cut && other !== this.#isolated;
+    };
     const isOwner = (other: Node): boolean =>
       log.epochs.has_files || this.#owner === undefined || other === this.#owner;
     const eligible = [node, ...nodes.filter((other) => other !== node)]
@@ -229,17 +270,20 @@ function memberOf({ state: primary, session }: Incarnation): Member {
 }
 
 export interface Options {
+  /** Applied to the primary after the other faults. */
+  readonly firewallOn?: (node: number) => Firewall;
   /** Only violations that clients can observe end the run. */
   readonly only_clients?: boolean;
   /** Receives a line for each event of a node. */
   readonly trace?: (line: string) => void;
 }
 
-export function run(seed: number, { only_clients = false, trace }: Options = {}): Result {
+export function run(seed: number, { only_clients = false, trace, firewallOn }: Options = {}): Result {
   const one = new Run(seed, only_clients, trace);
   let violation: Violation | undefined;
   try {
     one.run();
+    if (firewallOn) one.runWithFirewall(firewallOn);
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     violation = error;

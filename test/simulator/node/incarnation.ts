@@ -35,6 +35,7 @@ import { Records } from './records.js';
 import { isForOlder, REFUSED } from './releases.js';
 import { ProcessSnapshots } from './snapshots.js';
 import { VersionedApp, type StoredResponses } from './versioned-app.js';
+import { claimsLeadership } from '../../../src/cluster/members/isolation.js';
 
 /** Datagrams that a socket buffers while the process is paused. */
 const RECEIVE_BUFFER_DATAGRAMS = 166;
@@ -340,6 +341,9 @@ export class Incarnation implements Core {
       }
       this.driver.batch(() => {
         for (const { message, text } of messages) {
+          if (claimsLeadership(message) && this.#world.link_checks?.excludes(this.machine.index, from)) {
+            continue;
+          }
           trace.note('deliver', from, this.machine.index, MESSAGE_NAMES[message.type], text);
           if (older !== this.machine.index || isForOlder(this.state, message)) {
             this.driver.receive(from, message);

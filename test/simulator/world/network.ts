@@ -10,6 +10,7 @@ import { CALM_NETWORK, type NetworkPlan } from './plan.js';
 import type { Random } from './random.js';
 import type { Schedule } from './schedule.js';
 import type { PeerState } from '../../../src/cluster/members/peer-state.js';
+import { NO_FIREWALL, type Transport } from './link-checks.js';
 
 /** A network endpoint. Nodes are 0, 1, …; clients start at FIRST_CLIENT_HOST. */
 export type Host = number;
@@ -55,6 +56,8 @@ const STREAM_RETRY_MS = 100;
 export class Network {
   /** The machines by index. Clients accept no connections. */
   machines: readonly Listener[] = [];
+  /** Applies between the founding members, in addition to the cuts. */
+  firewall = NO_FIREWALL;
   #conditions: NetworkPlan;
   /** Number of active cuts per directed link. */
   readonly #cuts = new Map<number, number>();
@@ -70,7 +73,8 @@ export class Network {
     this.#conditions = conditions;
   }
 
-  isCut(from: Host, to: Host): boolean {
+  isCut(from: Host, to: Host, transport: Transport = 'tcp'): boolean {
+    if (from < this.nodes && to < this.nodes && this.firewall(from, to, transport)) return true;
     return (this.#cuts.get(link(from, to)) ?? 0) > 0;
   }
 
@@ -86,6 +90,7 @@ export class Network {
 
   /** Makes every link connected, fast and reliable. */
   heal(): void {
+    this.firewall = NO_FIREWALL;
     this.#cuts.clear();
     this.#old.clear();
     this.#conditions = CALM_NETWORK;
@@ -102,7 +107,7 @@ export class Network {
     const { loss, duplicate, replay } = this.#conditions;
     mustHold(datagram.length <= MAX_DATAGRAM_BYTES, 'wire', () => `a datagram has ${datagram.length} bytes`);
     this.counters.add('datagrams');
-    if (this.isCut(from, to)) return this.counters.add('fault: datagram cut off');
+    if (this.isCut(from, to, 'udp')) return this.counters.add('fault: datagram cut off');
     if (loss > 0 && this.random.chance(loss)) return this.counters.add('fault: datagram lost');
     this.#carry(from, to, datagram, deliver);
     if (duplicate > 0 && this.random.chance(duplicate)) {
@@ -129,13 +134,19 @@ export class Network {
     if (this.isCut(from, to) || this.isCut(to, from)) {
       return this.counters.add('fault: large message cut off');
     }
-    this.#carry(from, to, message, deliver);
+    this.#carry(from, to, message, deliver, 'tcp');
   }
 
-  #carry(from: Host, to: Host, datagram: Buffer, deliver: (datagram: Buffer) => void): void {
+  #carry(
+    from: Host,
+    to: Host,
+    datagram: Buffer,
+    deliver: (datagram: Buffer) => void,
+    transport: Transport = 'udp',
+  ): void {
     const late_ms = this.#conditions.late_links[from * this.nodes + to] ?? 0;
     this.schedule.after(this.delay_ms() + late_ms, () => {
-      if (!this.isCut(from, to)) deliver(datagram);
+      if (!this.isCut(from, to, transport)) deliver(datagram);
     });
   }
 

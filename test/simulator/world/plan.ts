@@ -1,6 +1,7 @@
 import type { Rules } from '../checkers/program.js';
 import type { Damage } from './damage.js';
 import type { DiskFault } from './disk-session.js';
+import type { FIREWALLS } from './link-checks.js';
 
 /** A node, or the leader at the time of the action. */
 export type Target = number | 'leader';
@@ -271,6 +272,11 @@ export interface Plan {
   readonly attachments?: AttachmentsPlan;
   /** The node that never leads, if any. */
   readonly witness?: number;
+  /**
+   * If set, the nodes check their links. Node 0 drops these packets during the other faults, and the leader does so
+   * after the healing. Requires fixed voters.
+   */
+  readonly firewall?: keyof typeof FIREWALLS;
   readonly actions: readonly TimedAction[];
 }
 

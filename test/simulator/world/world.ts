@@ -13,6 +13,7 @@ import type { Random } from './random.js';
 import type { Schedule } from './schedule.js';
 import { Drafts } from './attachments.js';
 import { SimulatedBucket } from './bucket.js';
+import type { LinkChecks } from './link-checks.js';
 
 /** Wall time at the start of a run, in milliseconds since 1970. */
 const START_MS = 1_800_000_000_000;
@@ -33,6 +34,8 @@ export class World {
   onStep: (node: number, state: AgentState) => void = () => undefined;
   readonly bucket: SimulatedBucket | undefined;
   readonly drafts: Drafts | undefined;
+  /** Set if the plan has a firewall. */
+  link_checks: LinkChecks | undefined;
   #stirred = false;
   #failed: { readonly error: unknown } | undefined;
 
