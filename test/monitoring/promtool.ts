@@ -51,7 +51,7 @@ export async function scrape(node: TestNode): Promise<string | undefined> {
 /** The samples of all nodes, by time series. */
 export type Samples = ReadonlyMap<string, number>;
 
-export async function samplesOf(all: Cluster): Promise<Samples> {
+export async function samplesOf(all: Pick<Cluster, 'nodes'>): Promise<Samples> {
   return new Map((await Promise.all(all.nodes.map(seriesOf))).flat());
 }
 

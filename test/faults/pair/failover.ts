@@ -1,15 +1,9 @@
-import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
-import { connect, createServer } from 'node:net';
-import { join } from 'node:path';
-import { pipeline } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
-import type { Cluster, TestNode } from '../../support/cluster.js';
-import { LOOPBACK } from '../../support/cluster-ports.js';
+import type { TestNode } from '../../support/cluster.js';
 import type { FaultProxy } from '../../support/fault-proxy.js';
-import { BUCKET, Minio, S3_ENV } from '../../support/minio.js';
-import { Program, PROJECT } from '../../support/process.js';
+import { Minio, S3_ENV } from '../../support/minio.js';
+import { PROJECT } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
 import { SEED } from '../support/random.js';
 import { expectLinearizable } from '../support/history.js';
@@ -18,6 +12,7 @@ import { load, type Load } from '../support/load.js';
 import { slowRows, deep } from '../../support/depth.js';
 import type { Network } from '../support/namespaces.js';
 import type { Rows, World } from '../support/rows.js';
+import { connectStore, TIEBREAKER_FLAGS } from './store.js';
 
 /** Faults per row. The first ones are each kind once. */
 const COUNT = Number(process.env['FAULTS_KEPT'] ?? deep(0, 250));
@@ -28,19 +23,10 @@ const REPORT = process.env['FAULTS_REPORT'];
 /** Responses between two faults. */
 const BETWEEN = 20;
 
-/** Each node reaches the store at this loopback port of its own namespace, through its own `FaultProxy`. */
-const STORE_PORT = 9000;
-const FLAGS = [
-  '--tiebreaker',
-  `s3://${BUCKET}/pair?endpoint=http://${LOOPBACK}:${STORE_PORT}`,
-  '--readmit-ms',
-  '50',
-];
+const FLAGS = [...TIEBREAKER_FLAGS, '--readmit-ms', '50'];
 
 /** Longer than the follower waits before it claims, with the default timeouts. */
 const PAST_CLAIM_MS = 2_500;
-
-const RELAY = fileURLToPath(new URL(import.meta.resolve('./relay.js')));
 
 interface Scene {
   readonly nodes: readonly TestNode[];
@@ -134,18 +120,6 @@ const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await untilWaiting(scene.victim, /may have newer writes/);
   },
 };
-
-/** Connects the store port in a node's namespace to a new proxy. The row's end stops the relay. */
-async function connectStore(all: Cluster, node: TestNode, minio: Minio): Promise<FaultProxy> {
-  const proxy = await minio.proxy();
-  const path = join(all.directory, `store-${all.nodes.indexOf(node)}`);
-  const port = Number(new URL(proxy.endpoint).port);
-  const server = createServer((relay) => pipeline(relay, connect(port, LOOPBACK), relay, () => undefined));
-  await once(server.listen(path).unref(), 'listening');
-  const relay = new Program('relay', [...node.within, process.execPath, RELAY, String(STORE_PORT), path]);
-  await relay.until('its port', () => (relay.stdout.includes('ready') ? true : undefined));
-  return proxy;
-}
 
 function longestGap_ms({ acknowledged }: Load, first: number): number {
   const times = acknowledged.slice(first - 1).map((one) => one.return / 1e6);

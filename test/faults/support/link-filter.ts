@@ -15,6 +15,7 @@ const RETURN = 0x06;
 
 /** Offsets in an Ethernet frame that carries IPv4. */
 const ETHERTYPE_AT = 12;
+const LENGTH_AT = 16;
 const FRAGMENT_AT = 20;
 const SOURCE_AT = 26;
 const DESTINATION_AT = 30;
@@ -73,14 +74,24 @@ export function lossProgram(match: 'source' | 'destination', losses: readonly Lo
   return bytecode(program);
 }
 
-/** Traffic that a firewall drops. `syn` is only the first packet of a TCP connection, so established ones continue. */
-export type Traffic = 'udp' | 'tcp' | 'syn';
+/**
+ * Traffic that a firewall drops. `syn` is only the first packet of a TCP connection, so established ones continue.
+ * `large` is any packet that does not fit a path with a reduced MTU.
+ */
+export type Traffic = 'udp' | 'tcp' | 'syn' | 'large';
+
+const REDUCED_MTU = 1_400;
 
 /** Returns a program that drops one kind of traffic, unless its source or destination is the address `except`. */
 export function firewallProgram(traffic: Traffic, except: string): string {
   const passUnless = (load: number, offset: number, value: number): Instruction[] => [
     [load, 0, 0, offset],
     [JUMP_IF_EQUAL, 1, 0, value],
+    [RETURN, 0, 0, PASS],
+  ];
+  const passSmall: Instruction[] = [
+    [LOAD_HALF, 0, 0, LENGTH_AT],
+    [JUMP_IF_NOT_BELOW, 1, 0, REDUCED_MTU + 1],
     [RETURN, 0, 0, PASS],
   ];
   const passExcepted = (offset: number): Instruction[] => [
@@ -91,7 +102,7 @@ export function firewallProgram(traffic: Traffic, except: string): string {
   return bytecode([
     ...passUnless(LOAD_HALF, ETHERTYPE_AT, IPV4),
     ...[SOURCE_AT, DESTINATION_AT].flatMap(passExcepted),
-    ...passUnless(LOAD_BYTE, PROTOCOL_AT, traffic === 'udp' ? UDP : TCP),
+    ...(traffic === 'large' ? passSmall : passUnless(LOAD_BYTE, PROTOCOL_AT, traffic === 'udp' ? UDP : TCP)),
     ...(traffic === 'syn' ? passUnless(LOAD_BYTE, TCP_FLAGS_AT, SYN) : []),
     [RETURN, 0, 0, DROP],
   ]);

@@ -145,6 +145,11 @@ export class Network {
     await this.#within(host, `link set eth0 ${state}`);
   }
 
+  /** Removes or restores a host's address. */
+  async setAddress(host: number, action: 'add' | 'del'): Promise<void> {
+    await this.#within(host, `addr ${action} ${addressOf(host)}/24 dev eth0`);
+  }
+
   /** Sets the MTU of a host's interface and, with `both`, of its bridge port. */
   async setMtu(host: number, max_bytes: number, { both }: { both: boolean }): Promise<void> {
     await this.#within(host, `link set eth0 mtu ${max_bytes}`);

@@ -69,7 +69,7 @@ function wordsOf(pid: number): string[] {
 
 /** The machines of one cluster that replicates `registers.py`. */
 export class ProgramCluster {
-  private constructor(
+  constructor(
     readonly all: Cluster,
     readonly machines: readonly RegistersMachine[],
   ) {}

@@ -20,6 +20,9 @@ BUSY_TIMEOUT_S = 20
 
 own = threading.local()
 
+# The thread of each connection that has sent a "mark" request, by key.
+marked = {}
+
 
 def database():
     if not hasattr(own, "db"):
@@ -28,6 +31,11 @@ def database():
 
 
 def answer(request):
+    if request["op"] == "mark":
+        marked[request["key"]] = threading.current_thread()
+        return {"ok": True}
+    if request["op"] == "is-open":
+        return {"ok": request["key"] in marked and marked[request["key"]].is_alive()}
     db = database()
     if request["op"] == "put":
         db.execute("begin immediate")

@@ -1,0 +1,179 @@
+/** Each partial failure, on the leader and on a follower, with `--app`, with `--keep` and in a pair. */
+import { expect } from 'chai';
+import { appendFileSync } from 'node:fs';
+import type { ClusterView, Problem } from '../../../src/server/monitoring/cluster-view.js';
+import { firing, samplesOf } from '../../monitoring/promtool.js';
+import type { TestNode } from '../../support/cluster.js';
+import { slowRows, some } from '../../support/depth.js';
+import { MINIO } from '../../support/minio.js';
+import { eventually, Program } from '../../support/process.js';
+import { others, STABLE_LEADER_FLAGS } from '../network/support.js';
+import { expectConsistent, load } from '../support/load.js';
+import type { Rows, World } from '../support/rows.js';
+import { FAULTS, type Fault } from './faults.js';
+import { HAS_CGROUPS } from './machine.js';
+import { OpenConnection } from './open-connection.js';
+import { CHECKOUT, MODES, Service, type Mode } from './service.js';
+
+/** If set, each cell appends a JSON line with its times to this file, and fails if they exceed the limits. */
+const REPORT = process.env['FAULTS_REPORT'];
+
+const MAX_OUTAGE_MS = 10_000;
+const MAX_CLOSE_MS = 15_000;
+
+/** These describe the test machine, or a single flush up to a minute ago. */
+const UNRELATED_PROBLEMS = ['no-key', 'disk-space', 'disk-slow'];
+
+/** The general alert, and those that replace it for their problem. */
+const ALERTS = ['PaxosdProblem', 'PaxosdNodeDown', 'PaxosdPairUnprotected'];
+
+interface Cell {
+  readonly title: string;
+  readonly fault: Fault;
+  readonly role: 'leader' | 'follower';
+  readonly mode: Mode;
+}
+
+function problemsIn({ troubles }: ClusterView): Problem[] {
+  return troubles.filter(({ code }) => code !== undefined && !UNRELATED_PROBLEMS.includes(code));
+}
+
+function isHealthy(view: ClusterView): boolean {
+  const { may_fail, leader, kept } = view;
+  return (
+    may_fail === 1 && problemsIn(view).length === 0 && leader !== null && (kept?.member ?? leader) === leader
+  );
+}
+
+/** Checks that clients are served again, and that no connection hangs. */
+async function expectService(
+  service: Service,
+  { title }: Cell,
+  healthy: readonly TestNode[],
+  connections: readonly OpenConnection[],
+): Promise<void> {
+  const began_ms = performance.now();
+  const closing = Promise.all(connections.map((one) => one.untilUsableOrClosed(healthy[0]!))).then(() =>
+    Math.round(performance.now() - began_ms),
+  );
+  closing.catch(() => undefined);
+  if (REPORT !== undefined) {
+    const outage_ms = await service.measureOutage(healthy, MAX_CLOSE_MS);
+    const close_ms = await Promise.race([closing, Promise.resolve(Infinity)]);
+    appendFileSync(REPORT, `${JSON.stringify({ title, outage_ms, close_ms })}\n`);
+    if (CHECKOUT !== undefined) return;
+    expect(outage_ms, 'the outage').to.be.at.most(MAX_OUTAGE_MS);
+    expect(close_ms, 'the time to close connections').to.be.at.most(MAX_CLOSE_MS);
+  }
+  await service.untilServed(healthy);
+  await closing;
+}
+
+/** Checks that the status names the machine and promises no tolerance, and that an alert fires. */
+async function expectReported(service: Service, id: number, healthy: readonly TestNode[]): Promise<void> {
+  const name = new RegExp(`(node|member) ${id}\\b`, 'i');
+  await service.untilView(
+    healthy[0]!,
+    'the fault in the status',
+    (view) =>
+      view.may_fail === 0 && problemsIn(view).some(({ text, advice }) => name.test(`${text} ${advice}`)),
+  );
+  await eventually(
+    'an alert',
+    async () => {
+      const samples = [...(await samplesOf({ nodes: [...healthy] }))];
+      const related = samples.filter(([series]) => !UNRELATED_PROBLEMS.some((code) => series.includes(code)));
+      return (await firing(new Map(related))).some((alert) => ALERTS.includes(alert)) || undefined;
+    },
+    { poll_ms: 1_000 },
+  );
+}
+
+async function runCell(service: Service, cell: Cell): Promise<void> {
+  const { all, network } = service;
+  const { fault, role } = cell;
+  await service.start(fault.needs_volume === true);
+  const { members, leader } = await service.untilView(all.nodes[0]!, 'a healthy cluster', isHealthy);
+  const { id, address } = members.find((member) => (member.id === leader) === (role === 'leader'))!;
+  const faulty = all.nodes.find(({ name }) => name === address)!;
+  const healthy = others(all, faulty);
+  const connections = await Promise.all(
+    (fault.blocks_clients ? healthy : all.nodes).map((node) => OpenConnection.open(service, node)),
+  );
+
+  const store = service.stores.get(faulty);
+  if (store && fault.blocks_bucket) store.fault = () => 'drop-request';
+  all.note(`the fault of node ${id} begins at ${new Date().toISOString()}`);
+  const repair = await fault.begin({ node: faulty, network, host: all.nodes.indexOf(faulty) });
+  try {
+    await expectService(service, cell, healthy, connections);
+    if (CHECKOUT !== undefined) return;
+    await expectReported(service, id, healthy);
+  } finally {
+    await repair();
+  }
+  if (store) store.fault = () => undefined;
+  await service.untilView(healthy[0]!, 'the recovery', (view) => isHealthy(view) || !faulty.running);
+  await service.startStoppedNodes();
+  await service.untilView(healthy[0]!, 'the recovery', isHealthy);
+
+  // The status claims that a failure is tolerated. The hardest one needs the machine that was faulty.
+  const current = await all.leader();
+  const killed = current === faulty ? healthy[0]! : current;
+  await killed.kill();
+  await service.untilServed(others(all, killed));
+  await service.startStoppedNodes();
+  await service.untilServed([killed]);
+  await service.expectNothingLost();
+}
+
+function isPossible({ fault, mode }: Cell): boolean {
+  if (fault.needs_volume && process.getuid?.() !== 0) return false;
+  return (HAS_CGROUPS || !fault.needs_cgroups) && (mode !== 'pair' || MINIO !== undefined);
+}
+
+const CELLS = Object.entries(FAULTS).flatMap(([name, fault]) =>
+  (['leader', 'follower'] as const).flatMap((role) =>
+    MODES.map((mode): Cell => ({ title: `a ${role} ${name} (${mode})`, fault, role, mode })),
+  ),
+);
+
+/** The cells that this machine cannot run. */
+export const skipped: readonly string[] = some(1, CELLS)
+  .filter((cell) => !isPossible(cell))
+  .map(({ title }) => title);
+
+const cells = CELLS.filter(isPossible).map((cell) => {
+  const row = async (world: World): Promise<void> => {
+    const service = await Service.create(world, cell.mode);
+    await runCell(service, cell).finally(() => service.stop());
+  };
+  return [cell.title, row] as const;
+});
+
+/** The stalled follower still greets, so the other one stays excluded, and only its votes complete a majority. */
+async function stallOtherFollower({ start }: World): Promise<void> {
+  const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
+  const work = load(all, { clients: 2, pace_ms: 100 });
+  const leader = await all.leader();
+  const [isolated, stalled] = others(all, leader);
+  await network.firewall(all.nodes.indexOf(isolated!), 'incoming', 'syn');
+  await leader.process.logged('member-isolated');
+  const delay = ['-e', 'trace=fdatasync,fsync', '-e', 'inject=fdatasync,fsync:delay_enter=200s'];
+  const strace = new Program('strace', ['strace', '-f', ...delay, '-p', String(stalled!.process.pid)]);
+  try {
+    await strace.until('a delayed flush', () => strace.stderr.includes('sync(') || undefined);
+    await work.more(50);
+  } finally {
+    await strace.end('SIGKILL');
+  }
+  await network.heal();
+  await expectConsistent(all, work);
+}
+
+export const rows: Rows = {
+  ...Object.fromEntries(some(1, cells)),
+  ...slowRows({
+    "an isolated follower still votes when the other follower's disk stalls": stallOtherFollower,
+  }),
+};
