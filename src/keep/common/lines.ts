@@ -11,7 +11,7 @@ const PIECE_BYTES = 1 << 16;
 const WRITE_BYTES = 1 << 15;
 
 /** Lazily yields the complete lines of a file that may exceed memory. A missing file has no lines. */
-export function* linesOf(path: string): Generator<string> {
+export function* linesOf(path: string, piece_bytes = PIECE_BYTES): Generator<string> {
   let file: number;
   try {
     file = openSync(path, 'r');
@@ -20,7 +20,7 @@ export function* linesOf(path: string): Generator<string> {
     throw error;
   }
   try {
-    const piece = Buffer.allocUnsafe(PIECE_BYTES);
+    const piece = Buffer.allocUnsafe(piece_bytes);
     let rest = '';
     for (;;) {
       const length = readFullySync(file, piece, null);

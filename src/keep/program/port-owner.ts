@@ -39,6 +39,9 @@ const ACCEPTED_BY = {
 /** Columns of `/proc/net/tcp`. */
 const SOCKET = { local: 1, state: 3, inode: 9 } as const;
 
+/** The kernel searches its table of all connections for as many rows as are read, so each read asks for one. */
+const ROW_BYTES = 150;
+
 /** Results are cached for this long. While one process listens on a port, no other can. */
 const CACHE_MS = 500;
 
@@ -148,7 +151,7 @@ export function socketsAt(port: number, host: LoopbackHost): string[] {
   // A kernel without IPv6 has only one of the tables.
   const tables = new Map<string, string[][]>();
   for (const [table, address] of ACCEPTED_BY[host]) {
-    const rows = tables.get(table) ?? [...listeningIn(linesOf(`/proc/self/net/${table}`))];
+    const rows = tables.get(table) ?? [...listeningIn(linesOf(`/proc/self/net/${table}`, ROW_BYTES))];
     tables.set(table, rows);
     const found = rows
       .filter((row) => row[SOCKET.local]?.endsWith(suffix) === true)
