@@ -32,6 +32,7 @@ import type { Database, WalDatabases } from './wal-databases.js';
 import type { FileReader, Source } from './file-reader.js';
 import { tryLease, writeProtect, type Abilities } from '../fs/file-system.js';
 import { mayBecomeSharedMemory } from '../fs/ignore.js';
+import { isLarge, type LargeFiles } from './large-files.js';
 import { PauseNeeded, type OpenFiles } from './open-files.js';
 import type { Patches } from './patches.js';
 import { accessing, identityOf, openFile } from '../fs/paths.js';
@@ -46,6 +47,8 @@ export interface Reading {
   /** Whether it covered the whole file. */
   readonly is_full: boolean;
   readonly bytes: number;
+  /** The duration of a full comparison. */
+  readonly ms?: number;
 }
 
 /** The state of a program that was stopped before an attempt. */
@@ -65,6 +68,7 @@ export interface AttemptContext {
   readonly databases: WalDatabases;
   readonly reader: FileReader;
   readonly patches: Patches;
+  readonly large: LargeFiles;
   /** The files that can change without an event or a new stamp, each with the cause (D12). */
   readonly silent: Map<LocalFile, string>;
   /** Lists the program's processes, and then reads their mappings. */
@@ -134,6 +138,7 @@ export class CaptureAttempt {
       }),
     );
     const others = changed.filter((file) => !narrowed.has(file) && !this.#isTrackedWal(file));
+    this.#settleStamps(others);
     this.#findSilent(changed, others);
     for (const file of others) {
       if (databases.of(file)?.wal !== file) {
@@ -143,6 +148,19 @@ export class CaptureAttempt {
     for (const database of wals) yield* this.#readWal(database, others.includes(database.wal));
     if (this.is_stopped) return;
     for (const file of others) if (open.isRacy(file)) yield* this.#confirm(file);
+  }
+
+  /** A racy stamp costs a second comparison. For a large file, it is cheaper to wait for the clock to tick. */
+  #settleStamps(files: readonly LocalFile[]): void {
+    const { abilities, open } = this.#context;
+    if (abilities.timestamps !== 'coarse') return;
+    const racy = files.filter((file) => isLarge(file) && open.isRacy(file));
+    if (racy.length === 0) return;
+    open.settleStamps(racy);
+    // The stamps now count as taken after the tick, and stamps must precede mappings.
+    if (this.#mappings === undefined) return;
+    this.#mappings = undefined;
+    this.#readMappings();
   }
 
   /** Whether the program has a shared mapping of the file that is writable; undefined if it has none at all. */
@@ -193,18 +211,21 @@ export class CaptureAttempt {
   *#read(file: LocalFile, compare: (source: Source) => Work<BigIntStats | undefined>): Work<boolean> {
     const { tree, open, reader, onRead } = this.#context;
     const before = reader.bytes;
+    const began_ms = performance.now();
     this.#last_wal = undefined;
     this.current = file;
     const stats = yield* open.read(file, this.is_stopped, (fd, path) => compare({ id: file.id, fd, path }));
     this.current = undefined;
+    const ms = performance.now() - began_ms;
     if (stats === undefined) tree.dirty_files.add(file);
-    else onRead(file, { stats, is_full: this.#compared.has(file), bytes: reader.bytes - before });
+    else onRead(file, { stats, is_full: this.#compared.has(file), bytes: reader.bytes - before, ms });
     yield;
     return stats !== undefined;
   }
 
   *#compareAll(file: LocalFile, source: Source): Work<BigIntStats> {
-    const { abilities, open, reader, silent } = this.#context;
+    const { abilities, open, reader, silent, large } = this.#context;
+    large.beginComparison(file, open.mayHaveWriter(file) && open.isRacy(file));
     if (file.watch === 0 && !silent.has(file)) this.#coverDirectWrites(file, source);
     // A dirty page can be written without a fault, and so without a new ctime: after `mprotect`, or through a mapping
     // that the list lacks. After writeback, the next write causes a fault.

@@ -34,7 +34,7 @@ import { hasCode, isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { assertInvariant } from '../../core/state/invariants.js';
 import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
-import { KeepError } from '../common/errors.js';
+import { IGNORED_IS_LOST, KeepError } from '../common/errors.js';
 import { runSlice, type Work } from '../common/work.js';
 import { encodeAttached } from '../store/attached-chunks.js';
 import { encodeRecords, type ChangeRecord, type DataRecord } from '../store/records.js';
@@ -64,6 +64,7 @@ import { metadataRecords, withDeltas } from './cut-records.js';
 import { DirectoryAccess } from './directory-access.js';
 import { FileReader } from './file-reader.js';
 import { InodeAllocator } from './inode-allocator.js';
+import { LargeFiles, PauseAdvised } from './large-files.js';
 import { Location } from './location.js';
 import { OpenFiles, PauseNeeded } from './open-files.js';
 import { Patches } from './patches.js';
@@ -221,7 +222,8 @@ export class Capture {
     this.#open = new OpenFiles(tree, abilities, databases);
     this.#location = filter?.newLocation() ?? new Location(tree, options.configured_path);
     this.#access = new DirectoryAccess(tree);
-    this.costs = new Costs(log);
+    this.costs = new Costs(log, processes);
+    this.#open.onManyOpened = (files, ms) => this.costs.noteOpened(files, ms);
     this.costs.noteAbilities(tree.path, abilities);
     const scanning: ScannerOptions = {
       tree,
@@ -240,6 +242,7 @@ export class Capture {
       open: this.#open,
       reader: new FileReader(store, this.#patches, this.#check),
       patches: this.#patches,
+      large: new LargeFiles(),
       silent: new Map(),
       readMappings: () => readMappings(processes()),
       onRead: (file, reading) => this.#noteReading(file, reading),
@@ -336,6 +339,11 @@ export class Capture {
     const current = this.#running?.attempt.current ?? this.#tree.root;
     this.#abandon();
     if (isDiskError(error)) throw unreadableFile(this.#tree.pathOf(current) ?? this.#tree.path, error);
+    if (error instanceof PauseAdvised) {
+      const cut = this.#ensureProgress();
+      cut.attempts = Math.max(cut.attempts, ATTEMPTS_BEFORE_PAUSE);
+      return { type: 'unfinished' };
+    }
     const needs_stop = error instanceof PauseNeeded || this.#gainAccess(error, was_stopped);
     if (needs_stop) {
       this.#ensureProgress().needs_stop = true;
@@ -393,6 +401,7 @@ export class Capture {
     const { has_output, paused } = request;
     const end_ms = performance.now() + REQUEST_MS;
     this.#paused = paused;
+    this.#context.large.may_pause = paused === undefined && !request.is_held;
     if (paused === undefined && this.#running?.attempt.is_stopped === true) this.#abandon();
     for (;;) {
       // Only an attempt that began after the request can have missed no write that preceded it.
@@ -408,7 +417,7 @@ export class Capture {
         this.#running = this.#startAttempt(stop, has_output);
       }
       const { attempt, work } = this.#running;
-      const has_changes = await this.#advance(attempt, work, request, end_ms);
+      const has_changes = await this.#advance(attempt, work, end_ms);
       if (has_changes === undefined) return { type: 'unfinished' };
       if (!has_changes && this.#cut === undefined) {
         this.#running = undefined;
@@ -486,13 +495,8 @@ export class Capture {
   }
 
   /** Returns the result of an attempt, or undefined if the cut must continue in the next request. */
-  async #advance(
-    attempt: CaptureAttempt,
-    work: Work<boolean>,
-    { paused, is_held }: CutRequest,
-    end_ms: number,
-  ): Promise<boolean | undefined> {
-    const { reader } = this.#context;
+  async #advance(attempt: CaptureAttempt, work: Work<boolean>, end_ms: number): Promise<boolean | undefined> {
+    const { reader, large } = this.#context;
     const isFull = (): boolean => this.#patches.bytes >= Math.max(BATCH_BYTES, this.#backlog_bytes);
     const before = reader.bytes;
     for (;;) {
@@ -506,22 +510,21 @@ export class Capture {
       // instead of reading it to the end.
       const is_futile = attempt.current !== undefined && this.#tree.dirty_files.has(attempt.current);
       const is_large = reader.bytes - before >= BATCH_BYTES;
-      const may_pause = paused === undefined && !is_held;
-      if (!is_futile || !is_large || !may_pause) continue;
+      if (!is_futile || !is_large || !large.may_pause) continue;
       cut.attempts += ATTEMPTS_BEFORE_PAUSE;
       this.#abandon();
       return undefined;
     }
   }
 
-  #noteReading(file: LocalFile, { stats, is_full, bytes }: Reading): void {
+  #noteReading(file: LocalFile, { stats, is_full, bytes, ms = 0 }: Reading): void {
     const path = this.#tree.pathOf(file) ?? '';
     const silent = this.#context.silent.get(file);
     this.#scanner.attributes.set(file, attributesOf('file', stats));
     this.#proofs.noteReading(file, is_full && silent === undefined);
     this.#auditor.noteReading(file, is_full);
     if (this.#open.mayHaveWriter(file)) this.#recompared.set(file, bytes);
-    if (is_full && !mayBecomeSharedMemory(basename(path))) this.costs.note(path, bytes, silent);
+    if (is_full && !mayBecomeSharedMemory(basename(path))) this.costs.note(path, bytes, ms, silent);
     else this.costs.clear(path);
   }
 
@@ -622,6 +625,7 @@ export class Capture {
     for (const file of scanner.attributes.keys()) if (file.type === 'symlink') this.#proofs.noteSymlink(file);
     for (const changes of [scanner.names, scanner.attributes, scanner.unlinked]) changes.clear();
     this.#patches.committed();
+    this.#context.large.committed();
     this.#context.databases.committed();
     this.costs.noteRecompared([...this.#recompared.values()].reduce((sum, bytes) => sum + bytes, 0));
     this.#recompared.clear();
@@ -687,5 +691,5 @@ export class Capture {
 }
 
 function unstable(path: string): string {
-  return `a process other than the program changes ${abbreviatedPath(path)} faster than it can be read. Stop that process, run it with "paxosd exec", or add the path to --keep-ignore`;
+  return `a process other than the program changes ${abbreviatedPath(path)} faster than it can be read. Stop that process, run it with "paxosd exec", or add the path to --keep-ignore (${IGNORED_IS_LOST})`;
 }

@@ -5,8 +5,8 @@
  */
 import type { Log } from '../../common/logging.js';
 import type { Abilities } from '../fs/file-system.js';
-import { isDatabase } from '../fs/ignore.js';
 import { lstat, shown } from '../fs/paths.js';
+import { adviceFor, SILENT_FILE_ADVICE } from './cost-advice.js';
 
 const MIB = 2 ** 20;
 
@@ -19,26 +19,44 @@ const MIN_GROWTH = 1 / 256;
 /** An open set of this size is reported. */
 const MIN_COSTLY_FILES = 1_000;
 
+/** Opened files are reported after this many checks of `MIN_COSTLY_FILES`, until none has followed for that long. */
+const OPENED = { checks: 5, expiry_ms: 600_000 };
+
 const MAX_TRACKED = 100;
 const MAX_REPORTED = 5;
 
 /** `recompared_bytes` describes the cuts of about this period. */
 const RECENT_MS = 10_000;
 
+interface CostlyFile {
+  /** The number of comparisons that have found little, and the size of the last one. */
+  count: number;
+  bytes: number;
+  /** The durations of the last `MIN_COMPARISONS` comparisons. */
+  durations_ms: readonly number[];
+  /** The result of `adviceFor`, which is too slow to repeat at each write. */
+  advice?: string;
+  /** The warning, once the file is reported. */
+  text?: string;
+}
+
 export class Costs {
   readonly #log: Log;
-  readonly #files = new Map<string, { count: number; bytes: number; text: string | undefined }>();
+  readonly #processes: () => readonly number[];
+  readonly #files = new Map<string, CostlyFile>();
   #open_set: string | undefined;
+  #opened: { readonly checks: number; readonly at_ms: number; readonly text: string | undefined } | undefined;
   #recent = { bytes: 0, at_ms: -Infinity };
 
-  constructor(log: Log) {
+  constructor(log: Log, processes: () => readonly number[]) {
+    this.#processes = processes;
     this.#log = log;
   }
 
   /** The most expensive files, each with its remedy. */
   get warnings(): string[] {
     const files = [...this.#files.values()].sort((a, b) => b.bytes - a.bytes);
-    return [this.#open_set, ...files.map(({ text }) => text)]
+    return [this.#open_set, this.#opened?.text, ...files.map(({ text }) => text)]
       .flatMap((text) => text ?? [])
       .slice(0, MAX_REPORTED);
   }
@@ -53,16 +71,19 @@ export class Costs {
   }
 
   /** A file has been compared in full. `silent` is why it can change without an event, if it can. */
-  note(path: string, bytes: number, silent: string | undefined): void {
+  note(path: string, bytes: number, ms: number, silent: string | undefined): void {
     if (bytes < MIN_COSTLY_BYTES && silent === undefined) return this.clear(path);
-    const file = this.#files.get(path) ?? { count: 0, bytes: 0, text: undefined };
+    const file: CostlyFile = this.#files.get(path) ?? { count: 0, bytes: 0, durations_ms: [] };
     if (this.#files.size < MAX_TRACKED) this.#files.set(path, file);
     if (bytes - file.bytes < MIN_GROWTH * bytes) file.count++;
     file.bytes = bytes;
+    file.durations_ms = [...file.durations_ms, ms].slice(-MIN_COMPARISONS);
     const is_costly = file.count >= MIN_COMPARISONS || silent !== undefined;
     if (!is_costly || !this.#files.has(path)) return;
     const is_new = file.text === undefined;
-    file.text = `${shown(path)} (${Math.ceil(bytes / MIB)} MiB) ${remedyFor(path, silent)}`;
+    if (silent === undefined) file.advice ??= adviceFor(path, this.#processes);
+    const advice = silent === undefined ? file.advice : SILENT_FILE_ADVICE;
+    file.text = `${describeCost(path, file, silent)}. ${advice}`;
     if (is_new) this.#log('warn', 'keep-costly', file.text);
   }
 
@@ -71,9 +92,19 @@ export class Costs {
     this.#files.delete(path);
   }
 
-  /** Forgets the files that were deleted. */
+  /** Forgets the files that were deleted, and an outdated warning about opened files. */
   prune(): void {
+    if (performance.now() - (this.#opened?.at_ms ?? 0) > OPENED.expiry_ms) this.#opened = undefined;
     for (const path of this.#files.keys()) if (isKnown(() => lstat(path) === undefined)) this.clear(path);
+  }
+
+  /** An attempt has taken `ms` to find that `files` were opened but not written. */
+  noteOpened(files: number, ms: number): void {
+    if (files < MIN_COSTLY_FILES) return;
+    const checks = (this.#opened?.checks ?? 0) + 1;
+    const text = `opening ${files} files delays a response by ${Math.ceil(ms)} ms: each is checked for writes. If the program can cache or index these files, enable that`;
+    this.#opened = { checks, at_ms: performance.now(), text: checks < OPENED.checks ? undefined : text };
+    if (checks === OPENED.checks) this.#log('warn', 'keep-costly', text);
   }
 
   noteOpenSet(files: number, has_watches: boolean): void {
@@ -107,13 +138,11 @@ function isKnown(test: () => boolean): boolean {
   }
 }
 
-function remedyFor(path: string, silent: string | undefined): string {
-  if (silent !== undefined) {
-    return `is compared in full before each response, with the program paused, because ${silent}. Change that if possible, or add the file to --keep-ignore if it is a cache`;
-  }
-  const database = path.replace(/-(wal|journal)$/, '');
-  const remedy = isKnown(() => isDatabase(database))
-    ? 'Configure the program to use journal_mode=WAL and to keep a connection open'
-    : 'Add it to --keep-ignore if it is a log, or if the program can rebuild it';
-  return `is compared in full at each write, which delays responses. ${remedy}`;
+function describeCost(path: string, { bytes, durations_ms }: CostlyFile, silent: string | undefined): string {
+  const median_ms = durations_ms.toSorted((a, b) => a - b)[(durations_ms.length - 1) >> 1] ?? 0;
+  const occasion =
+    silent === undefined
+      ? 'at each write'
+      : `before each response, with the program paused, because ${silent}`;
+  return `${shown(path)} (${Math.ceil(bytes / MIB)} MiB) delays responses by ${Math.ceil(median_ms)} ms: it is compared in full ${occasion}`;
 }

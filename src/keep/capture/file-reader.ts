@@ -8,7 +8,7 @@
 import { fstatSync, type BigIntStats } from 'node:fs';
 import { BLOCK_BYTES } from '../../common/block-checksum.js';
 import { nextData } from '../../common/holes.js';
-import { KeepError } from '../common/errors.js';
+import { KeepError, OR_IGNORE } from '../common/errors.js';
 import type { Work } from '../common/work.js';
 import { PIECE_BYTES } from '../store/contents.js';
 import { MAX_FILE_BYTES } from '../store/records.js';
@@ -18,6 +18,7 @@ import type { Patches } from './patches.js';
 import { accessing, readAt, shown } from '../fs/paths.js';
 import type { Extent, Range } from './wal-tracker.js';
 
+const MALLOC_HEADER_BYTES = 16;
 const ZEROS = Buffer.alloc(PIECE_BYTES);
 
 /** An open file in the directory, and its inode in the store. */
@@ -31,8 +32,8 @@ export class FileReader {
   readonly #store: Store;
   readonly #patches: Patches;
   readonly #check: CutCheck;
-  readonly #local = Buffer.allocUnsafeSlow(PIECE_BYTES);
-  readonly #stored = Buffer.allocUnsafeSlow(PIECE_BYTES);
+  readonly #local = newPiece();
+  readonly #stored = newPiece();
   /** The total that was compared. */
   bytes = 0;
 
@@ -63,7 +64,7 @@ export class FileReader {
   ): Work {
     const { id, fd, path } = source;
     if (size > MAX_FILE_BYTES) {
-      const text = `cannot replicate ${shown(path)}: it is larger than ${MAX_FILE_BYTES / 2 ** 40} TiB. Add it to --keep-ignore`;
+      const text = `cannot replicate ${shown(path)}: it is larger than ${MAX_FILE_BYTES / 2 ** 40} TiB. Make it smaller, ${OR_IGNORE}`;
       throw new KeepError('unsupported', text);
     }
     this.#check.noteFile(id, size);
@@ -102,6 +103,15 @@ export class FileReader {
       this.#patches.compare(id, offset + at, local.subarray(at, at + BLOCK_BYTES), before);
     }
   }
+}
+
+/**
+ * `malloc` puts a large buffer 16 bytes after the start of a page. On AMD EPYC, the kernel copies to such an address
+ * three times more slowly, so the piece starts at the next page.
+ */
+function newPiece(): Buffer {
+  const padding_bytes = BLOCK_BYTES - MALLOC_HEADER_BYTES;
+  return Buffer.allocUnsafeSlow(padding_bytes + PIECE_BYTES).subarray(padding_bytes);
 }
 
 function floorToBlock(offset: number): number {

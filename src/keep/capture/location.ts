@@ -7,7 +7,7 @@
  */
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
 import { libc } from '../../common/linux.js';
-import { KeepError } from '../common/errors.js';
+import { KeepError, OR_IGNORE } from '../common/errors.js';
 import { mountPointsIn } from '../sqlite/paths.js';
 import { raw, shown, unlessGone } from '../fs/paths.js';
 import type { Tree } from '../fs/tree.js';
@@ -56,7 +56,7 @@ export class Location {
   /** Describes a mount point that hides replicated files. */
   protected whyMounted(mount: string): string | undefined {
     if (!this.#isReplicated(mount)) return undefined;
-    return `${shown(mount)} is a mount point inside ${shown(this.#tree.path)}. Unmount it, or add it to --keep-ignore`;
+    return `${shown(mount)} is a mount point inside ${shown(this.#tree.path)}. Unmount it, ${OR_IGNORE}`;
   }
 
   #isReplicated(path: string): boolean {

@@ -51,6 +51,9 @@ const MODE_BITS = 0o7777;
 /** The program is paused when this many files wait for a complete list of its mappings. */
 const MAX_LEASED_FILES = 64;
 
+/** From this many files on, those that were probably only read are probed in batches of this size. */
+const PROBE_BATCH_FILES = 32;
+
 export class OpenFiles {
   readonly #tree: Tree;
   readonly #abilities: Abilities;
@@ -62,6 +65,8 @@ export class OpenFiles {
   readonly #leased = new Set<LocalFile>();
   /** No file outside the set was opened before this time. */
   #drained_ns = coarseClock();
+  /** Called when `check` has taken `ms` to find that many opened files are unchanged. */
+  onManyOpened: (files: number, ms: number) => void = () => undefined;
 
   constructor(tree: Tree, abilities: Abilities, databases: WalDatabases) {
     this.#tree = tree;
@@ -122,6 +127,18 @@ export class OpenFiles {
     return this.#files.get(file)?.is_trusted === false && !this.isTracked(file);
   }
 
+  /**
+   * Waits for a clock tick, after which a write changes the racy stamps of these files. Call before their comparison,
+   * which sees the earlier writes. This equals taking the stamps again, because `findChanged` requires the same ones.
+   */
+  settleStamps(files: readonly LocalFile[]): void {
+    awaitTick();
+    const now_ns = this.#now_ns;
+    for (const file of files) {
+      this.#enter(file).is_trusted = isTrusted(this.#abilities, ctimeOf(file.stamp), now_ns);
+    }
+  }
+
   /** Whether the file is part of a database that is open in WAL mode, so that each write causes an event (D7). */
   isTracked(file: LocalFile): boolean {
     const database = this.#databases.of(file);
@@ -143,6 +160,7 @@ export class OpenFiles {
     const tree = this.#tree;
     const checked: LocalFile[] = [];
     for (const file of tree.dirty_files) this.#enter(file);
+    yield* this.#dismissUnchanged();
     for (const [file, entry] of Array.from(this.#files)) {
       const path = tree.pathOf(file);
       if (path === undefined) continue;
@@ -152,6 +170,53 @@ export class OpenFiles {
       yield;
     }
     return checked;
+  }
+
+  /**
+   * An event does not show whether a file was opened for writing, so a request that reads 1,000 files adds them all to
+   * the set. This removes those that `#check` would remove, with half of its system calls, and leaves the rest to it.
+   */
+  *#dismissUnchanged(): Work {
+    if (this.#files.size < PROBE_BATCH_FILES || this.#abilities.leases !== 'all') return;
+    const began_ms = performance.now();
+    const files = [...this.#files.keys()].filter((file) => this.#mayDismiss(file) && this.#mayProbe(file));
+    let dismissed = 0;
+    for (let first = 0; first < files.length; first += PROBE_BATCH_FILES) {
+      dismissed += this.#probeBatch(files.slice(first, first + PROBE_BATCH_FILES));
+      yield;
+    }
+    this.onManyOpened(dismissed, performance.now() - began_ms);
+  }
+
+  /** Whether an unchanged stamp and a lease would suffice for the file to leave the set. */
+  #mayDismiss(file: LocalFile): boolean {
+    const entry = this.#files.get(file);
+    if (entry?.state !== 'unknown' || !entry.is_trusted || entry.is_provisional) return false;
+    return file.watch !== 0 && !this.#tree.dirty_files.has(file);
+  }
+
+  /** Follows the order of `#probe`, with one `drain` for all files. Returns how many have left the set. */
+  #probeBatch(files: readonly LocalFile[]): number {
+    const descriptors = new Map<LocalFile, number>();
+    let dismissed = 0;
+    try {
+      for (const file of files) {
+        const fd = tryOpen(this.#tree.pathOf(file));
+        if (fd !== undefined) descriptors.set(file, fd);
+      }
+      this.drain();
+      for (const [file, fd] of descriptors) {
+        if (!this.#mayDismiss(file)) continue;
+        const stats = accessing(this.#tree.path, () => fstatSync(fd, { bigint: true }));
+        const is_unchanged = file.is(stats) && file.stamp === stampOf(stats);
+        if (!is_unchanged || !hasNoWriter(fd)) continue;
+        this.#files.delete(file);
+        dismissed++;
+      }
+      return dismissed;
+    } finally {
+      for (const fd of descriptors.values()) closeSync(fd);
+    }
   }
 
   /** Returns false if the file is not at `path`. */
@@ -345,6 +410,15 @@ export class OpenFiles {
 
   forget(file: LocalFile): void {
     this.#files.delete(file);
+  }
+}
+
+/** After any error the file stays in the set, so `OpenFiles.check` opens it again and reports a lasting cause. */
+function tryOpen(path: string | undefined): number | undefined {
+  try {
+    return path === undefined ? undefined : openFile(path);
+  } catch {
+    return undefined;
   }
 }
 

@@ -26,7 +26,7 @@
 import { closeSync, constants, fstatSync, opendirSync, readlinkSync, type BigIntStats } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { hasCode } from '../../common/errors.js';
-import { KeepError } from '../common/errors.js';
+import { KeepError, OR_IGNORE } from '../common/errors.js';
 import type { Work } from '../common/work.js';
 import { MAX_MTIME_MS, PERMISSION_BITS, type Attributes, type FileType } from '../store/records.js';
 import { isSharedMemory } from '../fs/ignore.js';
@@ -162,7 +162,7 @@ export class Scanner {
     // The program can reach such a path relative to a directory, but no replica could create it.
     if (path.length >= PATH_MAX) throw nameTooLong();
     if (type === 'directory' && stats.dev !== tree.device) {
-      const text = `${shown(path)} is on another file system. Unmount it, or add it to --keep-ignore`;
+      const text = `${shown(path)} is on another file system. Unmount it, ${OR_IGNORE}`;
       throw new KeepError('unsupported', text);
     }
     if (type === 'file') this.noteFile(link, path, stats, has_event);

@@ -14,6 +14,7 @@ import type { Log } from '../../common/logging.js';
 import { UNMOVABLE_PREFIX } from '../fs/ignore.js';
 import { identityOf, lstat, openFile, raw, shown } from '../fs/paths.js';
 import type { Link, LocalFile, Tree } from '../fs/tree.js';
+import { OR_IGNORE } from '../common/errors.js';
 
 /** The errors that concern one entry, and not the volume. */
 const ENTRY_ERRORS = new Set(['EACCES', 'EPERM', 'EBUSY', 'EXDEV', 'ENAMETOOLONG']);
@@ -26,7 +27,7 @@ function remedyFor(error: Error): string {
   const code = errorCode(error);
   if (code === 'ENAMETOOLONG') return 'Shorten the path on the primary, or the path of --keep on this node';
   return code === 'EBUSY' || code === 'EXDEV'
-    ? 'Unmount it, or add it to --keep-ignore'
+    ? `Unmount it, ${OR_IGNORE}`
     : "As root, give it to the node's user and run chattr -i -a on it, or remove it";
 }
 

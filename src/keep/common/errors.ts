@@ -53,3 +53,7 @@ export class KeepError extends Error {
 export class ChangesetError extends Error {
   override readonly name = 'ChangeError';
 }
+
+/** Every message that suggests `--keep-ignore` for a replicated path must state the consequence. */
+export const IGNORED_IS_LOST = 'an ignored file is lost at a failover';
+export const OR_IGNORE = `or add it to --keep-ignore (${IGNORED_IS_LOST})`;

@@ -8,7 +8,7 @@
 import { closeSync, constants, lstatSync, openSync, readdirSync, type BigIntStats } from 'node:fs';
 import { errorCode, hasCode, isDiskError } from '../../common/errors.js';
 import { readFullySync } from '../../common/file-io.js';
-import { KeepError } from '../common/errors.js';
+import { KeepError, OR_IGNORE } from '../common/errors.js';
 import type { FileType } from '../store/records.js';
 
 /** System calls refuse a path of this length. */
@@ -54,11 +54,11 @@ export function abbreviatedPath(path: string): string {
   return shown(path.length > MAX_SHOWN_BYTES ? `${path.slice(0, MAX_SHOWN_BYTES)}...` : path);
 }
 
-const MAKE_READABLE = 'Make it readable for the node, or add it to --keep-ignore';
+const MAKE_READABLE = `Make it readable for the node, ${OR_IGNORE}`;
 const REMEDIES: Readonly<Record<string, string>> = {
   EACCES: MAKE_READABLE,
   EPERM: MAKE_READABLE,
-  ENAMETOOLONG: 'Shorten the path, or add it to --keep-ignore',
+  ENAMETOOLONG: `Shorten the path, ${OR_IGNORE}`,
 };
 
 /** A system call on the primary has failed for the file at the byte path `path`. */

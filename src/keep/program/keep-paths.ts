@@ -10,6 +10,7 @@ import { OptionError } from '../../cluster/common/options.js';
 import { MAX_FILES } from '../common/log-entries.js';
 import { isWithin } from '../fs/paths.js';
 import { mountPoints, resolveLinks } from '../sqlite/paths.js';
+import { OR_IGNORE } from '../common/errors.js';
 
 /** The `--keep` arguments, as the user wrote them. */
 export interface KeepPaths {
@@ -90,7 +91,5 @@ export function whyUnsupported(directory: string, isIgnored: (path: string) => b
     const names = path.slice(directory.length + 1).split('/');
     return !names.some((_, i) => isIgnored(names.slice(0, i + 1).join('/')));
   });
-  return (
-    mount && `--keep: ${mount} is a mount point inside ${directory}. Unmount it, or add it to --keep-ignore`
-  );
+  return mount && `--keep: ${mount} is a mount point inside ${directory}. Unmount it, ${OR_IGNORE}`;
 }
