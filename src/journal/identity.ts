@@ -26,6 +26,7 @@ import { describeError, hasCode } from '../common/errors.js';
 import { createSegment, identityPath, journalPath, SEGMENT_BYTES } from './segment.js';
 import { disk, readSmallFile, unreadable, type Storage } from './storage.js';
 import { claimDirectory, claimPath, mayBeUnfinished, removeMember, removeUnfinished } from './unfinished.js';
+import { VOLUME_ID_NAME } from './volume-id.js';
 
 /** The node that a data directory belongs to. It is written before the first vote (spec.md, "Durability"). */
 export interface Identity {
@@ -43,6 +44,8 @@ export interface Identity {
   readonly format?: number;
   /** For a member that was added later: its id and the membership at that time. */
   readonly joined?: Joined;
+  /** For a member created by `--auto-init`: the volume id of each of `agents`. */
+  readonly founders?: readonly string[];
   /** The name of a cluster that was rebuilt from another cluster's log; absent otherwise. */
   readonly cluster?: string | undefined;
   /** The clusters whose log this one continues, oldest first. */
@@ -96,10 +99,10 @@ const MAX_IDENTITY_BYTES = 64 * 1024;
 const JOURNAL_ID_BYTES = 16;
 
 /**
- * Names allowed in an empty directory: one created with a new file system, and one left by a node that was
+ * Names allowed in an empty directory: one created with a new file system, and those left by a node that was
  * started before `init`.
  */
-export const HARMLESS_NAMES: readonly string[] = ['lost+found', 'lock'];
+export const HARMLESS_NAMES: readonly string[] = ['lost+found', 'lock', VOLUME_ID_NAME];
 
 /** File names listed in the error for a non-empty directory. */
 const MAX_NAMES_LISTED = 5;
@@ -114,6 +117,8 @@ export interface InitialiseOptions {
   readonly agents: readonly Address[];
   /** For a member that joins an existing cluster. */
   readonly joined?: Joined;
+  /** For `--auto-init`: the volume ids of the agents, in index order. */
+  readonly founders?: readonly string[];
   /** The name of a rebuilt cluster. */
   readonly cluster?: string | undefined;
   readonly before?: readonly Predecessor[];
@@ -155,6 +160,7 @@ export async function initialise(directory: string, options: InitialiseOptions):
     ...(!is_plain && { format: RAISED_VERSION }),
     ...elsewhere,
     ...later,
+    ...(options.founders && { founders: options.founders }),
     ...(cluster !== undefined && { cluster, format: RAISED_VERSION }),
     ...(before.length > 0 && { before }),
   };
@@ -213,8 +219,7 @@ async function makeEmptyDirectory(directory: string): Promise<{ outermost?: stri
     if (found.length > 0 && !(await removeUnfinished(directory, found))) throw notEmpty(directory, found);
     return { ...(outermost !== undefined && { outermost }), claim };
   } catch (error) {
-    await rm(claimPath(directory), { force: true });
-    await claim.close();
+    await rm(claimPath(directory), { force: true }).finally(() => claim.close());
     throw error;
   }
 }
@@ -303,6 +308,7 @@ export function encodeIdentity(identity: Identity): string {
     agents,
     journal,
     joined,
+    founders,
     cluster,
     before,
     is_backup,
@@ -317,6 +323,7 @@ export function encodeIdentity(identity: Identity): string {
     constants: FORMAT_CONSTANTS,
     ...(listen && { listen: formatAddress(listen) }),
     ...(joined && { joined: { id: joined.id, ...writeMembership(joined.membership) } }),
+    ...(founders && { founders }),
     ...(cluster !== undefined && { cluster }),
     ...(before && { before }),
     ...(is_backup && { is_backup }),
@@ -372,6 +379,7 @@ function decodeIdentity(text: string, path: string): Identity {
   const later = {
     ...(listen && { listen }),
     ...(joined && { joined }),
+    ...readFounders(body['founders']),
     ...(cluster !== undefined && { cluster }),
     ...(before && { before }),
     ...(body['is_backup'] === true && { is_backup: true as const }),
@@ -379,6 +387,10 @@ function decodeIdentity(text: string, path: string): Identity {
   };
   const identity = { self: own, agents: all.sort(compareAddresses), journal, ...later };
   return format === FORMAT_VERSION ? identity : { ...identity, format };
+}
+
+function readFounders(input: unknown): Pick<Identity, 'founders'> {
+  return Array.isArray(input) ? { founders: input.map(String) } : {};
 }
 
 function readJoined(input: unknown, path: string): Joined {

@@ -47,6 +47,8 @@ export interface ClientPortOptions {
   readonly peers: Peers;
   readonly replication: ReplicationPeers;
   readonly before?: readonly Predecessor[] | undefined;
+  /** The volume ids with which `--auto-init` created the cluster, if this node took part. */
+  readonly founders?: readonly string[] | undefined;
   readonly socket: AgentSocket;
   readonly security: Security;
   /** The sender address that the node puts in its messages. */

@@ -718,6 +718,7 @@ export class Node implements StatusSource {
       socket: this.#socket,
       replication: this.replication,
       before: identity.before,
+      founders: identity.founders,
       limits: shareDescriptors(options).listener,
       self: nameOf(identity.agents, state.config.self),
       refused: this.#refused,

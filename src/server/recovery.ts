@@ -12,6 +12,7 @@ import { openJournal, type Journal } from '../journal/journal.js';
 import { lockDirectory } from '../journal/lock.js';
 import { readMemberMetadata, type MemberMetadataMap } from '../journal/member-metadata.js';
 import { disk } from '../journal/storage.js';
+import { removeVolumeId } from '../journal/volume-id.js';
 import type { CallTarget } from '../app/calls/target.js';
 import type { Log } from '../common/logging.js';
 import type { Application } from '../app/runtime/application.js';
@@ -95,6 +96,7 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const lock = await lockDirectory(data_dir);
   cleanup.add(() => lock.release());
   const identity = await readIdentity(data_dir);
+  await removeVolumeId(data_dir);
   const state = firstState(identity, options);
   const snapshots = await openSnapshots(data_dir, log);
   const note = await ApplicationMetadata.open(disk, data_dir);

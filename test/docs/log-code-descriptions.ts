@@ -89,6 +89,9 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'few-descriptors': 'The open-file limit reduces the connection limits. Raise `ulimit -n`.',
   'first-process': 'The node is process 1. Use an init process.',
   follow: 'The node follows a new leader, or has none.',
+  'auto-init':
+    'All listed nodes were empty, and this one has initialized its data directory (`--auto-init`).',
+  'auto-init-waits': 'The node cannot create the cluster yet, and retries. The message gives the reason.',
   join: 'The node has added itself to the cluster (`--join`) and initialized its data directory.',
   'join-waits': 'The node cannot join the cluster yet, and retries. The message gives the reason.',
   'foreign-app': 'A process of an unknown or unauthorized user tried to connect as the application.',

@@ -19,6 +19,8 @@ const SEEDS: readonly Pick<SeedOptions, 'seed' | 'steps'>[] = [
   { seed: 1, steps: ['install', 'edit-on-replica', 'correct-mistake', 'copy'] },
   { seed: 2, steps: ['install-with-symlink', 'correct-mistake', 'wrong-database-path'] },
   { seed: 6, steps: ['install', 'restore'] },
+  { seed: 2, steps: ['install-auto-init', 'auto-init-without-volumes'] },
+  { seed: 3, steps: ['install-auto-init', 'replace', 'auto-init-without-volumes'] },
   { seed: 3, steps: ['install', 'replace', 'missing-service-flags'] },
   {
     seed: 2,

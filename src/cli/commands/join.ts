@@ -83,7 +83,7 @@ export async function joinCluster(flags: JoinFlags, log: Log): Promise<void> {
   }
 }
 
-function hasIdentity(directory: string): boolean {
+export function hasIdentity(directory: string): boolean {
   try {
     return statSync(identityPath(directory), { throwIfNoEntry: false }) !== undefined;
   } catch {

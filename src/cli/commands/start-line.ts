@@ -6,6 +6,7 @@ import { isWildcard } from '../../net/common/hosts.js';
 /** Flags that describe one node, and that a new member must not copy. */
 const OWN_FLAGS = new Set([
   '--join',
+  '--auto-init',
   '--listen',
   '--address',
   '--learner',

@@ -43,12 +43,13 @@ import { recovery, taskOf } from '../terminal/task.js';
 import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
 import { onClusterGone, reportToCluster, stopWait_ms } from '../cluster/supervised.js';
 import { addressOf, targetsOf } from '../arguments/values.js';
-import { joinCluster, type JoinFlags } from './join.js';
+import { autoInit, checkAutoInit, type AutoInitFlags } from './auto-init.js';
+import { joinCluster } from './join.js';
 import { prepareBackup, protectCredentials } from './start-backup.js';
 import { sharedStartFlags } from './start-line.js';
 import { addPairFlags, pairOptionsFrom, type PairFlags } from '../arguments/pair-flags.js';
 
-export interface StartFlags extends BackupFlags, PairFlags, NodeFlags, KeepFlags, JoinFlags {
+export interface StartFlags extends BackupFlags, PairFlags, NodeFlags, KeepFlags, AutoInitFlags {
   readonly http?: Address;
   readonly httpRequests?: true;
   readonly logFormat?: 'pretty' | 'json';
@@ -84,6 +85,7 @@ export function addStart(program: Command): Command {
       'members of the cluster to join if the data directory is empty; may include this node; ignored once it has joined',
       targetsOf('--join'),
     )
+    .option('--auto-init', 'create the cluster if every node of --join responds and none has any state')
     .option(
       '--listen <host:port>',
       'listen address, saved for later starts; peers use the address in "paxosd members" ' +
@@ -124,6 +126,7 @@ export function addStart(program: Command): Command {
 export async function startOptions(flags: StartFlags): Promise<AgentOptions> {
   const { dataDir: data_dir, listen, http, httpRequests: http_requests } = flags;
   checkKeepFlags(flags);
+  checkAutoInit(flags);
   const options = {
     ...agentOptionsFrom(flags),
     ...pairOptionsFrom(flags),
@@ -212,6 +215,7 @@ async function start(
     onClusterGone(() => stop.because('the cluster command exited: stopping'), stopWait_ms(flags));
   }
   await prepareBackup(flags, backup, log);
+  await autoInit(flags, backup?.url, log);
   await joinCluster(flags, log);
   await program?.open();
   await agent.start().finally(() => progress.end());

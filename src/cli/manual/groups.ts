@@ -15,7 +15,7 @@ export const COMMAND_GROUPS: Groups = {
 
 /** The flags of `start` and `cluster`. */
 export const FLAG_GROUPS: Groups = {
-  'Common options': 'nodes base-port data-dir config join listen http http-base-port key restart',
+  'Common options': 'nodes base-port data-dir config join auto-init listen http http-base-port key restart',
   'Unmodified program': 'run keep front keep-ignore keep-adopt keep-renamed',
   'Deterministic application': 'app app-on app-version call call-once http-requests',
   'Continuous backup':

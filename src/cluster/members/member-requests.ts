@@ -50,6 +50,8 @@ export interface MemberRequestsOptions {
   readonly options: AgentOptions;
   /** The clusters whose log this one continues, if any. */
   readonly before?: readonly Predecessor[] | undefined;
+  /** The volume ids with which `--auto-init` created the cluster, if this node took part. */
+  readonly founders?: readonly string[] | undefined;
 }
 
 /** Describes a node's log for programs that copy it. */
@@ -63,6 +65,8 @@ export interface LogDescription {
   readonly cluster?: string | undefined;
   /** The clusters whose log this one continues. */
   readonly before?: readonly Predecessor[] | undefined;
+  /** The volume ids with which `--auto-init` created the cluster, if this node took part. */
+  readonly founders?: readonly string[] | undefined;
   readonly membership: object;
   /** All entries below this index are chosen. */
   readonly committed: number;
@@ -247,7 +251,7 @@ export class MemberRequests {
 
   /** Returns the information needed to read the log and identify the members in it. */
   get #log(): LogDescription {
-    const { state, before } = this.#options;
+    const { state, before, founders } = this.#options;
     const { config, learner, seen } = state;
     const leader = knownLeader(state);
     const address = leader === undefined ? undefined : addressAt(learner.membership, leader);
@@ -257,6 +261,7 @@ export class MemberRequests {
       agents: config.agents.map(formatAddress),
       cluster: config.cluster,
       before,
+      founders,
       membership: writeMembership(learner.membership),
       committed: Math.max(learner.committed, target(state)),
       round: Math.max(0, seen),
@@ -320,8 +325,8 @@ function decided(outcome: object | CommandTimeout | string | undefined): Outcome
   return 'is_timeout' in outcome ? outcome : { ok: true, answer: outcome };
 }
 
-function respond(
-  requester: Requester,
+export function respond(
+  requester: Pick<Requester, 'send'>,
   { request, entry: asked, members }: MembersRequest,
   answer: object,
 ): void {

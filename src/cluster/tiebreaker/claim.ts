@@ -24,6 +24,10 @@ export function markerKey(marker: string): string {
   return `tiebreaker/${marker}/marker`;
 }
 
+export function isMarkerKey(key: string): boolean {
+  return key === markerKey(key.split('/')[1] ?? '');
+}
+
 /** The keys of a generation: the claim, the flag of `self` and the flag of `peer`. */
 export function claimKeys({
   marker,

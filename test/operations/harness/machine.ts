@@ -63,7 +63,7 @@ export class Machine extends NodeHost {
     this.data_dir += '-new';
   }
 
-  /** Starts the node and waits until it serves HTTP or has exited. */
+  /** Starts the node and waits until it serves HTTP, waits for its peers or has exited. */
   async launch(flags: Flags): Promise<void> {
     const args = Object.entries({ ...flags, ...this.overrides }).flatMap(([flag, value]) =>
       value === undefined ? [] : value === true ? [flag] : [value].flat().flatMap((one) => [flag, one]),
@@ -72,7 +72,10 @@ export class Machine extends NodeHost {
     await within(
       'procedure',
       `${this.name} neither serves HTTP nor exits`,
-      async () => !node.running || (await this.request('/healthz')).status !== 0,
+      async () =>
+        !node.running ||
+        node.stderr.includes('auto-init-waits') ||
+        (await this.request('/healthz')).status !== 0,
     );
     if (!node.running && (await node.ended).code === 0) {
       throw new Violation('procedure', `${this.name} refused to start, but with exit code 0`);

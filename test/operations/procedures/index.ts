@@ -1,4 +1,5 @@
 import { ADMINISTRATION } from './administration.js';
+import { AUTO_INIT } from './auto-init.js';
 import { BACKUPS } from './backups.js';
 import { CONTINUOUS_BACKUP } from './continuous-backup.js';
 import { INSTALLATION } from './installation.js';
@@ -15,6 +16,7 @@ import { DIRECTORIES } from './directories.js';
 /** Every procedure that a seed can select. */
 export const PROCEDURES: readonly Procedure[] = [
   ...INSTALLATION,
+  ...AUTO_INIT,
   ...RESTARTS,
   ...ROLLOUTS,
   ...MEMBERSHIP,

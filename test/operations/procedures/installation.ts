@@ -10,14 +10,20 @@ import { isInstalled, type Procedure } from './procedure.js';
 
 export const INITIAL_MEMBERS = 3;
 
-/** Creates the key, the machines and their data directories. */
-export async function initialize(deployment: Deployment): Promise<Machine[]> {
+/** Creates the key and the machines. */
+export async function createMachines(deployment: Deployment): Promise<Machine[]> {
   const { members } = deployment.model;
   if (deployment.options.has_key) {
     await deployment.succeed('key', 'new', deployment.key_file);
     await deployment.issueClientFile();
   }
   while (members.length < INITIAL_MEMBERS) members.push(await deployment.newMachine());
+  return members;
+}
+
+/** Creates the machines with their data directories. */
+export async function initialize(deployment: Deployment): Promise<Machine[]> {
+  const members = await createMachines(deployment);
   await Promise.all(
     members.map((machine) => {
       const peers = members.filter((other) => other !== machine).map(({ address }) => address);
@@ -35,7 +41,7 @@ export async function insertByHand(deployment: Deployment, machine: Machine, id:
 }
 
 /** Creates a database before the first start. The service must begin with its contents. */
-async function createDatabase(deployment: Deployment, machine: Machine): Promise<void> {
+export async function createDatabase(deployment: Deployment, machine: Machine): Promise<void> {
   const id = deployment.model.nextWriteId();
   await insertByHand(deployment, machine, id);
   deployment.model.acknowledged.add(id);

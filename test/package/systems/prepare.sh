@@ -57,6 +57,10 @@ make_server_img() {
   make_disk "$1" openssh-server
 }
 
+make_services_img() {
+  make_disk "$1" openssh-server radicale redis-server postgresql
+}
+
 make_docker_img() {
   make_disk "$1" docker.io
 }
