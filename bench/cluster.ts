@@ -22,6 +22,8 @@ const MAX_CONNECTIONS = 1_100;
 
 export interface ClusterOptions {
   readonly nodes: number;
+  /** The `paxosd.js` of another checkout. */
+  readonly script?: string;
   /** Application placement. The default on one machine is leader-only. */
   readonly app_on?: AppPlace;
   /** Flags that replace the key-value application. `directory` is the cluster's directory. */
@@ -70,6 +72,7 @@ export class BenchCluster {
     const nodes = addresses.map(
       (own, i) =>
         new BenchNode({
+          script: options.script,
           address: own,
           http: address(ports[options.nodes + i]),
           peers: addresses.filter((other) => other !== own),
@@ -138,9 +141,9 @@ export class BenchCluster {
   }
 
   /** Stops all nodes and deletes their data. */
-  async remove(): Promise<void> {
-    await Promise.all(this.nodes.map((node) => node.end('SIGTERM')));
-    await rm(this.directory, { recursive: true, force: true });
+  async remove(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
+    await Promise.all(this.nodes.map((node) => node.end(signal)));
+    await rm(this.directory, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 

@@ -19,6 +19,8 @@ export interface Context {
   readonly directory: string;
   /** Directory for CPU profiles. Undefined if profiling is off. */
   readonly profile_dir: string | undefined;
+  /** The `paxosd.js` of the checkout that `--against` names. */
+  readonly against: string | undefined;
   readonly baseline: Baseline;
   readonly generator: Generator;
   /** Reports progress. Must be called `Measure.steps` times. */
@@ -28,7 +30,7 @@ export interface Context {
   /** Starts a new cluster, which the caller must remove. */
   readonly freshCluster: (
     nodes?: number,
-    options?: Pick<ClusterOptions, 'app_on' | 'env' | 'runs'>,
+    options?: Pick<ClusterOptions, 'app_on' | 'env' | 'runs' | 'script'>,
   ) => Promise<BenchCluster>;
 }
 

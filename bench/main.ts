@@ -1,7 +1,8 @@
 /** `npm run bench`: benchmarks a local cluster of real nodes, and writes results.md. */
-import { join } from 'node:path';
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { PROJECT } from './paths.js';
+import { paxosdIn, PROJECT } from './paths.js';
 import { isPeerName, PEER_NAMES, type PeerName } from './peer/peers.js';
 import { startProgress } from './progress.js';
 import { measureNames, runBench } from './run.js';
@@ -13,6 +14,9 @@ interface Flags {
   readonly full?: true;
   readonly rounds?: number;
   readonly gb?: readonly number[];
+  readonly mb?: readonly number[];
+  readonly program?: readonly string[];
+  readonly against?: string;
   readonly peer: readonly PeerName[];
   readonly profile?: true;
   readonly dataDir: string;
@@ -48,6 +52,18 @@ function sizesOf(text: string): number[] {
   throw new InvalidArgumentError('Expected positive numbers, separated by commas.');
 }
 
+function programsOf(text: string): string[] {
+  const names = text.split(',');
+  if (names.every((name) => FULL.programs.names.includes(name))) return names;
+  throw new InvalidArgumentError(`Valid programs are ${FULL.programs.names.join(', ')}.`);
+}
+
+function scriptOf(checkout: string): string {
+  const script = paxosdIn(resolve(checkout));
+  if (existsSync(script)) return script;
+  throw new InvalidArgumentError(`${script} does not exist. Run "npm ci" in that checkout.`);
+}
+
 const program = new Command('bench')
   .description('Benchmark a local cluster of real nodes, and write results.md.')
   .option('--only <names>', 'measurements, separated by commas', (text) => text.split(','), [])
@@ -55,6 +71,9 @@ const program = new Command('bench')
   .option('--full', 'more and longer rounds, 50 failovers')
   .option('--rounds <number>', 'rounds per measurement, overriding --quick and --full', roundsOf)
   .option('--gb <sizes>', 'sizes for large-directory, separated by commas', sizesOf)
+  .option('--mb <sizes>', 'sizes for programs, separated by commas', sizesOf)
+  .option('--program <names>', 'lived-in programs to measure, separated by commas', programsOf)
+  .option('--against <dir>', 'another built checkout to compare with, in programs and checkouts', scriptOf)
   .option(
     '--peer <names>',
     `other systems to compare with, separated by commas: ${PEER_NAMES.join(', ')}`,
@@ -81,12 +100,14 @@ const flags = program.parse().opts<Flags>();
 
 const scale = flags.quick ? QUICK : flags.full ? FULL : USUAL;
 const directory = { ...scale.directory, large_gb: flags.gb ?? scale.directory.large_gb };
+const programs = { names: flags.program ?? scale.programs.names, mb: flags.mb ?? scale.programs.mb };
 
 try {
   const path = await runBench({
-    scale: { ...scale, directory, rounds: flags.rounds ?? scale.rounds },
+    scale: { ...scale, directory, programs, rounds: flags.rounds ?? scale.rounds },
     only: flags.only,
     peers: flags.peer,
+    against: flags.against,
     profile: flags.profile === true,
     data_dir: flags.dataDir,
     out_dir: flags.out,

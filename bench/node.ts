@@ -17,7 +17,12 @@ const STATUS_TIMEOUT_MS = 2_000;
 /** Number of log lines included in an error. */
 const MAX_ERROR_LINES = 20;
 
+/** For example, a longer leader timeout on a busy machine. */
+const MORE_FLAGS = process.env['BENCH_FLAGS']?.split(' ') ?? [];
+
 export interface BenchNodeOptions {
+  /** The `paxosd.js` to run, by default `PAXOSD`. */
+  readonly script?: string;
   readonly address: Address;
   readonly http: Address;
   readonly peers: readonly Address[];
@@ -56,10 +61,10 @@ export class BenchNode {
 
   /** Runs `paxosd init`. */
   async init(): Promise<void> {
-    const { peers } = this.#options;
+    const { peers, script = PAXOSD } = this.#options;
     const list = peers.map(({ address, port }) => `${address}:${port}`).join(',');
     const words = ['init', '--listen', this.name, '--data-dir', this.directory];
-    const child = spawn(process.execPath, [PAXOSD, ...words, ...(list === '' ? [] : ['--peers', list])], {
+    const child = spawn(process.execPath, [script, ...words, ...(list === '' ? [] : ['--peers', list])], {
       stdio: ['ignore', 'ignore', 'inherit'],
     });
     endWithBench(child);
@@ -69,13 +74,17 @@ export class BenchNode {
 
   /** Runs `paxosd start`. Resolves when the node listens. */
   start(): Promise<void> {
-    const { http, flags, node_flags, env } = this.#options;
+    const { http, flags, node_flags, env, script = PAXOSD } = this.#options;
     const words = ['start', '--data-dir', this.directory, '--http', `${http.address}:${http.port}`];
     const format = ['--log-format', 'json'];
-    const child = spawn(process.execPath, [...node_flags, PAXOSD, ...words, ...format, ...flags], {
-      stdio: ['ignore', 'ignore', 'pipe'],
-      env: { ...process.env, LOG_LEVEL: 'info', ...env },
-    });
+    const child = spawn(
+      process.execPath,
+      [...node_flags, script, ...words, ...format, ...flags, ...MORE_FLAGS],
+      {
+        stdio: ['ignore', 'ignore', 'pipe'],
+        env: { ...process.env, LOG_LEVEL: 'info', ...env },
+      },
+    );
     this.#child = endWithBench(child);
     this.#lines = [];
     const file = createWriteStream(`${this.directory}.log`, { flags: 'a' });

@@ -8,7 +8,11 @@ export const PROJECT = packageDirectory();
  * The built command, so that the benchmark measures the shipped code. BENCH_CHECKOUT names another built
  * checkout, to compare releases.
  */
-export const PAXOSD = join(process.env['BENCH_CHECKOUT'] ?? PROJECT, 'dist', 'src', 'cli', 'paxosd.js');
+export const PAXOSD = paxosdIn(process.env['BENCH_CHECKOUT'] ?? PROJECT);
+
+export function paxosdIn(checkout: string): string {
+  return join(checkout, 'dist', 'src', 'cli', 'paxosd.js');
+}
 
 /** The path of a built benchmark program that runs as a separate process. */
 export function benchProgram(name: string): string {

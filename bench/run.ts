@@ -18,8 +18,10 @@ import { keptDirectory } from './measures/kept-directory.js';
 import { keptLarge } from './measures/kept-large.js';
 import { kept, keptDistance, keptHttp } from './measures/kept.js';
 import { largeDirectory } from './measures/large-directory.js';
+import { checkouts, proxyModes } from './measures/paired.js';
 import { peersMeasure } from './measures/peers.js';
 import { POSTGRES_MEASURES } from './measures/postgres.js';
+import { programs } from './measures/programs.js';
 import { witness } from './measures/witness.js';
 import type { Peer, PeerStarter } from './peer/peer.js';
 import { PEER_NAMES, startPeer, type PeerName } from './peer/peers.js';
@@ -34,6 +36,9 @@ const OTHERS: readonly Measure[] = [
   catchUp,
   kept,
   keptHttp,
+  proxyModes,
+  checkouts,
+  programs,
   keptDistance,
   ...POSTGRES_MEASURES,
   keptLarge,
@@ -52,6 +57,8 @@ export interface BenchOptions {
   readonly only: readonly string[];
   /** Other systems to compare with. */
   readonly peers: readonly PeerName[];
+  /** The `paxosd.js` of another checkout to compare with. */
+  readonly against?: string;
   /** Directory for temporary cluster data. */
   readonly data_dir: string;
   /** Directory for results.md. */
@@ -173,6 +180,7 @@ async function open(options: BenchOptions, directory: string, progress: Progress
     scale,
     directory,
     profile_dir,
+    against: options.against,
     baseline,
     generator,
     step,

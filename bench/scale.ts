@@ -1,3 +1,4 @@
+import { LIVED_IN_NAMES } from '../test/keep/programs/lived-in/data-sets.js';
 import type { BaselineScale } from './baseline.js';
 
 /** The durations and sizes of a run. */
@@ -19,6 +20,8 @@ export interface Scale {
   readonly core_requests: number;
   /** Size of the large SQLite transaction. */
   readonly transaction_mb: number;
+  /** The lived-in programs, and the sizes of their data. */
+  readonly programs: { readonly names: readonly string[]; readonly mb: readonly number[] };
   /** Sizes of the replicated directory, in ascending order, and of the upload into it. */
   readonly directory: {
     readonly files: readonly number[];
@@ -42,6 +45,7 @@ export const TINY: Scale = {
   missed: 200,
   core_requests: 500,
   transaction_mb: 3,
+  programs: { names: LIVED_IN_NAMES, mb: [1] },
   directory: { files: [10, 100], mb: [1, 3], upload_mb: 3, large_gb: [0.002] },
 };
 
@@ -58,6 +62,7 @@ export const QUICK: Scale = {
   missed: 10_000,
   core_requests: 50_000,
   transaction_mb: 50,
+  programs: { names: LIVED_IN_NAMES, mb: [30] },
   directory: { files: [100, 10_000], mb: [10, 100], upload_mb: 50, large_gb: [0.1] },
 };
 
@@ -73,6 +78,7 @@ export const USUAL: Scale = {
   missed: 200_000,
   core_requests: 200_000,
   transaction_mb: 200,
+  programs: { names: LIVED_IN_NAMES, mb: [30, 300] },
   directory: { files: [100, 100_000], mb: [100, 1_000], upload_mb: 200, large_gb: [0.1, 1] },
 };
 
@@ -88,5 +94,6 @@ export const FULL: Scale = {
   missed: 1_000_000,
   core_requests: 500_000,
   transaction_mb: 1_000,
+  programs: { names: LIVED_IN_NAMES, mb: [30, 300] },
   directory: { files: [100, 100_000], mb: [100, 10_000], upload_mb: 200, large_gb: [1, 10] },
 };

@@ -34,6 +34,7 @@ export interface Placement {
 export interface KeptOptions {
   readonly flags?: readonly string[];
   readonly kept?: 'database' | 'directory';
+  readonly script?: string;
   readonly python?: string;
   /** The simulated round-trip time between the nodes. */
   readonly round_trip_ms?: number;
@@ -57,7 +58,7 @@ export class KeptCluster {
 
   static async start(
     context: Context,
-    { flags = [], kept = 'database', python = 'python3', round_trip_ms = 0 }: KeptOptions = {},
+    { flags = [], kept = 'database', python = 'python3', round_trip_ms = 0, script }: KeptOptions = {},
   ): Promise<KeptCluster> {
     const [bare_port = 0, ...ports] = await freePorts(1 + 2 * NODES);
     const runs = (node: number, directory: string): string[] => {
@@ -80,7 +81,7 @@ export class KeptCluster {
       BENCH_DELAY_MS: String(round_trip_ms / 2),
     };
     const env = round_trip_ms > 0 ? delay : {};
-    return new KeptCluster(await context.freshCluster(NODES, { runs, env }), ports, bare_port);
+    return new KeptCluster(await context.freshCluster(NODES, { runs, env, script }), ports, bare_port);
   }
 
   get directory(): string {

@@ -19,9 +19,6 @@ import { ProgramClient } from './program-client.js';
 export const LONG_TIMEOUT_MS = 3_600_000;
 const POLL_MS = 50;
 
-/** For example, a longer leader timeout on a busy machine. */
-const MORE_FLAGS = process.env['BENCH_FLAGS']?.split(' ') ?? [];
-
 /** A node, its proxy port and its replicated directory. */
 export interface Member {
   readonly node: BenchNode;
@@ -77,7 +74,7 @@ export class DirectoryCluster {
         peers: [0, 1, 2].filter((other) => other !== i).map(address),
         directory,
         env: {},
-        flags: [...(has_witness && i === 2 ? ['--witness'] : [...keep, ...joining]), ...MORE_FLAGS],
+        flags: has_witness && i === 2 ? ['--witness'] : [...keep, ...joining],
         node_flags: context.profile_dir === undefined ? [] : profilingInto(context.profile_dir),
       });
       return { node, front, home };

@@ -56,7 +56,7 @@ export class ProgramClient {
     const from_ms = performance.now();
     await new Promise<void>((resolve, reject) => {
       this.#waiting = { resolve, reject };
-      this.#socket.write(`POST /${path} HTTP/1.1\r\nHost: bench\r\n\r\n`);
+      this.#socket.write(`${path === 'read' ? 'GET' : 'POST'} /${path} HTTP/1.1\r\nHost: bench\r\n\r\n`);
     });
     return performance.now() - from_ms;
   }

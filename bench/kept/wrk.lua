@@ -1,11 +1,13 @@
--- Sends POST requests, or PUT requests with a random body of the given size, and prints the totals as the last line.
+-- Sends requests with the given method and a random body of the given size, and prints the totals as the last line.
 function init(args)
   local bytes = {}
-  for i = 1, tonumber(args[1]) do
+  for i = 1, tonumber(args[2]) do
     bytes[i] = string.char(math.random(0, 255))
   end
-  wrk.method = #bytes == 0 and "POST" or "PUT"
-  wrk.body = table.concat(bytes)
+  wrk.method = args[1]
+  if wrk.method ~= "GET" then
+    wrk.body = table.concat(bytes)
+  end
 end
 
 function done(summary)

@@ -197,6 +197,22 @@ describe('bench', function () {
     },
   );
 
+  itSlow('compares the proxy modes, and two checkouts (needs wrk)', async function () {
+    const text = await report({ only: ['proxy-modes', 'checkouts'], against: PAXOSD });
+    if (text.includes('Skipped: ')) return this.skip();
+    const rows = text.match(/^\| (write|read|1 MiB response|20 kB upload) (\| [\d,.]*[1-9][\d,.]* ){4}\|/gm);
+    expect(rows, text).to.have.length(10);
+  });
+
+  itSlow('measures each lived-in program alone and replicated (needs KEPT_PROGRAMS)', async function () {
+    await chmod(directory(), 0o711);
+    const text = await report({ only: ['programs'] });
+    if (text.includes('Skipped: ')) return this.skip();
+    expect(text.match(/^\| \w+ \| 1 (\| [\d,.]+ ){4}\|$/gm), text).to.have.length(
+      2 * TINY.programs.names.length,
+    );
+  });
+
   itSlow('counts the round trips of a replicated program', async () => {
     const text = await report({ only: ['kept-distance'] });
     const [, write_ms, read_ms] = /^\| 20 \| ([\d.]+) \| ([\d.]+) \|$/m.exec(text) ?? [];

@@ -1,9 +1,11 @@
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { Command, InvalidArgumentError } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
+import { SEGMENT_BYTES } from '../../../src/journal/segment.js';
 import { Cluster } from '../../support/cluster.js';
 import { eventually } from '../../support/process.js';
 import { servingMachine } from '../../support/program-machine.js';
+import { LIVED_IN_NAMES, loadLivedIn } from './lived-in/data-sets.js';
 import { Load, retry } from './load.js';
 import { machinesOf } from './machines.js';
 import { loadProgram, withKeepFile, type TriedProgram } from './program.js';
@@ -21,6 +23,12 @@ const RESTART_PAUSE_MS = 500;
 /** Small, so that a short run includes snapshots and their transfer. */
 const SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
+/** With `--mb`, the default of the nodes. */
+const LIVED_IN_SNAPSHOT_LOG_BYTES = 64 * 1024 * 1024;
+
+/** The additional time for the first start, which copies the data to all nodes. */
+const ADOPTION_MS_PER_MB = 2_000;
+
 /** The number of the level `warn` in a log line. */
 const WARN_LEVEL = 40;
 
@@ -34,12 +42,13 @@ interface Options {
   readonly writes?: number;
   readonly batch: number;
   readonly burners: number;
+  readonly mb?: number;
   readonly keepFile?: boolean;
   readonly paxosd?: string;
   readonly log?: string;
   readonly leaderTimeoutMs: number;
   readonly snapshotLogBytes: number;
-  readonly frontMode: string;
+  readonly frontMode?: string;
 }
 
 interface Kills {
@@ -123,7 +132,8 @@ async function tryProgram(program: TriedProgram, cluster: Cluster, options: Opti
   for (let i = 0; i < options.burners; i++) cluster.run('CPU burner', BURNER);
   await Promise.all(machines.map((machine) => machine.start()));
   const urls = machines.map(({ url }) => url);
-  const context = await retry('the program to respond', async () => program.begin?.(urls[0] ?? ''), START_MS);
+  const start_ms = START_MS + (options.mb ?? 0) * ADOPTION_MS_PER_MB;
+  const context = await retry('the program to respond', async () => program.begin?.(urls[0] ?? ''), start_ms);
   const load = new Load(program, urls, context, options);
   const run = { program, cluster, machines, context, load };
   const { outages_ms, measured, lost } = await killAll(run, options).finally(() => load.stop());
@@ -146,7 +156,8 @@ async function tryProgram(program: TriedProgram, cluster: Cluster, options: Opti
 }
 
 async function main(path: string, options: Options): Promise<void> {
-  const loaded = await loadProgram(path);
+  const lived_in = options.mb === undefined ? undefined : await loadLivedIn(path, options.mb);
+  const loaded = lived_in ?? (await loadProgram(path));
   const program = options.keepFile === true ? withKeepFile(loaded) : loaded;
   if (options.batch > 1 && program.connect === undefined) {
     throw new Error(`--batch needs "connect" in the module of ${program.name}`);
@@ -154,9 +165,9 @@ async function main(path: string, options: Options): Promise<void> {
   const flags = [
     ...['--leader-timeout-ms', String(options.leaderTimeoutMs)],
     ...['--snapshot-log-bytes', String(options.snapshotLogBytes)],
-    ...['--front-mode', options.frontMode],
+    ...['--front-mode', options.frontMode ?? lived_in?.front_mode ?? 'tcp'],
   ];
-  const cluster = await Cluster.create({ nodes: 3, flags });
+  const cluster = await Cluster.create({ nodes: 3, flags, segment_bytes: lived_in && SEGMENT_BYTES });
   if (options.paxosd !== undefined) for (const node of cluster.nodes) node.script = resolve(options.paxosd);
   let has_passed = false;
   process.once('exit', () => {
@@ -195,6 +206,12 @@ await new Command('try:keep')
   )
   .option('--batch <count>', 'writes per request, for a module with "connect"', integerFrom(1), 1)
   .option('--burners <count>', 'number of processes that each occupy a core', integerFrom(0), 0)
+  .addOption(
+    new Option('--mb <size>', `start with default settings and this much data: ${LIVED_IN_NAMES.join(', ')}`)
+      .argParser(integerFrom(1))
+      .conflicts('keepFile')
+      .implies({ snapshotLogBytes: LIVED_IN_SNAPSHOT_LOG_BYTES }),
+  )
   .option('--keep-file', 'replicate only the SQLite database (--keep FILE) instead of the directory')
   .option('--paxosd <script>', 'dist/src/cli/paxosd.js of another build to run')
   .option('--log <file>', 'file for the output of the nodes, even if the run passes')
@@ -205,6 +222,6 @@ await new Command('try:keep')
     integerFrom(1),
     SNAPSHOT_LOG_BYTES,
   )
-  .option('--front-mode <mode>', 'mode of the proxy', 'tcp')
+  .option('--front-mode <mode>', 'mode of the proxy (default: tcp, or http for a web application with --mb)')
   .action(main)
   .parseAsync();

@@ -13,6 +13,8 @@ export interface Connection {
   write(rows: readonly Row[]): Promise<void>;
   /** Reads all rows. */
   read(): Promise<readonly Row[]>;
+  /** Reads one of the rows that a data set has from the start (`lived-in`). */
+  readOld?(n: number): Promise<unknown>;
   /** One step of additional load, such as a bulk insert. A separate client repeats it. `close` must abort a long step. */
   background?(): Promise<void>;
   /** Runs the program's own consistency check, and rejects if it fails. */

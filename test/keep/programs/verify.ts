@@ -7,6 +7,7 @@ import { servingMachine, type ProgramMachine } from '../../support/program-machi
 import { differences, listDirectory, withoutDatabases, type Listing } from './directories.js';
 import { describeFailure, retry, valueOf, type Load } from './load.js';
 import type { Row, TriedProgram } from './program.js';
+import { query } from './sqlite.js';
 
 const TIMEOUT_MS = 60_000;
 /** On a busy machine, the last restarted node needs minutes to replay its log. */
@@ -22,13 +23,6 @@ export interface Run {
   readonly machines: readonly ProgramMachine[];
   readonly context: unknown;
   readonly load: Load;
-}
-
-/** The result of an SQL statement, with one line per row. */
-function query(path: string, sql: string): string {
-  const code =
-    'import sqlite3, sys\nfor row in sqlite3.connect(sys.argv[1]).execute(sys.argv[2]): print(*row)';
-  return execFileSync('python3', ['-c', code, path, sql], { encoding: 'utf8', maxBuffer: 1 << 30 });
 }
 
 /** Waits until all directories are equal, and copies that of a replica to `copy`. */

@@ -47,11 +47,19 @@ def download(request, token):
     return FileResponse(Document.objects.get(id=signing.loads(token)).file.open())
 
 
+def add_row(request):
+    return HttpResponse(Document.objects.create(title=request.POST["title"]).id)
+
+
+def show_row(request, id):
+    return HttpResponse(Document.objects.get(id=id).title)
+
+
 if Document._meta.db_table not in connection.introspection.table_names():
     with connection.schema_editor() as editor:
         editor.create_model(Document)
 connection.close()
-urlpatterns = [path("", upload), path("<token>", download)]
+urlpatterns = [path("", upload), path("<token>", download), path("rows/", add_row), path("rows/<id>", show_row)]
 application = get_wsgi_application()
 `;
 

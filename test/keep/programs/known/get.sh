@@ -6,8 +6,8 @@ known=$(cd "$(dirname "$0")" && pwd)
 mkdir -p "$1"
 cd "$1"
 shift
-[ $# -gt 0 ] || set -- bbolt better-sqlite3 django fossil gitea ihatemoney isso jupyterhub lmdb mariadb mumble node-sqlite \
-  pocketbase postgresql powerdns radicale redis roundup synapse trac
+[ $# -gt 0 ] || set -- bbolt better-sqlite3 cfssl django fossil gitea ihatemoney isso jupyterhub lmdb mariadb mumble \
+  node-sqlite pocketbase postgresql powerdns radicale redis roundup synapse trac
 
 from_debian() {
   apt-get install -y --no-install-recommends --no-upgrade "$@"
@@ -32,13 +32,20 @@ from_go() (
   cd "$1-source"
   [ -e go.mod ] || go mod init tried
   go get "$2"
-  CGO_ENABLED=0 go build -o "../$1" "$3"
+  CGO_ENABLED=${CGO_ENABLED:-0} go build -o "../$1" "$3"
 )
 
 for program in "$@"; do
   case $program in
     bbolt) from_go bbolt-server go.etcd.io/bbolt@v1.4.3 "$known/servers/bbolt_server.go" ;;
     better-sqlite3) from_npm js better-sqlite3 ;;
+    cfssl)
+      [ -e /usr/include/sqlite3.h ] || from_debian libsqlite3-dev
+      module=github.com/cloudflare/cfssl
+      CGO_ENABLED=1 GOFLAGS=-tags=libsqlite3 from_go cfssl "$module/cmd/cfssl@v1.6.5" "$module/cmd/cfssl"
+      migrations=$(go -C cfssl-source list -m -f '{{.Dir}}' "$module")/certdb/sqlite/migrations
+      sed --separate '/+goose Down/,$d' "$migrations"/*.sql > cfssl-schema.sql
+      ;;
     django) from_pypi django django gunicorn ;;
     fossil) from_debian fossil ;;
     gitea) micromamba create -y -p "$PWD/gitea" -c conda-forge gitea ;;

@@ -15,11 +15,16 @@ export interface Commands {
   readonly read: string;
 }
 
+export interface LineConnection extends Connection {
+  /** Sends any request whose reply is one line, and resolves to that line. */
+  request(line: string): Promise<string>;
+}
+
 /** Connects to one of the `SERVERS`, or to Redis. */
 export function connectByLines(
   url: string,
   commands: Commands = { write: 'PUT', read: 'LIST' },
-): Promise<Connection> {
+): Promise<LineConnection> {
   const { hostname: host, port } = new URL(url);
   const socket = connect({ host, port: Number(port), noDelay: true }).setEncoding('latin1');
   const chunks = socket[Symbol.asyncIterator]() as AsyncIterator<string, undefined>;
@@ -42,6 +47,7 @@ export function connectByLines(
     }
   };
   return Promise.resolve({
+    request,
     async write(rows) {
       await request(`${commands.write} ${rows.flat().join(' ')}`);
     },

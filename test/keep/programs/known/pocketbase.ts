@@ -6,7 +6,7 @@ import { httpRequest, httpJson, expectContent, fetched, uploadOf } from './suppo
 /** Runs at the first start. Without a superuser, PocketBase would open a browser. */
 const MIGRATION = `migrate((app) => {
   const fields = [{ type: 'text', name: 'text' }, { type: 'file', name: 'file' }];
-  app.save(new Collection({ type: 'base', name: 'notes', createRule: '', fields }));
+  app.save(new Collection({ type: 'base', name: 'notes', createRule: '', viewRule: '', fields }));
   const admin = new Record(app.findCollectionByNameOrId('_superusers'));
   admin.set('email', 'ann@here.example');
   admin.setRandomPassword();

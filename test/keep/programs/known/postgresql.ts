@@ -20,21 +20,13 @@ interface Client {
 const { Client } = requireDriver('pg') as { Client: new (options: object) => Client };
 
 /** The newest of Debian's installations. */
-const BIN = `/usr/lib/postgresql/${Math.max(...readdirSync('/usr/lib/postgresql').map(Number))}/bin`;
+export const BIN = `/usr/lib/postgresql/${Math.max(...readdirSync('/usr/lib/postgresql').map(Number))}/bin`;
 
 /** PostgreSQL refuses to run as root. */
 const IS_ROOT = process.getuid?.() === 0;
-const AS_USER = IS_ROOT ? ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups'] : [];
+export const AS_USER = IS_ROOT ? ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups'] : [];
 
-/** Each cut compares the current WAL segment in full, so it has the minimum size. */
-const INITDB_FLAGS = [
-  '--wal-segsize=1',
-  '--data-checksums',
-  '--auth=trust',
-  '--username=postgres',
-  '--no-locale',
-  '--no-sync',
-];
+export const INITDB_FLAGS = ['--auth=trust', '--username=postgres', '--no-locale', '--no-sync'];
 
 /** The small `max_wal_size` keeps a spread checkpoint in progress, which overwrites pages of the growing table. */
 const SETTINGS = [
@@ -79,7 +71,15 @@ end $$`;
 
 const ALL_ROWS = 'table notes union all table archive union all select * from loading where text is not null';
 
-async function connect(url: string): Promise<Connection & { query(text: string): Promise<unknown> }> {
+/** Runs one of PostgreSQL's programs on the data directory of a machine. */
+export function runTool(machine_dir: string, tool: string, flags: readonly string[] = []): void {
+  const command = [...AS_USER, `${BIN}/${tool}`, ...flags, join(machine_dir, DATA)];
+  execFileSync('env', [`HOME=${machine_dir}`, ...command], { cwd: machine_dir, stdio: 'pipe' });
+}
+
+export async function connect(
+  url: string,
+): Promise<Connection & { query(text: string, values?: unknown[], timeout_ms?: number): Promise<Row[]> }> {
   const { hostname: host, port } = new URL(url);
   const client = new Client({
     host,
@@ -136,9 +136,8 @@ const postgresql: TriedProgram = {
       chmodSync(dirname(machine_dir), 0o711);
       execFileSync('chown', ['postgres:', data]);
     }
-    if (!is_first) return;
-    const initdb = [...AS_USER, `${BIN}/initdb`, ...INITDB_FLAGS, data];
-    execFileSync('env', [`HOME=${machine_dir}`, ...initdb], { cwd: machine_dir, stdio: 'pipe' });
+    // Each cut compares the current WAL segment in full, so it has the minimum size.
+    if (is_first) runTool(machine_dir, 'initdb', [...INITDB_FLAGS, '--wal-segsize=1', '--data-checksums']);
   },
   run: (port) =>
     [...AS_USER, `${BIN}/postgres -D ${DATA} -p ${port}`, ...SETTINGS.map((one) => `-c ${one}`)].join(' '),

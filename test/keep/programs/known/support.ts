@@ -74,6 +74,10 @@ export function uploadOf(text: string, field: string, fields: Record<string, str
 
 export const UPLOAD_NAME = 'résumé.txt';
 
+export function expectText(text: string, response: string): void {
+  if (!response.includes(text)) throw new Error(`the row has other contents: ${response.slice(0, 200)}`);
+}
+
 export function expectContent(text: string, found: string): void {
   if (found !== contentOf(text)) throw new Error(`the file has other contents: ${found.slice(0, 80)}`);
 }

@@ -1,0 +1,62 @@
+import type { Context } from '../context.js';
+import type { Table } from '../report.js';
+import { figure, median, over } from '../stats.js';
+import type { KeptCluster } from './cluster.js';
+import { ProgramClient } from './program-client.js';
+import { runWrk, type HttpLoad, type Sample, type System } from './wrk.js';
+
+/** A cluster whose clients use the primary's proxy. */
+export async function systemOf(name: string, cluster: KeptCluster): Promise<System> {
+  const { primary, others } = await cluster.placement();
+  (await ProgramClient.open(primary.front)).close();
+  return { name, port: primary.front, pids: [primary, ...others].map(({ node }) => node.pid) };
+}
+
+/** Loads two systems in turns, because the machine's speed varies. Takes one step for each load in each round. */
+export async function compare(
+  context: Context,
+  reference: System,
+  subject: System,
+  loads: readonly HttpLoad[],
+): Promise<Table> {
+  const { rounds, compile_ms, measure_ms } = context.scale;
+  // The JIT compilers of six processes need several thousand requests, and compete with them for the cores.
+  for (const load of loads.filter(({ path }) => path === 'write' || path === 'read')) {
+    for (const system of [reference, subject]) await runWrk(system, load, compile_ms);
+  }
+  context.onLoad();
+  const rows = loads.map((load) => ({ load, pairs: [] as { reference: Sample; subject: Sample }[] }));
+  // Uploads come last, because they leave checkpoints and snapshots that would slow down the next turn.
+  const uploads = rows.filter(({ load }) => load.path === 'upload');
+  for (const group of [rows.filter((row) => !uploads.includes(row)), uploads]) {
+    for (let round = 1; round <= rounds; round++) {
+      for (const { load, pairs } of group) {
+        context.step(`${reference.name} and ${subject.name}, ${load.clients} × ${load.name}, round ${round}`);
+        pairs.push({
+          reference: await runWrk(reference, load, measure_ms / 2),
+          subject: await runWrk(subject, load, measure_ms / 2),
+        });
+      }
+    }
+  }
+  return {
+    headings: [
+      'request',
+      'clients',
+      `${reference.name}, /s`,
+      `${subject.name}, /s`,
+      `${subject.name} ÷ ${reference.name}`,
+      `CPU µs per request: ${reference.name}, ${subject.name}`,
+    ],
+    rows: rows.map(({ load, pairs }) => [
+      load.name,
+      String(load.clients),
+      figure(median(pairs, (pair) => pair.reference.per_s)),
+      figure(median(pairs, (pair) => pair.subject.per_s)),
+      over(pairs, (pair) => pair.subject.per_s / pair.reference.per_s),
+      [median(pairs, (pair) => pair.reference.cpu_us), median(pairs, (pair) => pair.subject.cpu_us)]
+        .map(figure)
+        .join(', '),
+    ]),
+  };
+}

@@ -1,0 +1,68 @@
+import { spawnSync } from 'node:child_process';
+import type { Context, Measure } from '../context.js';
+import { KeptCluster, type KeptOptions } from '../kept/cluster.js';
+import { compare, systemOf } from '../kept/comparison.js';
+import { LOADS, WRITES, type HttpLoad, type System } from '../kept/wrk.js';
+import type { Table } from '../report.js';
+
+type Variant = KeptOptions & { readonly name: string };
+
+const METHOD =
+  "Two clusters replicate bench/kept/program.py. wrk loads them in turns, through the primary's proxy. " +
+  'CPU time includes the program.';
+
+/** Measures the cost of HTTP mode. */
+export const proxyModes: Measure = {
+  name: 'proxy-modes',
+  title: 'HTTP mode and TCP mode',
+  steps: ({ rounds }) => rounds * LOADS.length,
+  async run(context) {
+    const { title } = this;
+    if (!hasWrk()) return { title, text: ['Skipped: this needs wrk.'], tables: [] };
+    const tcp: Variant = { name: 'TCP', kept: 'directory' };
+    const http: Variant = { ...tcp, name: 'HTTP', flags: ['--front-mode', 'http'] };
+    return { title, text: [METHOD], tables: [await compareVariants(context, tcp, http, LOADS)] };
+  },
+};
+
+/** Shows whether small writes have become slower since the checkout that `--against` names. */
+export const checkouts: Measure = {
+  name: 'checkouts',
+  title: 'Small writes in two checkouts',
+  steps: ({ rounds }) => 2 * rounds * WRITES.length,
+  async run(context) {
+    const { title } = this;
+    if (context.against === undefined || !hasWrk()) {
+      return { title, text: ['Skipped: this needs wrk and `--against`.'], tables: [] };
+    }
+    const tables: Table[] = [];
+    for (const kept of ['database', 'directory'] as const) {
+      const other = { name: 'other', kept, script: context.against };
+      tables.push(await compareVariants(context, other, { name: 'this', kept }, WRITES));
+    }
+    return { title, text: [METHOD, 'The tables are for `--keep FILE` and `--keep DIR`.'], tables };
+  },
+};
+
+function hasWrk(): boolean {
+  return spawnSync('wrk').error === undefined;
+}
+
+async function compareVariants(
+  context: Context,
+  reference: Variant,
+  subject: Variant,
+  loads: readonly HttpLoad[],
+): Promise<Table> {
+  const clusters: KeptCluster[] = [];
+  const start = async (variant: Variant): Promise<System> => {
+    const cluster = await KeptCluster.start(context, variant);
+    clusters.push(cluster);
+    return systemOf(variant.name, cluster);
+  };
+  try {
+    return await compare(context, await start(reference), await start(subject), loads);
+  } finally {
+    await Promise.all(clusters.map((cluster) => cluster.remove()));
+  }
+}
