@@ -7,7 +7,7 @@ export type Step =
   /** An optional command and the expected terminal output. */
   | { readonly kind: 'talk'; readonly typed: string | undefined; readonly shown: readonly string[] };
 
-/** Matches any number of lines. As the last line, it means that the command keeps running. */
+/** Matches any number of lines, or any text within a line. As the last line, it means that the command keeps running. */
 export const LEFT_OUT = '…';
 
 /** The terminal's echo of Ctrl-C. */
@@ -64,6 +64,7 @@ export class VariableNumbers {
   fits(shown: string, line: string): boolean {
     const open: string[] = [];
     const pattern = shown.replaceAll(/\d+|[^\w\s]/g, (part) => {
+      if (part === LEFT_OUT) return '.*';
       if (!/\d/.test(part)) return `\\${part}`;
       if (!this.#known.has(part)) return part;
       const known = this.#known.get(part);

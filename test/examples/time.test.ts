@@ -12,12 +12,12 @@ import { itWith } from '../support/it-with.js';
 import { eventually, PROJECT } from '../support/process.js';
 import { useRuns, type AppRun } from './app-run.js';
 
-const PAGE = readText('docs/applications.md');
+const PAGES = ['docs/applications.md', 'docs/application-reference.md'].map(readText).join('\n');
 
-/** Returns the code block of the page that contains `part`. */
+/** Returns the code block of the pages that contains `part`. */
 function programWith(fence: string, part: string): string {
   return (
-    codeBlocks(PAGE, fence).find((program) => program.includes(part)) ??
+    codeBlocks(PAGES, fence).find((program) => program.includes(part)) ??
     expect.fail(`no code block contains ${part}`)
   );
 }

@@ -1,3 +1,16 @@
+/**
+ * The acceptor: the part of an agent that votes (spec.md, "Acceptors"; introduced in docs/paxos.md). It has two
+ * rules:
+ *
+ * 1. `onPrepare`: promise a round unless a higher one is promised, and report the accepted values. The
+ *    report is final for lower rounds, because this acceptor no longer votes in them.
+ * 2. `onAcceptRequest`: accept a proposal unless a higher round is promised.
+ *
+ * One promise covers the whole log, and a round is promised to only one proposer, its owner. A promise or vote is
+ * journaled, and its message is sent only once the record is durable, so that a restart cannot retract it.
+ *
+ * Paxos tolerates lost messages, so ignoring one is always safe. The limits on memory rely on that.
+ */
 import { isFull, keep, type Acceptance } from '../collections/acceptances.js';
 import { decreeOf, sameDecree, type Decree } from '../types/decree.js';
 import { entry as entryOf, NO_ROUND, type AgentIndex, type Entry, type Round } from '../types/ids.js';
@@ -16,6 +29,8 @@ type AcceptorContext = Pick<AgentState, 'acceptor' | 'learner' | 'loaded' | 'jou
 
 /** The reason for a Nack. Handlers return undefined if they complied or ignored the message. */
 export type Refusal = 'promised-away' | 'older-generation' | 'can-not-report' | 'other-value';
+
+// The two rules.
 
 /**
  * Handles Prepare: promises, then reports its acceptances (spec.md, "Acceptors"). The entry must be in memory
@@ -45,108 +60,6 @@ export function onPrepare(
   out.persistCommitted();
   sendPromises(agent, out, from, { ...m, entry }, first);
   return undefined;
-}
-
-/**
- * An acceptor that has promised in one generation of voters never promises in an earlier one. Only this fence
- * separates the new voters from the old ones, because rounds may have risen in both (spec.md, "Membership
- * changes").
- */
-export function isFenced({ fence }: AcceptorState, { generation = 0 }: Pick<Prepare, 'generation'>): boolean {
-  return generation < fence;
-}
-
-/**
- * Handles an AcceptRequest for a compacted entry, from a leader that lags. The acceptor cannot verify that
- * the proposal is the chosen decree, so it does not vote. It sends a Promise, which shows the leader how far
- * behind it is.
- */
-function answerCompacted(agent: AcceptorContext, out: Outbox, from: AgentIndex, m: AcceptRequest): void {
-  const { acceptor, learner } = agent;
-  const { request, round } = m;
-  if (compareToPromise(acceptor.promised, round, from) === 'above') recordPromise(agent, out, m, from);
-  out.persistCommitted();
-  const { length } = acceptor;
-  const { committed } = learner;
-  const roundvalue = report(agent, committed, round) ?? NOTHING;
-  out.send(
-    from,
-    { type: MessageType.Promise, request, entry: committed, round, roundvalue, length, committed },
-    true,
-  );
-}
-
-/** Raises the promise and journals it. Returns the position of the record. */
-export function recordPromise(
-  agent: AcceptorContext,
-  out: Outbox,
-  { entry, round, generation = 0 }: Pick<Prepare, 'entry' | 'round' | 'generation'>,
-  owner: AgentIndex,
-): number {
-  const { acceptor } = agent;
-  assertInvariant(compareToPromise(acceptor.promised, round, owner) === 'above', 'a promise only rises', {
-    round,
-  });
-  acceptor.promised = { round, owner };
-  acceptor.fence = Math.max(acceptor.fence, generation);
-  const record = { verdict: 'promised', round, owner, entry } as const;
-  const at = out.persist(generation === 0 ? record : { ...record, generation });
-  agent.journal.promised = at;
-  return at;
-}
-
-/**
- * The value reported for an entry to a proposer in round `r`. Normally this is the acceptance. If the
- * acceptor knows a chosen decree that differs from its acceptance, or has no acceptance, it reports the
- * chosen decree at round `r` − 1. Returns undefined if that round does not exist.
- */
-export function report(agent: AcceptorContext, entry: Entry, r: Round): RoundValue | undefined {
-  const acceptance = acceptanceAt(agent, entry);
-  const chosen = chosenDecree(agent, entry);
-  if (chosen !== undefined && (acceptance === undefined || !sameDecree(acceptance.decree, chosen))) {
-    return r > 0 ? roundValue(justBelow(r), chosen) : undefined;
-  }
-  return acceptance === undefined ? NOTHING : roundValue(acceptance.round, acceptance.decree);
-}
-
-function acceptanceAt(agent: AcceptorContext, entry: Entry): { round: Round; decree: Decree } | undefined {
-  const { loaded } = agent;
-  if (loaded?.entry === entry) return loaded.round === NO_ROUND ? undefined : loaded;
-  return agent.acceptor.accepted.get(entry);
-}
-
-function roundValue(r: Round, decree: Decree): RoundValue {
-  const { id, no, noset } = decree;
-  return { round: r, value: textOf(decree.value), request: { id, no, noset } };
-}
-
-/**
- * Sends the Promise for the requested entry first, in its own datagram, then one for each uncommitted entry
- * up to `length`, including holes.
- */
-function sendPromises(
-  agent: AcceptorContext,
-  out: Outbox,
-  to: AgentIndex,
-  m: Prepare,
-  first: RoundValue,
-): void {
-  const { acceptor, learner } = agent;
-  const { length } = acceptor;
-  const send = (entry: Entry, roundvalue: RoundValue, alone: boolean): void => {
-    const { committed } = learner;
-    const { request, round } = m;
-    out.send(to, { type: MessageType.Promise, request, entry, round, roundvalue, length, committed }, alone);
-  };
-  send(m.entry, first, true);
-  let bytes = 0;
-  for (let e = Math.max(m.entry, learner.committed); e < length && bytes < MAX_PROMISE_BYTES; e++) {
-    if (e === m.entry) continue;
-    const reported = report(agent, entryOf(e), m.round);
-    if (reported === undefined) return;
-    send(entryOf(e), reported, false);
-    bytes += promiseCost(reported.value);
-  }
 }
 
 /**
@@ -210,18 +123,25 @@ export function onAcceptRequest(
   return undefined;
 }
 
-/**
- * Whether this acceptor's vote cannot be needed yet. Votes within the window may be needed, but a window of
- * large values would not fit in memory, so those are accepted one at a time, at the commit index.
- */
-function isDeferrable({ learner }: AcceptorContext, entry: Entry, decree: Decree): boolean {
-  const is_far = entry >= learner.committed + ACCEPT_WINDOW_ENTRIES;
-  return is_far || (entry > learner.committed && !fitsDatagram(decree.value));
-}
+// Recording promises and acceptances.
 
-function isChosen(agent: AcceptorContext, entry: Entry, decree: Decree): boolean {
-  const chosen = chosenDecree(agent, entry);
-  return chosen !== undefined && sameDecree(chosen, decree);
+/** Raises the promise and journals it. Returns the position of the record. */
+export function recordPromise(
+  agent: AcceptorContext,
+  out: Outbox,
+  { entry, round, generation = 0 }: Pick<Prepare, 'entry' | 'round' | 'generation'>,
+  owner: AgentIndex,
+): number {
+  const { acceptor } = agent;
+  assertInvariant(compareToPromise(acceptor.promised, round, owner) === 'above', 'a promise only rises', {
+    round,
+  });
+  acceptor.promised = { round, owner };
+  acceptor.fence = Math.max(acceptor.fence, generation);
+  const record = { verdict: 'promised', round, owner, entry } as const;
+  const at = out.persist(generation === 0 ? record : { ...record, generation });
+  agent.journal.promised = at;
+  return at;
 }
 
 /**
@@ -256,6 +176,51 @@ export function keepAcceptance(agent: AcceptorContext, entry: Entry, acceptance:
   if (entry >= learner.retained) keep(acceptor, entry, acceptance);
 }
 
+// Reporting acceptances to a proposer.
+
+/**
+ * The value reported for an entry to a proposer in round `r`. Normally this is the acceptance. If the
+ * acceptor knows a chosen decree that differs from its acceptance, or has no acceptance, it reports the
+ * chosen decree at round `r` − 1. Returns undefined if that round does not exist.
+ */
+export function report(agent: AcceptorContext, entry: Entry, r: Round): RoundValue | undefined {
+  const acceptance = acceptanceAt(agent, entry);
+  const chosen = chosenDecree(agent, entry);
+  if (chosen !== undefined && (acceptance === undefined || !sameDecree(acceptance.decree, chosen))) {
+    return r > 0 ? roundValue(justBelow(r), chosen) : undefined;
+  }
+  return acceptance === undefined ? NOTHING : roundValue(acceptance.round, acceptance.decree);
+}
+
+/**
+ * Sends the Promise for the requested entry first, in its own datagram, then one for each uncommitted entry
+ * up to `length`, including holes.
+ */
+function sendPromises(
+  agent: AcceptorContext,
+  out: Outbox,
+  to: AgentIndex,
+  m: Prepare,
+  first: RoundValue,
+): void {
+  const { acceptor, learner } = agent;
+  const { length } = acceptor;
+  const send = (entry: Entry, roundvalue: RoundValue, alone: boolean): void => {
+    const { committed } = learner;
+    const { request, round } = m;
+    out.send(to, { type: MessageType.Promise, request, entry, round, roundvalue, length, committed }, alone);
+  };
+  send(m.entry, first, true);
+  let bytes = 0;
+  for (let e = Math.max(m.entry, learner.committed); e < length && bytes < MAX_PROMISE_BYTES; e++) {
+    if (e === m.entry) continue;
+    const reported = report(agent, entryOf(e), m.round);
+    if (reported === undefined) return;
+    send(entryOf(e), reported, false);
+    bytes += promiseCost(reported.value);
+  }
+}
+
 /**
  * The acceptance that a Nack reports, for diagnostics only. NOTHING if there is none or its value is large.
  */
@@ -263,4 +228,62 @@ export function acceptedRoundValue(agent: AcceptorContext, entry: Entry): RoundV
   const acceptance = acceptanceAt(agent, entry);
   if (acceptance === undefined || !fitsDatagram(acceptance.decree.value)) return NOTHING;
   return roundValue(acceptance.round, acceptance.decree);
+}
+
+function acceptanceAt(agent: AcceptorContext, entry: Entry): { round: Round; decree: Decree } | undefined {
+  const { loaded } = agent;
+  if (loaded?.entry === entry) return loaded.round === NO_ROUND ? undefined : loaded;
+  return agent.acceptor.accepted.get(entry);
+}
+
+function roundValue(r: Round, decree: Decree): RoundValue {
+  const { id, no, noset } = decree;
+  return { round: r, value: textOf(decree.value), request: { id, no, noset } };
+}
+
+// Proposers that have missed a chosen value, a membership change or a compaction.
+
+function isChosen(agent: AcceptorContext, entry: Entry, decree: Decree): boolean {
+  const chosen = chosenDecree(agent, entry);
+  return chosen !== undefined && sameDecree(chosen, decree);
+}
+
+/**
+ * An acceptor that has promised in one generation of voters never promises in an earlier one. Only this fence
+ * separates the new voters from the old ones, because rounds may have risen in both (spec.md, "Membership
+ * changes").
+ */
+export function isFenced({ fence }: AcceptorState, { generation = 0 }: Pick<Prepare, 'generation'>): boolean {
+  return generation < fence;
+}
+
+/**
+ * Handles an AcceptRequest for a compacted entry, from a leader that lags. The acceptor cannot verify that
+ * the proposal is the chosen decree, so it does not vote. It sends a Promise, which shows the leader how far
+ * behind it is.
+ */
+function answerCompacted(agent: AcceptorContext, out: Outbox, from: AgentIndex, m: AcceptRequest): void {
+  const { acceptor, learner } = agent;
+  const { request, round } = m;
+  if (compareToPromise(acceptor.promised, round, from) === 'above') recordPromise(agent, out, m, from);
+  out.persistCommitted();
+  const { length } = acceptor;
+  const { committed } = learner;
+  const roundvalue = report(agent, committed, round) ?? NOTHING;
+  out.send(
+    from,
+    { type: MessageType.Promise, request, entry: committed, round, roundvalue, length, committed },
+    true,
+  );
+}
+
+// Flow control.
+
+/**
+ * Whether this acceptor's vote cannot be needed yet. Votes within the window may be needed, but a window of
+ * large values would not fit in memory, so those are accepted one at a time, at the commit index.
+ */
+function isDeferrable({ learner }: AcceptorContext, entry: Entry, decree: Decree): boolean {
+  const is_far = entry >= learner.committed + ACCEPT_WINDOW_ENTRIES;
+  return is_far || (entry > learner.committed && !fitsDatagram(decree.value));
 }

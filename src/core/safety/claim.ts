@@ -1,3 +1,11 @@
+/**
+ * The rules under which one of two voters continues alone (spec.md, "Tiebreaker", which numbers them from T1).
+ *
+ * A majority of two voters is both, so either one has accepted every value that they chose together. One may
+ * therefore continue alone, provided that the other cannot. A claim in a bucket, which at most one of them
+ * obtains, decides which. The node obtains the claim; every other condition is checked here, in the step that
+ * promises.
+ */
 import type { LeaderState } from '../state/proposer-state.js';
 import type { AgentState } from '../state/state.js';
 import { configurationOf, type ConfigurationEntry } from '../types/configuration.js';
@@ -6,10 +14,6 @@ import type { AgentIndex } from '../types/ids.js';
 import { votersOf, type Membership } from '../types/membership.js';
 import { sameTiebreaker } from '../types/tiebreaker.js';
 
-/**
- * The rules under which one of two voters continues alone (spec.md, "Tiebreaker"). The node obtains the claim
- * from the bucket; every other condition is checked here, in the step that promises.
- */
 type ClaimContext = Pick<AgentState, 'config' | 'learner' | 'acceptor'>;
 
 export type ClaimRefusal = 'not-one-of-two' | 'not-armed' | 'pending-change';

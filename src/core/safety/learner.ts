@@ -1,3 +1,14 @@
+/**
+ * The learner: the part of an agent that tracks the chosen values and applies them (spec.md, "Learning and
+ * catch-up"; introduced in docs/paxos.md). Its rules are:
+ *
+ * 1. `learnChosen`: an entry has one chosen value, which never changes.
+ * 2. `markIfNotified`: only the leader counts votes, and it sends its commit index without the values. A follower
+ *    may therefore take its accepted value as chosen only if it accepted it in that leader's round. A value from
+ *    an earlier round may have been replaced, so catch-up fetches that entry.
+ * 3. `advance`: entries can be chosen in any order, but are applied in log order. Every agent thus derives the
+ *    same sessions, membership and time.
+ */
 import { forget } from '../collections/acceptances.js';
 import { configurationOf, DIRECTORY_FORMAT } from '../types/configuration.js';
 import { applyToHashes } from '../types/log-hashes.js';
@@ -27,39 +38,7 @@ export interface AppliedEntry {
 
 type Learning = Pick<AgentState, 'learner' | 'acceptor' | 'loaded'>;
 
-export function isCommitted(agent: Learning, entry: Entry): boolean {
-  return entry < agent.learner.committed;
-}
-
-/** Whether an entry is known to be chosen, even if it is no longer in memory. */
-export function isKnownChosen(agent: Learning, entry: Entry): boolean {
-  return isCommitted(agent, entry) || agent.learner.chosen.has(entry);
-}
-
-/** Whether an entry was compacted, so that its decree is no longer available. */
-export function isCompacted(agent: Learning, entry: Entry): boolean {
-  return entry < agent.learner.first;
-}
-
-/** Whether an entry's decree must first be loaded from the journal. */
-export function mustBeLoaded(agent: Learning, entry: Entry): boolean {
-  return entry < agent.learner.retained && !isCompacted(agent, entry) && agent.loaded?.entry !== entry;
-}
-
-/** The chosen decree at `entry`, if it is known and in memory or just loaded. */
-export function chosenDecree(agent: Learning, entry: Entry): Decree | undefined {
-  if (agent.loaded?.entry === entry) return agent.loaded.decree;
-  return agent.learner.chosen.get(entry);
-}
-
-export function wasExecuted(learner: LearnerState, entry: Entry): boolean {
-  return entry < learner.committed && !learner.skipped.has(entry);
-}
-
-/** Whether the log marks an entry as skipped because it crashes the application. */
-export function isMarkedSkipped({ skips }: Pick<LearnerState, 'skips'>, entry: Entry): boolean {
-  return skips.some((skip) => skip.entry === entry);
-}
+// Learning chosen values.
 
 /**
  * Records a chosen decree. A second, different decree for the same entry is a safety violation and stops the
@@ -97,6 +76,20 @@ export function onCommitNotification(agent: Learning, out: Outbox, notification:
   markAccepted(agent, is_same_leader ? before.committed : learner.committed);
 }
 
+/**
+ * Marks an accepted entry as chosen if the commit notification covers it and has the same round and owner.
+ */
+export function markIfNotified(agent: Learning, entry: Entry): void {
+  const { learner, acceptor } = agent;
+  const { commit_notification: notification } = learner;
+  if (notification === undefined || entry >= notification.committed || entry < learner.retained) return;
+  const acceptance = acceptor.accepted.get(entry);
+  if (acceptance === undefined) return;
+  const is_covered = acceptance.round === notification.round && acceptance.owner === notification.from;
+  if (!is_covered) return;
+  learnChosen(learner, entry, acceptance.decree);
+}
+
 /** Applies the commit notification to the accepted entries from `first` up to its index. */
 function markAccepted(agent: Learning, first: Entry): void {
   const { learner, acceptor } = agent;
@@ -112,19 +105,7 @@ function markAccepted(agent: Learning, first: Entry): void {
   }
 }
 
-/**
- * Marks an accepted entry as chosen if the commit notification covers it and has the same round and owner.
- */
-export function markIfNotified(agent: Learning, entry: Entry): void {
-  const { learner, acceptor } = agent;
-  const { commit_notification: notification } = learner;
-  if (notification === undefined || entry >= notification.committed || entry < learner.retained) return;
-  const acceptance = acceptor.accepted.get(entry);
-  if (acceptance === undefined) return;
-  const is_covered = acceptance.round === notification.round && acceptance.owner === notification.from;
-  if (!is_covered) return;
-  learnChosen(learner, entry, acceptance.decree);
-}
+// Applying entries in log order.
 
 /** Advances the commit index over consecutive chosen entries, and applies each. */
 export function advance(learner: LearnerState): AppliedEntry[] {
@@ -215,6 +196,44 @@ function markSkipped(learner: LearnerState, skip: Entry, at: Entry): void {
   learner.skips = [...learner.skips, { entry: skip, at }];
   if (skip >= learner.first) learner.skipped.add(skip);
 }
+
+// Queries.
+
+export function isCommitted(agent: Learning, entry: Entry): boolean {
+  return entry < agent.learner.committed;
+}
+
+/** Whether an entry is known to be chosen, even if it is no longer in memory. */
+export function isKnownChosen(agent: Learning, entry: Entry): boolean {
+  return isCommitted(agent, entry) || agent.learner.chosen.has(entry);
+}
+
+/** Whether an entry was compacted, so that its decree is no longer available. */
+export function isCompacted(agent: Learning, entry: Entry): boolean {
+  return entry < agent.learner.first;
+}
+
+/** Whether an entry's decree must first be loaded from the journal. */
+export function mustBeLoaded(agent: Learning, entry: Entry): boolean {
+  return entry < agent.learner.retained && !isCompacted(agent, entry) && agent.loaded?.entry !== entry;
+}
+
+/** The chosen decree at `entry`, if it is known and in memory or just loaded. */
+export function chosenDecree(agent: Learning, entry: Entry): Decree | undefined {
+  if (agent.loaded?.entry === entry) return agent.loaded.decree;
+  return agent.learner.chosen.get(entry);
+}
+
+export function wasExecuted(learner: LearnerState, entry: Entry): boolean {
+  return entry < learner.committed && !learner.skipped.has(entry);
+}
+
+/** Whether the log marks an entry as skipped because it crashes the application. */
+export function isMarkedSkipped({ skips }: Pick<LearnerState, 'skips'>, entry: Entry): boolean {
+  return skips.some((skip) => skip.entry === entry);
+}
+
+// Limiting memory and disk use.
 
 /** Evicts entries far below the commit index from memory. They remain in the journal. */
 export function evict(agent: Pick<AgentState, 'learner' | 'acceptor' | 'config'>): void {

@@ -1,3 +1,17 @@
+/**
+ * The proposer: the part of an agent that campaigns and then leads (spec.md, "Elections and leadership";
+ * introduced in docs/paxos.md). Its rules are:
+ *
+ * 1. `startCampaign`: use a round only once, even across restarts.
+ * 2. `campaignOutcome`: lead only after a majority has promised the round and reported its accepted values.
+ * 3. `valueToPropose`: at each entry, propose the reported value with the highest round. Any two majorities share
+ *    a voter, so this repeats every value that may have been chosen. New values go after those entries.
+ * 4. `propose`: propose at most one value per entry in a round.
+ * 5. `countVote`: a value is chosen once a majority has durably accepted it in this round.
+ *
+ * Rules 1 to 3 run once per leader, for the whole log. Each write then needs only rules 4 and 5. No rule depends
+ * on time or on other leaders; `src/core/liveness` decides when to campaign and when to retransmit.
+ */
 import { isFenced, recordAcceptance, recordPromise, report } from './acceptor.js';
 import { decreeOfConfiguration, type ConfigurationEntry } from '../types/configuration.js';
 import { decreeOf, NO_OP, sameDecree, sameRequest, type Decree } from '../types/decree.js';
@@ -40,25 +54,12 @@ import type { AgentState } from '../state/state.js';
 import type { Report, Candidate, LeaderState, InflightProposal } from '../state/proposer-state.js';
 import { mayLog } from './claim.js';
 
-function newReport(requested: Entry): Report {
-  return {
-    values: new Map(),
-    length: 0,
-    committed: entryOf(0),
-    missing: requested,
-    requested,
-    extra_cost: 0,
-  };
-}
-
-/**
- * The proposer's part of safety (spec.md, "Elections and leadership"). It knows nothing of time or of other
- * leaders.
- */
 type ProposerContext = Pick<
   AgentState,
   'config' | 'acceptor' | 'learner' | 'proposer' | 'journal' | 'loaded' | 'seen'
 >;
+
+// Phase 1: collecting promises.
 
 /**
  * Marks a new round above all seen rounds as used, and sends Prepare to the other voters. With `is_claim`, the
@@ -89,77 +90,6 @@ export function startCampaign(agent: ProposerContext, out: Outbox, is_claim = fa
   out.persist({ verdict: 'used', round, entry: first });
   sendPrepares(agent, out);
   promiseLast(agent, out, proposer.candidate);
-}
-
-/**
- * Sends Prepare to each voter whose report is incomplete and that has not refused, naming the first missing
- * entry. A campaign that is collecting long reports differs as described in spec.md, "Liveness".
- */
-export function sendPrepares(agent: ProposerContext, out: Outbox): void {
-  const { config, proposer } = agent;
-  const { candidate } = proposer;
-  if (candidate === undefined) return;
-  const { electorate, complete, against, reports } = candidate;
-  const is_link_busy = (candidate.received_cost ?? 0) >= BUSY_PROMISE_BYTES;
-  candidate.received_cost = undefined;
-  if (is_link_busy) candidate.has_long_reports = true;
-  const is_collecting =
-    candidate.has_long_reports === true &&
-    candidate.own_promise === undefined &&
-    [...reports.keys()].some((voter) => !hasVoteOf(complete, electorate, voter));
-  for (const to of electorate.voters) {
-    if (to === config.self) continue;
-    const known = reports.get(to);
-    const is_complete = hasVoteOf(complete, electorate, to);
-    const is_excluded = !is_collecting && hasVoteOf(against, electorate, to);
-    const is_arriving = is_link_busy && known !== undefined && !hasGap(known);
-    if (!is_complete && !is_excluded && !is_arriving) sendPrepare(out, to, candidate);
-    if (is_collecting && known !== undefined) out.send(to, keepaliveFor(candidate, known), true);
-  }
-}
-
-/** Whether a later entry has arrived before the first missing one, which was therefore probably lost. */
-function hasGap({ values, missing, length }: Report): boolean {
-  return [...values.keys()].some((entry) => entry > missing && entry < length);
-}
-
-/**
- * A Prepare that keeps a voter from starting its own campaign. The entry is beyond the voter's log, so that the
- * response is short, and it rises only as the reports grow.
- */
-function keepaliveFor({ round, first, reports, electorate }: Candidate, known: Report): Prepare {
-  const received = [...reports.values()].reduce((sum, { missing }) => sum + missing - first, 0);
-  return prepareOf({ entry: entryOf(Math.max(known.length, known.missing) + received), round }, electorate);
-}
-
-function sendPrepare(out: Outbox, to: AgentIndex, candidate: Candidate): void {
-  const { round, first, reports } = candidate;
-  const known = reports.get(to);
-  const entry = known === undefined ? first : firstMissing(candidate, known);
-  if (known !== undefined) Object.assign(known, { requested: entry, extra_cost: 0 });
-  out.send(to, prepareOf({ entry, round }, candidate.electorate), true);
-}
-
-/** C, as far as it is known: the highest commit index among the reports and the candidate's own. */
-function highestCommitted(candidate: Candidate): Entry {
-  let highest = candidate.first;
-  for (const { committed } of candidate.reports.values()) if (committed > highest) highest = committed;
-  return highest;
-}
-
-/**
- * The first entry missing from a report, starting at C because nothing is proposed below C. At least `length`
- * if the report is complete.
- */
-function firstMissing(candidate: Candidate, known: Report): Entry {
-  let entry = Math.max(highestCommitted(candidate), known.missing);
-  while (entry < known.length && known.values.has(entryOf(entry))) entry++;
-  known.missing = entryOf(entry);
-  return known.missing;
-}
-
-function isComplete(candidate: Candidate, known: Report): boolean {
-  return firstMissing(candidate, known) >= known.length;
 }
 
 /**
@@ -201,15 +131,6 @@ export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex,
   return is_new;
 }
 
-/** A report becomes complete when its last entry arrives, or when C rises above its holes. */
-function recountComplete(candidate: Candidate): void {
-  for (const [agent, known] of candidate.reports) {
-    if (isComplete(candidate, known)) {
-      candidate.complete = withVoteOf(candidate.complete, candidate.electorate, agent);
-    }
-  }
-}
-
 /**
  * The local acceptor promises only when its vote would complete the quorum, so a campaign that fails earlier
  * leaves its promise unchanged.
@@ -233,16 +154,6 @@ function promiseLast(agent: ProposerContext, out: Outbox, candidate: Candidate):
   });
 }
 
-function ownValues(agent: ProposerContext, candidate: Candidate): Map<Entry, RoundValue> {
-  const { acceptor } = agent;
-  const values = new Map<Entry, RoundValue>();
-  for (let e: number = highestCommitted(candidate); e < acceptor.length; e++) {
-    const reported = report(agent, entryOf(e), candidate.round);
-    if (reported !== undefined) values.set(entryOf(e), reported);
-  }
-  return values;
-}
-
 /** Counts a voter that refused because it has a live leader. A quorum may be impossible without it. */
 export function countAgainst(candidate: Candidate, agent: AgentIndex): void {
   candidate.against = withVoteOf(candidate.against, candidate.electorate, agent);
@@ -259,6 +170,8 @@ export function campaignOutcome(agent: ProposerContext): Outcome {
   const decided = outcome(electorate.voters.length, in_favor, against);
   return decided === 'won' && !ownCounts ? 'open' : decided;
 }
+
+// Taking over the log of earlier leaders.
 
 /** Starts a term after a won campaign. The values to propose again are determined here, once. */
 export function beginTerm(agent: ProposerContext): LeaderState {
@@ -293,7 +206,11 @@ export function beginTerm(agent: ProposerContext): LeaderState {
   return term;
 }
 
-/** The value reported with the highest round, or a no-op if none was reported. */
+/**
+ * The value reported with the highest round. If a value was chosen, at least one report has a vote from that round
+ * or a later one, and every later leader proposed the same value by this rule. If no value was reported, none was
+ * chosen, and a no-op fills the hole so that later entries can be applied.
+ */
 function valueToPropose(candidate: Candidate, entry: Entry): Decree {
   let best: RoundValue | undefined;
   for (const known of candidate.reports.values()) {
@@ -322,9 +239,7 @@ export function isSettled(term: LeaderState): boolean {
   return term.inherited_next >= term.inherited.length;
 }
 
-export function hasCapacity(term: LeaderState): boolean {
-  return term.in_flight.size < MAX_ENTRIES_IN_FLIGHT && term.large_length < MAX_LARGE_LENGTH_IN_FLIGHT;
-}
+// Phase 2: proposing values and counting votes.
 
 /** Proposes a new value at the next entry and returns that entry. Requires `isSettled` and `hasCapacity`. */
 export function proposeNew(agent: ProposerContext, out: Outbox, term: LeaderState, decree: Decree): Entry {
@@ -337,25 +252,7 @@ export function proposeNew(agent: ProposerContext, out: Outbox, term: LeaderStat
   return entry;
 }
 
-/**
- * Proposes a configuration entry if it is the next in sequence. Does nothing if there is no capacity, or if
- * the voters have changed since this leader was elected; the next term continues in that case.
- */
-export function configure(agent: ProposerContext, out: Outbox, configuration: ConfigurationEntry): void {
-  const { term } = agent.proposer;
-  const { membership, committed } = agent.learner;
-  if (term === undefined || term.configures >= configuration.no) return;
-  const is_outdated = term.electorate.generation !== membership.generation;
-  if (configuration.no !== membership.no + 1 || is_outdated) return;
-  // The inherited entries may include a configuration entry, so they must be committed first.
-  if (committed < term.gap + term.inherited.length || !hasCapacity(term)) return;
-  const { list } = configuration;
-  if (list !== undefined && changeMembers(membership, list) === undefined) return;
-  if (!mayLog(agent, term, configuration)) return;
-  term.configures = configuration.no;
-  proposeNew(agent, out, term, decreeOfConfiguration(configuration));
-}
-
+/** Sends the proposal and accepts it locally. The local vote counts later, in `onDurable`. */
 function propose(agent: ProposerContext, out: Outbox, term: LeaderState, entry: Entry, decree: Decree): void {
   assertInvariant(!term.in_flight.has(entry), 'one value per entry and round', {
     entry,
@@ -369,12 +266,6 @@ function propose(agent: ProposerContext, out: Outbox, term: LeaderState, entry: 
   const { round } = term;
   const position = recordAcceptance(agent, out, entry, { round, owner: agent.config.self, decree });
   agent.proposer.own_votes.push({ position: position as Position, round, entry });
-}
-
-/** Removes a proposal whose entry is chosen. */
-function removeInflight(term: LeaderState, entry: Entry, proposal: InflightProposal): void {
-  term.in_flight.delete(entry);
-  term.large_length -= proposal.large_length;
 }
 
 function acceptRequest(round: Round, entry: Entry, decree: Decree, committed: Entry): AcceptRequest {
@@ -413,18 +304,25 @@ export function onAccepted(agent: ProposerContext, out: Outbox, from: AgentIndex
   }
 }
 
-/**
- * The voter may have measured the value in bytes of JSON text, up to this many per character, where this
- * agent counts characters.
- */
-const MOST_PER_CHARACTER = 6;
-
-/** Whether a vote is for this proposal. A vote may omit a long value, which its round identifies. */
-function isNamed({ decree }: InflightProposal, { request, value }: Accepted): boolean {
-  const is_left_out = value === '' && decree.value.length > MAX_VOTED_LENGTH / MOST_PER_CHARACTER;
-  return is_left_out ? sameRequest(decree, request) : sameDecree(decree, decreeOf(request, value));
+/** Counts the local acceptances up to the durable position as votes. */
+export function onDurable(agent: ProposerContext): void {
+  const { proposer, journal } = agent;
+  const { own_votes, term } = proposer;
+  let counted = 0;
+  for (const vote of own_votes) {
+    if (vote.position > journal.durable) break;
+    counted++;
+    const proposal = term?.in_flight.get(vote.entry);
+    if (term === undefined || proposal === undefined || vote.round !== term.round) continue;
+    countVote(agent, term, vote.entry, proposal, agent.config.self);
+  }
+  if (counted > 0) own_votes.splice(0, counted);
 }
 
+/**
+ * Adds a vote, and returns whether the value is now chosen. The votes are a set of voters, because the network can
+ * deliver one Accepted twice.
+ */
 function countVote(
   agent: ProposerContext,
   term: LeaderState,
@@ -441,19 +339,46 @@ function countVote(
   return true;
 }
 
-/** Counts the local acceptances up to the durable position as votes. */
-export function onDurable(agent: ProposerContext): void {
-  const { proposer, journal } = agent;
-  const { own_votes, term } = proposer;
-  let counted = 0;
-  for (const vote of own_votes) {
-    if (vote.position > journal.durable) break;
-    counted++;
-    const proposal = term?.in_flight.get(vote.entry);
-    if (term === undefined || proposal === undefined || vote.round !== term.round) continue;
-    countVote(agent, term, vote.entry, proposal, agent.config.self);
-  }
-  if (counted > 0) own_votes.splice(0, counted);
+/**
+ * The voter may have measured the value in bytes of JSON text, up to this many per character, where this
+ * agent counts characters.
+ */
+const MOST_PER_CHARACTER = 6;
+
+/** Whether a vote is for this proposal. A vote may omit a long value, which its round identifies. */
+function isNamed({ decree }: InflightProposal, { request, value }: Accepted): boolean {
+  const is_left_out = value === '' && decree.value.length > MAX_VOTED_LENGTH / MOST_PER_CHARACTER;
+  return is_left_out ? sameRequest(decree, request) : sameDecree(decree, decreeOf(request, value));
+}
+
+/**
+ * Proposes a configuration entry if it is the next in sequence. Does nothing if there is no capacity, or if
+ * the voters have changed since this leader was elected; the next term continues in that case.
+ */
+export function configure(agent: ProposerContext, out: Outbox, configuration: ConfigurationEntry): void {
+  const { term } = agent.proposer;
+  const { membership, committed } = agent.learner;
+  if (term === undefined || term.configures >= configuration.no) return;
+  const is_outdated = term.electorate.generation !== membership.generation;
+  if (configuration.no !== membership.no + 1 || is_outdated) return;
+  // The inherited entries may include a configuration entry, so they must be committed first.
+  if (committed < term.gap + term.inherited.length || !hasCapacity(term)) return;
+  const { list } = configuration;
+  if (list !== undefined && changeMembers(membership, list) === undefined) return;
+  if (!mayLog(agent, term, configuration)) return;
+  term.configures = configuration.no;
+  proposeNew(agent, out, term, decreeOfConfiguration(configuration));
+}
+
+// Ending a campaign or a term.
+
+/**
+ * Whether the local promise has overtaken a campaign or term in `round`. Either a higher round was promised
+ * or, if peer lists differ, the same round was promised to another agent.
+ */
+export function isOvertaken(agent: Pick<AgentState, 'acceptor' | 'config'>, round: Round): boolean {
+  const { promised } = agent.acceptor;
+  return outranks(promised.round, round) || compareToPromise(promised, round, agent.config.self) === 'taken';
 }
 
 /**
@@ -472,6 +397,90 @@ export function agreesWithProposals(
   if (proposal !== undefined) removeInflight(term, entry, proposal);
   term.gained++;
   return true;
+}
+
+/** Discards the campaign. */
+export function endCampaign(agent: Pick<AgentState, 'proposer'>): void {
+  agent.proposer.candidate = undefined;
+}
+
+/**
+ * Ends the term immediately. Its round is never reused; a later term may propose the in-flight values again.
+ */
+export function endTerm(agent: Pick<AgentState, 'proposer'>): void {
+  agent.proposer.term = undefined;
+  agent.proposer.own_votes.length = 0;
+}
+
+// Assembling reports. A voter sends one Promise per entry, and any of them can be lost. A missing Promise may
+// contain a chosen value, so a voter counts only when its report is complete.
+
+function newReport(requested: Entry): Report {
+  return {
+    values: new Map(),
+    length: 0,
+    committed: entryOf(0),
+    missing: requested,
+    requested,
+    extra_cost: 0,
+  };
+}
+
+function ownValues(agent: ProposerContext, candidate: Candidate): Map<Entry, RoundValue> {
+  const { acceptor } = agent;
+  const values = new Map<Entry, RoundValue>();
+  for (let e: number = highestCommitted(candidate); e < acceptor.length; e++) {
+    const reported = report(agent, entryOf(e), candidate.round);
+    if (reported !== undefined) values.set(entryOf(e), reported);
+  }
+  return values;
+}
+
+/**
+ * The highest commit index among the reports and the candidate's own, called C in spec.md. Entries below it are
+ * already chosen, so the new leader fetches them instead of proposing them.
+ */
+function highestCommitted(candidate: Candidate): Entry {
+  let highest = candidate.first;
+  for (const { committed } of candidate.reports.values()) if (committed > highest) highest = committed;
+  return highest;
+}
+
+/**
+ * The first entry missing from a report, starting at C because nothing is proposed below C. At least `length`
+ * if the report is complete.
+ */
+function firstMissing(candidate: Candidate, known: Report): Entry {
+  let entry = Math.max(highestCommitted(candidate), known.missing);
+  while (entry < known.length && known.values.has(entryOf(entry))) entry++;
+  known.missing = entryOf(entry);
+  return known.missing;
+}
+
+function isComplete(candidate: Candidate, known: Report): boolean {
+  return firstMissing(candidate, known) >= known.length;
+}
+
+/** A report becomes complete when its last entry arrives, or when C rises above its holes. */
+function recountComplete(candidate: Candidate): void {
+  for (const [agent, known] of candidate.reports) {
+    if (isComplete(candidate, known)) {
+      candidate.complete = withVoteOf(candidate.complete, candidate.electorate, agent);
+    }
+  }
+}
+
+// Flow control and retransmission: when a message is sent, never which value it proposes.
+
+/** Whether another proposal fits. Each stays in memory until it is chosen. */
+export function hasCapacity(term: LeaderState): boolean {
+  return term.in_flight.size < MAX_ENTRIES_IN_FLIGHT && term.large_length < MAX_LARGE_LENGTH_IN_FLIGHT;
+}
+
+/** Removes a proposal whose entry is chosen. */
+function removeInflight(term: LeaderState, entry: Entry, proposal: InflightProposal): void {
+  term.in_flight.delete(entry);
+  term.large_length -= proposal.large_length;
 }
 
 /**
@@ -493,24 +502,51 @@ export function retransmit(agent: ProposerContext, out: Outbox): void {
   }
 }
 
-/** Discards the campaign. */
-export function endCampaign(agent: Pick<AgentState, 'proposer'>): void {
-  agent.proposer.candidate = undefined;
+/**
+ * Sends Prepare to each voter whose report is incomplete and that has not refused, naming the first missing
+ * entry. A campaign that is collecting long reports differs as described in spec.md, "Liveness".
+ */
+export function sendPrepares(agent: ProposerContext, out: Outbox): void {
+  const { config, proposer } = agent;
+  const { candidate } = proposer;
+  if (candidate === undefined) return;
+  const { electorate, complete, against, reports } = candidate;
+  const is_link_busy = (candidate.received_cost ?? 0) >= BUSY_PROMISE_BYTES;
+  candidate.received_cost = undefined;
+  if (is_link_busy) candidate.has_long_reports = true;
+  const is_collecting =
+    candidate.has_long_reports === true &&
+    candidate.own_promise === undefined &&
+    [...reports.keys()].some((voter) => !hasVoteOf(complete, electorate, voter));
+  for (const to of electorate.voters) {
+    if (to === config.self) continue;
+    const known = reports.get(to);
+    const is_complete = hasVoteOf(complete, electorate, to);
+    const is_excluded = !is_collecting && hasVoteOf(against, electorate, to);
+    const is_arriving = is_link_busy && known !== undefined && !hasGap(known);
+    if (!is_complete && !is_excluded && !is_arriving) sendPrepare(out, to, candidate);
+    if (is_collecting && known !== undefined) out.send(to, keepaliveFor(candidate, known), true);
+  }
+}
+
+function sendPrepare(out: Outbox, to: AgentIndex, candidate: Candidate): void {
+  const { round, first, reports } = candidate;
+  const known = reports.get(to);
+  const entry = known === undefined ? first : firstMissing(candidate, known);
+  if (known !== undefined) Object.assign(known, { requested: entry, extra_cost: 0 });
+  out.send(to, prepareOf({ entry, round }, candidate.electorate), true);
+}
+
+/** Whether a later entry has arrived before the first missing one, which was therefore probably lost. */
+function hasGap({ values, missing, length }: Report): boolean {
+  return [...values.keys()].some((entry) => entry > missing && entry < length);
 }
 
 /**
- * Ends the term immediately. Its round is never reused; a later term may propose the in-flight values again.
+ * A Prepare that keeps a voter from starting its own campaign. The entry is beyond the voter's log, so that the
+ * response is short, and it rises only as the reports grow.
  */
-export function endTerm(agent: Pick<AgentState, 'proposer'>): void {
-  agent.proposer.term = undefined;
-  agent.proposer.own_votes.length = 0;
-}
-
-/**
- * Whether the local promise has overtaken a campaign or term in `round`. Either a higher round was promised
- * or, if peer lists differ, the same round was promised to another agent.
- */
-export function isOvertaken(agent: Pick<AgentState, 'acceptor' | 'config'>, round: Round): boolean {
-  const { promised } = agent.acceptor;
-  return outranks(promised.round, round) || compareToPromise(promised, round, agent.config.self) === 'taken';
+function keepaliveFor({ round, first, reports, electorate }: Candidate, known: Report): Prepare {
+  const received = [...reports.values()].reduce((sum, { missing }) => sum + missing - first, 0);
+  return prepareOf({ entry: entryOf(Math.max(known.length, known.missing) + received), round }, electorate);
 }

@@ -1,0 +1,97 @@
+/** Executes the examples of the README and the application guide, and compares their output. */
+import { mkdir, symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { freePorts } from '../support/cluster-ports.js';
+import { itSlow } from '../support/depth.js';
+import { isOnPath, PROJECT } from '../support/process.js';
+import { useTempDirectory } from '../support/temp-directory.js';
+import { readText, section } from './markdown.js';
+import { PageReader } from './page-reader.js';
+
+const TIMEOUT_MS = 120_000;
+
+const MANIFEST = JSON.parse(readText('package.json')) as {
+  readonly bin: Record<string, string>;
+  readonly scripts: { readonly start: string };
+};
+
+const EXAMPLES = [
+  { page: 'README.md', heading: '### A client with only nc', tools: ['nc'], test: it },
+  { page: 'README.md', heading: '## Learning Paxos', tools: [], test: it },
+  {
+    page: 'README.md',
+    heading: '## Replicating an unmodified program',
+    tools: ['python3', 'curl'],
+    test: it,
+  },
+  { page: 'README.md', heading: '### A key-value store', tools: ['curl'], test: itSlow },
+  { page: 'README.md', heading: '### Your own application', tools: ['python3'], test: itSlow },
+  {
+    page: 'docs/applications.md',
+    heading: '## A first application',
+    tools: ['python3', 'curl'],
+    test: itSlow,
+  },
+  { page: 'docs/applications.md', heading: '## Time and alarms', tools: ['python3', 'curl'], test: itSlow },
+];
+
+/** A port in an example. Those of one cluster differ only in the last digit, which is at most 3. */
+const PORT = /\b([78]\d\d)([0-3])\b/g;
+const PORTS_PER_GROUP = 4;
+
+/** Replaces the ports in commands and output with free ones. Consecutive ports stay consecutive. */
+async function withFreePorts(example: string): Promise<string> {
+  const text = example.replaceAll(/--base-port 7(\d+)/g, '$& --http-base-port 8$1');
+  const groups = [...new Set([...text.matchAll(PORT)].map(([, group]) => group))];
+  if (groups.length === 0) return text;
+  const ports = await freePorts(groups.length * PORTS_PER_GROUP);
+  return text.replaceAll(PORT, (_, group: string, digit: string) =>
+    String(ports[groups.indexOf(group) * PORTS_PER_GROUP + Number(digit)]),
+  );
+}
+
+/** Makes `directory` resemble a built checkout, and returns the environment that finds its commands and the SDK. */
+async function linkCheckout(directory: string): Promise<NodeJS.ProcessEnv> {
+  const commands = join(directory, 'node_modules', '.bin');
+  await mkdir(commands, { recursive: true });
+  await symlink(PROJECT, join(directory, 'node_modules', 'paxosd'));
+  for (const name of ['dist', 'clients', 'examples']) {
+    await symlink(join(PROJECT, name), join(directory, name));
+  }
+  for (const [name, file] of Object.entries(MANIFEST.bin)) {
+    await symlink(join(PROJECT, file), join(commands, name));
+  }
+  // The tutorials test the real npx, which is slow to start.
+  await writeFile(join(commands, 'npx'), '#!/bin/sh\nexec "$@"\n', { mode: 0o755 });
+  return {
+    PATH: `${commands}:${process.env['PATH'] ?? ''}`,
+    PYTHONPATH: join(PROJECT, 'clients/python'),
+    no_proxy: '127.0.0.1',
+  };
+}
+
+describe('the quick starts', function () {
+  this.timeout(2 * TIMEOUT_MS);
+  const directory = useTempDirectory();
+  let reader: PageReader | undefined;
+  afterEach(() => reader?.stop());
+
+  for (const { page, heading, tools, test } of EXAMPLES) {
+    const missing = tools.find((tool) => !isOnPath(tool));
+    const title = `${page}, ${heading.replace(/^#+ /, '')}`;
+    if (missing !== undefined) {
+      it.skip(`${title} (${missing} is missing)`);
+      continue;
+    }
+    test(title, async () => {
+      const example = section(readText(page), heading).replace('$ npm start', `$ ${MANIFEST.scripts.start}`);
+      reader = new PageReader(await withFreePorts(example), {
+        directory: directory(),
+        env: await linkCheckout(directory()),
+        substitutions: [],
+        timeout_ms: TIMEOUT_MS,
+      });
+      await reader.readAll();
+    });
+  }
+});
