@@ -134,11 +134,13 @@ debian_changelog() {
 build() {
   local arch=$1 name=paxosd-$version-linux-$1 deb=$work/$1/deb
   lay_out "$arch" "$work/$name"
+  mkdir -p "$deb/DEBIAN"
+  cp --archive "$work/$name" "$deb/usr"
+
+  packaging/add-system.sh "$work/$name" "${DEBIAN_ARCH[$arch]}"
   tar --create --gzip --file "$OUTPUT/$name.tar.gz" --directory "$work" --sort=name --owner=0 --group=0 "$name"
   echo "$OUTPUT/$name.tar.gz"
 
-  mkdir -p "$deb/DEBIAN"
-  mv "$work/$name" "$deb/usr"
   mv "$deb"/usr/share/zsh/{site-functions,vendor-completions}
   debian_changelog | gzip --best --no-name >"$deb/usr/share/doc/paxosd/changelog.gz"
   sed "s/@VERSION@/$version/; s/@ARCH@/${DEBIAN_ARCH[$arch]}/; s/@SIZE@/$(du -sk "$deb/usr" | cut -f1)/" \

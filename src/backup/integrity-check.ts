@@ -2,12 +2,29 @@ import { execFile } from 'node:child_process';
 import { open } from 'node:fs/promises';
 import { hasCode } from '../common/errors.js';
 import { readFully } from '../common/file-io.js';
+import { IS_SELF_CONTAINED } from '../common/utilities.js';
 
 const HEADER = 'SQLite format 3\0';
 const PRAGMA = 'PRAGMA integrity_check(1)';
 const PYTHON = `import sqlite3, sys
 try: print(sqlite3.connect(sys.argv[1]).execute("${PRAGMA}").fetchone()[0])
 except sqlite3.DatabaseError as error: print(error)`;
+const NODE = `try {
+  const database = new (require('node:sqlite').DatabaseSync)(process.argv[1]);
+  console.log(database.prepare('${PRAGMA}').get().integrity_check);
+  database.close();
+} catch (error) {
+  console.log(error.message);
+}`;
+
+/** The commands that can check a database, in order of preference. Only the bundled runtime is known to include SQLite. */
+function checkers(path: string): [string, ...string[]][] {
+  if (IS_SELF_CONTAINED) return [[process.execPath, '--eval', NODE, path]];
+  return [
+    ['python3', '-I', '-c', PYTHON, path],
+    ['sqlite3', '-batch', '-init', '/dev/null', path, PRAGMA],
+  ];
+}
 
 export async function isSqliteFile(path: string): Promise<boolean> {
   const file = await open(path);
@@ -22,10 +39,7 @@ export async function isSqliteFile(path: string): Promise<boolean> {
  */
 export async function integrityCheck(path: string): Promise<string | undefined> {
   if (!(await isSqliteFile(path))) return undefined;
-  for (const [program, ...words] of [
-    ['python3', '-I', '-c', PYTHON, path],
-    ['sqlite3', '-batch', '-init', '/dev/null', path, PRAGMA],
-  ] as const) {
+  for (const [program, ...words] of checkers(path)) {
     const result = await new Promise<string>((resolve, reject) => {
       execFile(program, words, (error, stdout, stderr) => {
         // A program that was killed, or could not start for lack of resources, is not a missing one.

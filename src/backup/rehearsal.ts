@@ -1,5 +1,4 @@
 import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join, resolve as absolutePath } from 'node:path';
 import { wasExecuted } from '../core/safety/learner.js';
 import { NO_REQUEST } from '../core/types/decree.js';
@@ -20,6 +19,7 @@ import { appPath, entryOfName, nodePath, readNodePart } from '../snapshots/files
 import { removeOnSignal } from './cleanup-on-signal.js';
 import { SnapshotRoundTrip, type RoundTripResult } from './snapshot-round-trip.js';
 import type { RecoverySource } from './recovery-source.js';
+import { temporaryDirectory } from '../common/utilities.js';
 
 /** The most entries by which one application may run ahead of the other. */
 const MAX_LEAD_ENTRIES = 4096;
@@ -57,7 +57,7 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
   ] as const;
   for (const program of programs) await program.check();
   const answers = new Answers(from);
-  const directory = await mkdtemp(absolutePath(tmpdir(), 'paxosd-rehearse-'));
+  const directory = await mkdtemp(absolutePath(temporaryDirectory(), 'paxosd-rehearse-'));
   const cancelCleanup = removeOnSignal(directory);
   const round_trip_check = new SnapshotRoundTrip(join(directory, 'state'), from, last, state);
   try {

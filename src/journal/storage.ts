@@ -22,6 +22,7 @@ import { JournalError } from './journal-error.js';
 import { describeError, hasCode } from '../common/errors.js';
 import * as io from '../common/file-io.js';
 import { allocatedBytes, nextData } from '../common/holes.js';
+import { utility } from '../common/utilities.js';
 
 /**
  * The file operations of the journal. Tests replace them to inject failures and to track what is durable. All
@@ -273,7 +274,7 @@ export const disk: Storage = {
   },
   // Node.js has no `syncfs`, but coreutils and BusyBox do.
   async syncFileSystem(path) {
-    const error = await new Promise((resolve) => execFile('sync', ['-f', path], resolve));
+    const error = await new Promise((resolve) => execFile(utility('sync'), ['-f', path], resolve));
     has_failed_syncfs ||= error !== null;
     return !has_failed_syncfs;
   },

@@ -1,6 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
+import { SHELL, SHELL_PATH } from '../common/utilities.js';
 
 /**
  * Reads a list of ids such as `12|15` and a process tag, and then replacements of the list until the end of
@@ -62,9 +63,9 @@ export class AppGuard {
   #start(): void {
     const onError = (error: unknown): void => this.#restart(`could not start (${describeError(error)})`);
     try {
-      this.#shell = spawn('/bin/sh', ['-c', GUARD_SCRIPT], {
+      this.#shell = spawn(SHELL, ['-c', GUARD_SCRIPT], {
         cwd: '/',
-        env: { PATH: '/usr/bin:/bin' },
+        env: { PATH: SHELL_PATH },
         detached: true,
         stdio: ['pipe', 'ignore', 'ignore'],
       });

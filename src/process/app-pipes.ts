@@ -2,13 +2,13 @@ import { execFile, type ChildProcess, type IOType } from 'node:child_process';
 import { close, constants, open } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { logOutput } from './app-output.js';
 import { errorCode } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
+import { temporaryDirectory, utility } from '../common/utilities.js';
 
 const run = promisify(execFile);
 const openFile = promisify(open);
@@ -114,7 +114,7 @@ export class AppPipes {
  * system.
  */
 async function openPipes(): Promise<Pipe[]> {
-  const directory = await mkdtemp(join(tmpdir(), 'paxosd-app-'));
+  const directory = await mkdtemp(join(temporaryDirectory(), 'paxosd-app-'));
   const opened: number[] = [];
   const openEnd = async (path: string, flags: number): Promise<number> => {
     const descriptor = await openFile(path, flags);
@@ -123,7 +123,8 @@ async function openPipes(): Promise<Pipe[]> {
   };
   try {
     const paths = NAMES.map((name) => join(directory, name));
-    await run('mkfifo', ['-m', '600', ...paths]);
+    // A program that has switched users must be able to open /dev/stdout. The private directory excludes others.
+    await run(utility('mkfifo'), ['-m', '666', ...paths]);
     const pipes: Pipe[] = [];
     for (const path of paths) {
       // In this order neither open blocks.

@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { readWholeText } from '../common/file-io.js';
+import { utility } from '../common/utilities.js';
 
 /** The kernel's tables of TCP connections. A client that uses an IPv6 socket appears in the second. */
 const TABLE = '/proc/net/tcp';
@@ -26,7 +27,7 @@ export async function userNumber(user: string): Promise<number | undefined> {
   if (/^\d{1,9}$/.test(user)) return Number(user);
   if (!/^\w[\w.-]*$/.test(user)) return undefined;
   // Unlike /etc/passwd, `id` also covers network users.
-  const { stdout } = await promisify(execFile)('id', ['-u', user]).catch(() => ({ stdout: '' }));
+  const { stdout } = await promisify(execFile)(utility('id'), ['-u', user]).catch(() => ({ stdout: '' }));
   return stdout.trim() === '' ? undefined : Number(stdout);
 }
 

@@ -4,6 +4,7 @@ import { nodeOptions, withConfigLine } from '../../src/cli/config/config-flag.js
 import { createProgram } from '../../src/cli/program.js';
 import { OptionError } from '../../src/index.js';
 import { run, useSandbox } from './support.js';
+import { consumeSettings } from '../../src/cli/config/environment.js';
 
 describe('--config', () => {
   const { path } = useSandbox();
@@ -51,6 +52,54 @@ front: [8090=8000, 8091=8001]
     const expected = await flagsOf([...line.split(' '), '--run', "python3 'my notes.py'"]);
     expect(await read(text)).to.eql(expected);
     expect(await read(`\uFEFF${text.replaceAll('\n', '\r\n')}`)).to.eql(expected);
+  });
+
+  describe('and environment variables', () => {
+    afterEach(() => consumeSettings(nodeOptions(createProgram())));
+
+    it('yield the same values as the flags', async () => {
+      const line = 'start --data-dir a --listen [::]:7001 --insecure --front 8090=8000 --front 8091=8001';
+      const expected = await flagsOf(line.split(' '));
+      Object.assign(process.env, {
+        PAXOSD_DATA_DIR: 'a',
+        PAXOSD_LISTEN: '[::]:7001',
+        PAXOSD_INSECURE: 'true',
+        PAXOSD_FRONT: '["8090=8000", "8091=8001"]',
+        PAXOSD_APP: '',
+      });
+      expect(await flagsOf(['start'])).to.eql(expected);
+      expect(await flagsOf(['exec', 'ls'])).to.include({ dataDir: 'a' });
+      expect(await flagsOf(['start', '--supervised', '--data-dir', 'b'])).to.not.have.property('listen');
+    });
+
+    it('are overridden by the file and the command line', async () => {
+      Object.assign(process.env, {
+        PAXOSD_DATA_DIR: 'env',
+        PAXOSD_APP: 'env',
+        PAXOSD_APP_VERSION: 'env',
+        PAXOSD_CONFIG: path('c.yaml'),
+      });
+      await writeFile(path('c.yaml'), 'app: file');
+      expect(await flagsOf(['start', '--data-dir', 'line'])).to.include({
+        dataDir: 'line',
+        app: 'file',
+        appVersion: 'env',
+      });
+    });
+
+    it('are named in errors', async () => {
+      process.env['PAXOSD_INSECURE'] = 'maybe';
+      expect(await errorOf(flagsOf(['start']))).to.equal('PAXOSD_INSECURE: insecure: expected true or false');
+      process.env['PAXOSD_KEEP'] = '[a, b]';
+      expect(await errorOf(flagsOf(['start']))).to.include('PAXOSD_KEEP: invalid list');
+    });
+
+    it('are hidden from the program, and reported if they are misspelt', () => {
+      const others = { HOME: '/', PAXOSD_BAKUP_TO: 'b', PAXOSD_SERVICE_HOST: 'c', PAXOSD_CLIENT: 'd' };
+      const env = { ...others, PAXOSD_KEY: 'a' };
+      expect(consumeSettings(nodeOptions(createProgram()), env)).to.eql(['PAXOSD_BAKUP_TO']);
+      expect(env).to.eql(others);
+    });
   });
 
   it('is overridden by the command line, which replaces a whole list', async () => {

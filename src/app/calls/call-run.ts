@@ -1,6 +1,5 @@
 import { close, open } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { promisify } from 'node:util';
@@ -12,6 +11,7 @@ import { AppPipes } from '../../process/app-pipes.js';
 import { errorCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { CALL_TIMEOUT_MS, type AttemptOptions, type CallEnd, type CommandTarget } from './target.js';
+import { temporaryDirectory } from '../../common/utilities.js';
 
 const openFile = promisify(open);
 const closeFile = promisify(close);
@@ -74,7 +74,7 @@ export class CallRun {
       input = await openText(value);
     } catch (error) {
       const why = error instanceof Error ? errorCode(error) : String(error);
-      this.#fail(`could not be given its input: cannot write to ${tmpdir()} (${why})`);
+      this.#fail(`could not be given its input: cannot write to ${temporaryDirectory()} (${why})`);
       return;
     }
     const pipes = await AppPipes.open(log, { input, take: (stream, name) => this.#take(stream, name) });
@@ -160,7 +160,7 @@ export class CallRun {
  * the unlink, so nothing remains on disk if the node is killed.
  */
 async function openText(text: string): Promise<number> {
-  const directory = await mkdtemp(join(tmpdir(), 'paxosd-call-'));
+  const directory = await mkdtemp(join(temporaryDirectory(), 'paxosd-call-'));
   const file = await openFile(join(directory, 'value'), 'wx+', 0o600).finally(() =>
     rm(directory, { recursive: true, force: true }),
   );

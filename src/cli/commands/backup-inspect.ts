@@ -1,5 +1,4 @@
 /** `paxosd backup --list`, and `--check` for a continuous backup. */
-import { tmpdir } from 'node:os';
 import { restorableFrom } from '../../backup/continuous/history.js';
 import { hasLostLog, lastTime, readCatalog } from '../../backup/continuous/restore-point.js';
 import { isComplete } from '../../backup/continuous/succession.js';
@@ -11,6 +10,7 @@ import { print } from '../terminal/print.js';
 import { sizeText } from '../terminal/task.js';
 import { openArchive, withBackup, type SourceFlags } from './backup-source.js';
 import { checkDatabases, hasProgram, replayProgram } from './restore-files.js';
+import { temporaryDirectory } from '../../common/utilities.js';
 
 const APP_TIMEOUT_MS = 600_000;
 
@@ -59,7 +59,7 @@ export async function listBackup(url: string, flags: SourceFlags): Promise<void>
 /** Restores into a temporary directory. */
 export function checkBackup(url: string, flags: SourceFlags & { readonly app?: string }): Promise<void> {
   const report = (line: string): void => print(`${line}\n`);
-  return withBackup(url, flags, tmpdir(), report, async (backup) => {
+  return withBackup(url, flags, temporaryDirectory(), report, async (backup) => {
     const { app } = flags;
     const fault = startWarning(backup.source);
     if (fault !== undefined) throw new CommandFailure(fault);

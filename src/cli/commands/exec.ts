@@ -20,6 +20,7 @@ import { MAX_SWITCHOVER_MS } from '../../cluster/members/switchover.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { onStopSignals } from '../terminal/signals.js';
 import { requestMembers } from './members-request.js';
+import { IS_SELF_CONTAINED, utility } from '../../common/utilities.js';
 
 /** These are unlikely exit codes of a command. Docker and ssh use them in the same way. */
 const NOT_RUN = 125;
@@ -193,15 +194,17 @@ function forwardInput(socket: Socket, is_raw: boolean): void {
  */
 function withTerminal(words: readonly string[]): string[] | undefined {
   if (!isatty(0) || !isatty(1)) return undefined;
-  const version = spawnSync('script', ['--version'], { encoding: 'utf8' });
+  const version = spawnSync(utility('script'), ['--version'], { encoding: 'utf8' });
   if (version.status !== 0 || !version.stdout.includes('util-linux')) return undefined;
   const { rows, columns } = process.stdout;
-  const line = `stty rows ${rows} cols ${columns}; exec ${commandLine(words)}`;
+  // The bundled `script` runs without some of the program's variables (packaging/system/isolate.sh).
+  const exec = IS_SELF_CONTAINED ? 'exec_restored' : 'exec';
+  const line = `${utility('stty')} rows ${rows} cols ${columns}; ${exec} ${commandLine(words)}`;
   return [
-    'env',
+    utility('env'),
     'SHELL=/bin/sh',
     `TERM=${process.env['TERM'] ?? 'dumb'}`,
-    'script',
+    utility('script'),
     '-qefc',
     line,
     '/dev/null',

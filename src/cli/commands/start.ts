@@ -48,6 +48,9 @@ import { joinCluster } from './join.js';
 import { prepareBackup, protectCredentials } from './start-backup.js';
 import { sharedStartFlags } from './start-line.js';
 import { addPairFlags, pairOptionsFrom, type PairFlags } from '../arguments/pair-flags.js';
+import { nodeOptions } from '../config/config-flag.js';
+import { consumeSettings } from '../config/environment.js';
+import { takeProgramCommand } from './start-command.js';
 
 export interface StartFlags extends BackupFlags, PairFlags, NodeFlags, KeepFlags, AutoInitFlags {
   readonly http?: Address;
@@ -67,6 +70,7 @@ Examples:
   paxosd start --config /etc/paxosd/notes.yaml
   LOG_LEVEL=debug paxosd start --data-dir data/7001      trace every entry from request to response
 
+Each flag can also be an environment variable, such as PAXOSD_DATA_DIR for --data-dir.
 LOG_LEVEL is one of trace, debug, info (default), warn, error, fatal, silent; the log goes to standard error.
 SIGINT or SIGTERM stops the node gracefully; a second signal stops it immediately.
 Exit codes: 0 stopped, 1 failed (a restart may help), 2 usage error, 3 cannot start until the reported problem is fixed.`;
@@ -79,6 +83,7 @@ export function addStart(program: Command): Command {
     .description(
       'Run a node from a data directory created by "paxosd init", or add a new node to a cluster with --join.',
     )
+    .argument('[command...]', 'the program and its arguments, after --; the same as --run')
     .requiredOption('--data-dir <dir>', "the node's data directory")
     .option(
       '--join <host:port,…>',
@@ -114,8 +119,10 @@ export function addStart(program: Command): Command {
     .addOption(new Option('--supervised').hideHelp())
     .addOption(new Option('--report-progress').hideHelp())
     .addHelpText('after', EXAMPLES)
-    .action(async (flags: StartFlags) => {
-      process.exit(await start(flags, sharedStartFlags(command, program.args.slice(1)), checkPaths(command)));
+    .action(async (_: readonly string[], flags: StartFlags) => {
+      const start_flags = sharedStartFlags(command, takeProgramCommand(command));
+      const unknown_variables = consumeSettings(nodeOptions(program));
+      process.exit(await start(flags, start_flags, checkPaths(command), unknown_variables));
     });
 }
 
@@ -165,6 +172,7 @@ async function start(
   flags: StartFlags,
   start_flags: readonly string[] | undefined,
   path_warnings: readonly string[],
+  unknown_variables: readonly string[],
 ): Promise<Exit> {
   const options = await startOptions(flags);
   const { data_dir, backup } = options;
@@ -177,6 +185,7 @@ async function start(
   ignoreFileSizeSignal();
   const log = logThrough(logger);
   for (const text of path_warnings) log('warn', 'path-literal', text);
+  warnAboutVariables(unknown_variables, log);
   const manager = flags.supervised ? undefined : serviceManager(log);
   const progress = new ProgressWatch(displayFor(flags, log));
   protectCredentials([backup?.url, flags.tiebreaker], log);
@@ -225,6 +234,16 @@ async function start(
   progress.follow(() => taskOf(agent.catch_up));
   if (flags.supervised) reportToCluster({ report: 'started' });
   return ended;
+}
+
+function warnAboutVariables(names: readonly string[], log: Log): void {
+  for (const name of names) {
+    log(
+      'warn',
+      'unknown-variable',
+      `ignoring the variable ${name}, which is not a setting; "paxosd config template" lists all`,
+    );
+  }
 }
 
 /** Selects the progress display: a terminal bar, log lines, or reports to the parent. */

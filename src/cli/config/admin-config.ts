@@ -19,7 +19,11 @@ export interface NodeSettings {
  * Directs an administration command at the node that a file configures, with the rights of its cluster key.
  * An address or `--as` on the command line takes precedence.
  */
-export async function addressNode(command: Command, path: string, settings: NodeSettings): Promise<void> {
+export async function addressNode(
+  command: Command,
+  path: string | undefined,
+  settings: NodeSettings,
+): Promise<void> {
   await useKey(command, path, settings);
   const is_status = command.name() === 'status';
   const nodes = is_status ? httpAddresses(settings) : await nodeAddress(settings);
@@ -32,10 +36,14 @@ export async function addressNode(command: Command, path: string, settings: Node
 }
 
 /** Authorizes the command's requests with the file's cluster key, unless it has `--as`. */
-export async function useKey(command: Command, path: string, { key }: NodeSettings): Promise<void> {
+export async function useKey(
+  command: Command,
+  path: string | undefined,
+  { key }: NodeSettings,
+): Promise<void> {
   if (key === undefined || command.getOptionValue('as') !== undefined) return;
   setDefaultCredentials(ownCredentials(await readKeyring(key), 'operate'));
-  suggestConfig(path);
+  suggestConfig(path, path === undefined);
 }
 
 async function nodeAddress({ dataDir, listen, join = [] }: NodeSettings): Promise<Address[]> {

@@ -4,6 +4,7 @@ import { suggestConfig } from '../terminal/shell.js';
 import { addressNode, useKey } from './admin-config.js';
 import { readSettings } from './config-file.js';
 import { configurable, flagsOf, parseValues, type ParsedSetting } from './settings.js';
+import { CONFIG_VARIABLE, environmentSettings } from './environment.js';
 
 /** The settings that each parsed command has taken from its file. */
 const APPLIED = new WeakMap<Command, readonly ParsedSetting[]>();
@@ -26,11 +27,11 @@ export function addConfigFlags(program: Command): void {
       onConfig(
         command,
         'YAML file with values for any of these flags; the command line overrides it',
-        (path) => applyFile(program, command, path),
+        (path) => applyFile(program, command, path, usesEnvironment(command) ? process.env : {}),
       );
     } else if (name === 'restore') {
       onConfig(command, "the node's configuration file, for its data directory and keys", async (path) => {
-        const settings = parseValues(await readSettings(path), nodeOptions(program));
+        const settings = await nodeSettings(program, path);
         const is_extracting = ['database', 'directory'].some(
           (flag) => command.getOptionValue(flag) !== undefined,
         );
@@ -45,7 +46,7 @@ export function addConfigFlags(program: Command): void {
         command,
         "the node's configuration file, for its data directory and cluster key",
         async (path) => {
-          const settings = parseValues(await readSettings(path), nodeOptions(program));
+          const settings = await nodeSettings(program, path);
           apply(
             command,
             settings.filter(({ option }) => option.long === '--data-dir'),
@@ -59,32 +60,56 @@ export function addConfigFlags(program: Command): void {
       command.options.some(({ long }) => long === '--ask')
     ) {
       onConfig(command, "a node's configuration file, for its address and cluster key", async (path) => {
-        await addressNode(
-          command,
-          path,
-          flagsOf(parseValues(await readSettings(path), nodeOptions(program))),
-        );
+        await addressNode(command, path, flagsOf(await nodeSettings(program, path)));
       });
     }
   }
 }
 
-/** Sets the options of `start`, `init` or `cluster` from a file. */
-export async function applyFile(program: Command, command: Command, path: string): Promise<void> {
+/** Sets the options of `start`, `init` or `cluster` from a file and from `env`. */
+export async function applyFile(
+  program: Command,
+  command: Command,
+  path: string | undefined,
+  env: NodeJS.ProcessEnv = {},
+): Promise<void> {
   const own = configurable(command);
   const shared = command.name() === 'cluster' ? [] : nodeOptions(program);
-  const settings = parseValues(await readSettings(path), [...own, ...shared]);
+  const settings = await loadSettings(path, [...own, ...shared], env);
   apply(
     command,
     settings.filter(({ option }) => own.includes(option)),
   );
-  if (command.getOptionValueSource('key') === 'config') suggestConfig(path);
+  if (command.getOptionValueSource('key') === 'config') suggestConfig(path, path === undefined);
 }
 
-function onConfig(command: Command, help: string, use: (path: string) => Promise<void>): void {
+/** The variables describe one node, so they do not apply to `paxosd cluster` and the nodes that it starts. */
+function usesEnvironment(command: Command): boolean {
+  return command.name() !== 'cluster' && command.getOptionValue('supervised') !== true;
+}
+
+function nodeSettings(program: Command, path: string | undefined): Promise<ParsedSetting[]> {
+  return loadSettings(path, nodeOptions(program), process.env);
+}
+
+/** Returns the settings of the file, if there is one, and those of the environment that the file lacks. */
+async function loadSettings(
+  path: string | undefined,
+  options: readonly Option[],
+  env: NodeJS.ProcessEnv,
+): Promise<ParsedSetting[]> {
+  const in_file = path === undefined ? [] : await readSettings(path);
+  const unset = options.filter((option) => !in_file.some(({ name }) => name === option.name()));
+  return parseValues([...in_file, ...environmentSettings(unset, env)], options);
+}
+
+function onConfig(command: Command, help: string, use: (path: string | undefined) => Promise<void>): void {
   command.option('--config <file>', help).hook('preAction', async () => {
-    const path = command.getOptionValue('config') as string | undefined;
-    if (path !== undefined) await use(path);
+    const inherited = usesEnvironment(command) ? process.env[CONFIG_VARIABLE] : undefined;
+    if (inherited && command.getOptionValue('config') === undefined) {
+      command.setOptionValueWithSource('config', inherited, 'env');
+    }
+    await use(command.getOptionValue('config') as string | undefined);
   });
 }
 

@@ -2,6 +2,7 @@ import { realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { CLIENT_VARIABLE } from '../../keys/credentials.js';
 import { packageDirectory } from '../../cluster/common/version.js';
+import { IS_SELF_CONTAINED, SELF_CONTAINED_COMMAND } from '../../common/utilities.js';
 
 /** Path of the built executable, to be run with `process.execPath`. */
 export const SCRIPT = join(packageDirectory(), 'dist/src/cli/paxosd.js');
@@ -17,16 +18,19 @@ function quote(word: string): string {
 
 /** Returns the command that runs this installation of paxosd from the current directory. */
 export function ownCommand(): string[] {
+  if (IS_SELF_CONTAINED) return [SELF_CONTAINED_COMMAND];
   const script = process.argv[1] ?? SCRIPT;
   if (basename(script) === 'paxosd') return installed('paxosd', script);
   return [isOnPath('node', process.execPath) ? 'node' : process.execPath, nearby(script)];
 }
 
 let config_path: string | undefined;
+let is_key_in_environment = false;
 
-/** Makes `asTyped` authorize commands with this configuration file. */
-export function suggestConfig(path: string | undefined): void {
+/** Makes `asTyped` authorize commands with this configuration file, or rely on `PAXOSD_KEY`. */
+export function suggestConfig(path: string | undefined, has_key_variable = false): void {
   config_path = path;
+  is_key_in_environment = has_key_variable;
 }
 
 /**
@@ -36,7 +40,7 @@ export function suggestConfig(path: string | undefined): void {
 export function asTyped(text: string, as: string | undefined, env = process.env): string {
   const config = config_path === undefined ? '' : ` --config ${quote(config_path)}`;
   const known = as === undefined ? config : ` --as ${quote(as)}`;
-  const is_known = known !== '' || (env[CLIENT_VARIABLE] ?? '') !== '';
+  const is_known = known !== '' || is_key_in_environment || (env[CLIENT_VARIABLE] ?? '') !== '';
   return text.replaceAll(/"paxosd ([^"]*)"/g, (_, words: string) => {
     // The program's supervisor does not know whether the cluster has a key.
     const typed = is_known ? words.replace(/ --as FILE$|(?<=^move-program \S+)$/, known) : words;

@@ -93,6 +93,27 @@ make_base_image() {
   rm -rf "$1"/var/lib/apt/lists/* "$1"/var/cache/apt/*.bin
 }
 
+# unpack_debs DIRECTORY PACKAGE...: the files of packages, without their dependencies.
+unpack_debs() (
+  mkdir -p "$1"
+  cd "$1"
+  apt-get download "${@:2}"
+  for package in *.deb; do dpkg-deb --extract "$package" .; done
+  rm ./*.deb
+)
+
+# A root file system like Alpine's: musl, BusyBox, and no glibc.
+make_musl() {
+  unpack_debs "$1" musl busybox-static
+}
+
+# The programs of a Kubernetes cluster, except for containerd, which docker.img has.
+make_kubernetes() {
+  micromamba create --quiet --yes --no-deps --override-channels --channel conda-forge \
+    --prefix "$1" kubernetes-server kubernetes-node kubernetes-client etcd
+  unpack_debs "$1/debian" containernetworking-plugins dnsmasq-base libnftables1 libjansson4
+}
+
 make_pocketbase() {
   "$project/test/keep/programs/known/get.sh" "$1" pocketbase
 }

@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { chmodSync, constants, createReadStream, createWriteStream, mkdirSync, writeFileSync } from 'node:fs';
 import { chmod, copyFile, mkdir, mkdtemp, realpath, rename, rm, stat } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { userNumber } from '../../../process/owner.js';
 import type { LoadFile } from '../../../net/log/app-files.js';
 import type { SnapshotSelector } from '../../../cluster/snapshots/snapshot-selector.js';
+import { temporaryDirectory } from '../../../common/utilities.js';
 
 /** The mode of the node's own files. */
 const FILE_MODE = 0o640;
@@ -46,7 +46,7 @@ export class AppExchange {
     // A killed process may have left it behind.
     await rm(own, { recursive: true, force: true });
     const is_open = await mayEnter(await realpath(this.directory), this.user);
-    const directory = is_open ? own : await mkdtemp(resolve(tmpdir(), 'paxosd-'));
+    const directory = is_open ? own : await mkdtemp(resolve(temporaryDirectory(), 'paxosd-'));
     if (is_open) await mkdir(directory);
     await chmod(directory, 0o711);
     this.#directory = directory;

@@ -1,0 +1,34 @@
+/**
+ * Locates the system utilities that paxosd runs. A container image may have none, so `/paxosd/paxosd` brings its own,
+ * in the directory of the wrapper that starts its runtime (packaging/system). They are never added to PATH, which
+ * belongs to the user's program.
+ */
+import { accessSync, constants } from 'node:fs';
+import { tmpdir } from 'node:os';
+
+const BUNDLED_DIRECTORY = '/paxosd/lib/paxosd/system/bin';
+
+export const SELF_CONTAINED_COMMAND = '/paxosd/paxosd';
+
+/** Whether this process or an ancestor was started as `SELF_CONTAINED_COMMAND`. */
+export const IS_SELF_CONTAINED = process.execPath === `${BUNDLED_DIRECTORY}/node`;
+
+/** The shell and the PATH for paxosd's own scripts. */
+export const SHELL = IS_SELF_CONTAINED ? `${BUNDLED_DIRECTORY}/sh` : '/bin/sh';
+export const SHELL_PATH = IS_SELF_CONTAINED ? BUNDLED_DIRECTORY : '/usr/bin:/bin';
+
+/** Returns the file to execute for a utility. */
+export function utility(name: 'env' | 'id' | 'mkfifo' | 'script' | 'stty' | 'sync'): string {
+  return IS_SELF_CONTAINED ? `${BUNDLED_DIRECTORY}/${name}` : name;
+}
+
+/** An image may have no `/tmp`, or a read-only one, but every container engine mounts `/dev/shm`. */
+export function temporaryDirectory(): string {
+  if (!IS_SELF_CONTAINED || tmpdir() !== '/tmp') return tmpdir();
+  try {
+    accessSync('/tmp', constants.W_OK);
+    return '/tmp';
+  } catch {
+    return '/dev/shm';
+  }
+}
