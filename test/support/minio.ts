@@ -57,8 +57,13 @@ export class Minio {
     const command = [MINIO, 'server', '--quiet', '--address', `${LOOPBACK}:${port}`, join(home, 'data')];
     const minio = new Minio(port, new Program('minio', command, { env, cwd: home }), home);
     const store = openStore(minio.url(''), S3_ENV, NO_RETRIES);
+    // Until its access control is initialized, the server can list a bucket and then deny a write.
+    const list = async (): Promise<unknown> => {
+      const health = await fetch(`http://${LOOPBACK}:${port}/minio/health/cluster`, { method: 'HEAD' });
+      return health.ok ? store.list('') : undefined;
+    };
     try {
-      await eventually('MinIO to serve its bucket', () => store.list('').catch(() => undefined), {
+      await eventually('MinIO to serve its bucket', () => list().catch(() => undefined), {
         poll_ms: 100,
         seen: () => minio.server.stderr,
       });
