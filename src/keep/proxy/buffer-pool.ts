@@ -29,6 +29,16 @@ export function copyChunk(source: Buffer, bytes: number): Buffer {
   return chunk;
 }
 
+/** Returns the end of a chunk, which takes over its block. The caller must have no other view of the chunk in use. */
+export function takeRest(chunk: Buffer, start: number): Buffer {
+  const rest = chunk.subarray(start);
+  const block = chunk.length < MIN_POOLED_BYTES ? undefined : blocks.get(chunk);
+  if (block === undefined) return rest;
+  blocks.delete(chunk);
+  blocks.set(rest, block);
+  return rest;
+}
+
 /**
  * Returns the write callback that frees the block of `chunk`, if it has one. Only the last user of a chunk may
  * call this. A block that is not freed is left to the garbage collector.

@@ -4,7 +4,8 @@
  * A program may reject an upload with a response and then reset the connection. A Node.js stream discards its
  * buffered input when it fails, and would lose that response. A channel queues data, the end and a reset, and
  * delivers them strictly in the order of their arrival. It is broken as soon as a reset has arrived. It is closed
- * once a reset was delivered or sent, or both directions have ended, and then accepts no more input or output.
+ * once a reset was delivered or sent, both directions have ended, or `close` was called, and then accepts no more
+ * input or output.
  */
 
 export interface ChannelListener {
@@ -73,6 +74,14 @@ export abstract class Channel {
     if (!this.#is_broken) this.sendReset();
   }
 
+  /** Ends a connection on which no more input is expected, without waiting for the remote side to end it too. */
+  close(): void {
+    if (this.#has_sent_end || this.#is_broken) return this.reset();
+    if (this.#is_closed) return;
+    this.#close();
+    this.sendClose();
+  }
+
   pause(): void {
     this.#is_paused = true;
   }
@@ -90,6 +99,11 @@ export abstract class Channel {
   protected abstract sendReset(): void;
   /** The listener has taken a chunk of this size. */
   protected abstract consumed(bytes: number): void;
+
+  protected sendClose(): void {
+    this.sendEnd();
+    this.sendReset();
+  }
 
   protected receive(input: ChannelInput): void {
     if (this.#is_closed || this.#is_broken) return;

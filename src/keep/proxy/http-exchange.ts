@@ -302,9 +302,12 @@ export class HttpExchange implements UpstreamListener {
     const response = this.#response;
     const is_first_write = this.#flushHead();
     if (is_first_write) response.on('drain', () => this.#upstream?.channel.resume());
-    // A `ChannelStream` still uses the chunk after its write callback, and frees the chunk itself.
-    const free = response.socket instanceof Socket ? freeAfterWrite(chunk) : undefined;
-    if (!response.write(chunk, free)) this.#upstream?.channel.pause();
+    if (!response.write(chunk, this.#freeAfterWrite(chunk))) this.#upstream?.channel.pause();
+  }
+
+  /** A `ChannelStream` still uses the chunk after its write callback, and frees the chunk itself. */
+  #freeAfterWrite(chunk: Buffer): (() => void) | undefined {
+    return this.#response.socket instanceof Socket ? freeAfterWrite(chunk) : undefined;
   }
 
   /** Returns false if the head of the response has been written before. */
@@ -331,7 +334,7 @@ export class HttpExchange implements UpstreamListener {
    */
   #end(body: Buffer | undefined): void {
     const request = this.#request;
-    this.#response.end(body);
+    this.#response.end(body, body && this.#freeAfterWrite(body));
     request.resume();
     if (request.complete) return;
     const timer = setTimeout(() => {

@@ -7,6 +7,7 @@
  * the end of the connection (`until-end`). `onComplete` is called at most once, and only for a whole body. The
  * connection may be reused only if no remainder of this response could be mistaken for the next one.
  */
+import { takeRest } from './buffer-pool.js';
 
 /** The limit on the head of a request or response, and on the trailers or one chunk header of a response. */
 export const MAX_HEAD_BYTES = 64 * 1024;
@@ -82,7 +83,9 @@ export class ResponseParser {
   #readData(bytes: Buffer, at: number): number {
     const end = Math.min(bytes.length, at + this.#left_bytes);
     this.#left_bytes -= end - at;
-    this.#listener.onBody(end - at === bytes.length ? bytes : bytes.subarray(at, end));
+    // Without chunks only the head can precede the data, and it was copied. An earlier chunk may still be in use.
+    const is_only_view = end === bytes.length && (at === 0 || this.#stage !== 'chunk');
+    this.#listener.onBody(is_only_view ? takeRest(bytes, at) : bytes.subarray(at, end));
     if (this.#left_bytes > 0) return end;
     if (this.#stage === 'chunk') this.#stage = 'chunk-end';
     else if (this.#stage === 'body') this.#complete(end === bytes.length);

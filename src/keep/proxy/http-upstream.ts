@@ -86,11 +86,12 @@ export class HttpUpstream {
       return;
     }
     clearTimeout(this.#timer);
-    if (this.#listener === undefined) this.#end();
+    const is_idle = this.#listener === undefined;
     this.#listener = undefined;
     this.#is_open = false;
     this.#parser?.stop();
-    this.channel.reset();
+    if (is_idle) this.channel.close();
+    else this.channel.reset();
   }
 
   /** The channel calls this listener until the end of its current delivery, even after an upgrade. */
@@ -106,7 +107,11 @@ export class HttpUpstream {
   #onData(chunk: Buffer): void {
     // Input without a request must not pass for the next response.
     const listener = this.#listener;
-    if (listener === undefined) return this.close();
+    if (listener === undefined) {
+      // More may follow, and would make the kernel reset a closed socket. After a half-close, the reset is delayed.
+      this.#end();
+      return this.close();
+    }
     try {
       this.#parser?.push(chunk);
     } catch {

@@ -94,8 +94,10 @@ export class SocketChannel extends Channel {
     timeout_ms: number,
     gate?: Gate,
   ): { readonly channel: SocketChannel; readonly connected: Promise<boolean> } {
+    // Only connections to the program have a gate. It runs on this machine, so keep-alive probes would detect nothing.
+    const keepAlive = gate === undefined;
     const channel = new SocketChannel(
-      (onread) => connect({ host: address, port: Number(port), ...SOCKET_OPTIONS, onread }),
+      (onread) => connect({ host: address, port: Number(port), ...SOCKET_OPTIONS, keepAlive, onread }),
       gate,
     );
     const socket = channel.#socket;
@@ -154,6 +156,13 @@ export class SocketChannel extends Channel {
   protected sendReset(): void {
     this.#gate?.onInput(false);
     resetAfterOutput(this.#socket, this.#written_ms);
+  }
+
+  /** The kernel delivers the output that it has, and then the end. This saves a half-close and the wait for its reply. */
+  protected override sendClose(): void {
+    if (this.#socket.writableLength > 0) return super.sendClose();
+    this.#gate?.onInput(false);
+    this.#socket.destroy();
   }
 
   protected consumed(bytes: number): void {

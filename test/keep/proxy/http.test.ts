@@ -409,6 +409,38 @@ describe('the proxy in HTTP mode', () => {
     const ok = (body: string): string => `HTTP/1.1 200 OK\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
     const LAST = 'GET /last HTTP/1.0\r\n\r\n';
 
+    for (const route of ROUTES) {
+      it(`ends the previous connection normally when a POST opens a new one ${route}`, async () => {
+        const inputs: ReturnType<typeof readAll>[] = [];
+        const port = await rig.tcpProgram((socket) => {
+          inputs.push(readAll(socket));
+          socket.once('data', () => socket.write(ok('done')));
+        });
+        const { entry } = await rig.cluster(route, port, HTTP);
+        const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+        rig.defer(() => agent.destroy());
+        for (const body of ['first', 'second']) await fetchFrom(entry, { agent, method: 'POST' }, body);
+        expect(inputs).to.have.length(2);
+        const first = await inputs[0];
+        expect(first?.text).to.match(/\r\nfirst$/);
+        expect(first?.ending).to.equal('end');
+      });
+    }
+
+    it('does not mix up concurrent responses whose buffers are reused', async () => {
+      const bodyOf = (path = ''): string => path.repeat(Number(path.slice(1)));
+      const port = await rig.httpProgram(({ url }, response) => response.end(bodyOf(url)));
+      const { entry } = await rig.cluster('on the primary', port, HTTP);
+      const client = async (no: number): Promise<void> => {
+        for (const count of [9_000, 20_000, 100_000]) {
+          const path = `/${count + no}`;
+          const { body } = await fetchFrom(entry, { path });
+          expect(body === bodyOf(path), path).to.equal(true);
+        }
+      };
+      await Promise.all(Array.from({ length: 8 }, (_, no) => client(no)));
+    });
+
     // The program ends an idle connection at the worst moment, after it has served others without doing so.
     for (const [name, last_output] of [
       ['closes', ''],
