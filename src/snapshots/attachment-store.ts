@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib';
 import { describeError, hasCode } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 import { ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
-import type { AgentIndex, Entry } from '../core/types/ids.js';
+import { NO_CLIENT, type AgentIndex, type Entry } from '../core/types/ids.js';
 import type { JournalRecord } from '../core/types/record.js';
 import type { Value } from '../core/types/value.js';
 import { JournalError } from '../journal/journal-error.js';
@@ -15,6 +15,7 @@ import {
   DRAFT_SUFFIX,
   hasChecksum,
   isAttachmentName,
+  isStagedChunk,
   makeAttachmentsDirectory,
   PARTIAL_SUFFIX,
   readAttachment,
@@ -63,6 +64,8 @@ export class AttachmentStore {
   readonly #damaged = new Set<string>();
   /** The highest entry whose journal record names each attachment. */
   readonly #last_entry = new Map<string, Entry>();
+  /** The entries after which a transaction with attachments is open, according to their journal records. */
+  readonly #staged_entries = new Set<number>();
   /** Made from local drafts and not released: the primary may submit them again. */
   readonly #pinned = new Set<string>();
   /** Names whose draft could not be flushed. A second flush could falsely succeed, so they are copied. */
@@ -213,10 +216,18 @@ export class AttachmentStore {
   /** Call for every record that is replayed from the journal or appended to it. */
   recorded(record: JournalRecord): void {
     if (!this.#is_used || !('decree' in record)) return;
+    // The cluster's own entries, such as the timestamps of a backup, can occur between two chunks.
+    if (record.decree.id === NO_CLIENT && this.isWithinTransaction(record.entry)) this.#staged_entries.add(record.entry);
     const name = this.nameIn(record.decree.value);
     if (name === undefined) return;
     this.#last_entry.set(name, Math.max(record.entry, this.#last_entry.get(name) ?? 0) as Entry);
+    if (isStagedChunk(record.decree.value)) this.#staged_entries.add(record.entry);
     this.#growth = undefined;
+  }
+
+  /** Whether a large transaction is open before `entry`. This is a hint: another value may have been chosen. */
+  isWithinTransaction(entry: Entry): boolean {
+    return this.#staged_entries.has(entry - 1);
   }
 
   /** The size of the attachments of the entries from `first` on. */
@@ -247,6 +258,7 @@ export class AttachmentStore {
   async collect(first: number, in_core: Iterable<Value>): Promise<void> {
     if (!this.#is_used) return;
     for (const [name, entry] of this.#last_entry) if (entry < first) this.#last_entry.delete(name);
+    for (const entry of this.#staged_entries) if (entry < first) this.#staged_entries.delete(entry);
     this.#growth = undefined;
     const in_use = new Set([...this.#pinned, ...this.#last_entry.keys()]);
     for (const value of in_core) in_use.add(this.nameIn(value) ?? '');

@@ -55,6 +55,11 @@ export function attachmentOf(value: Value, format: number): string | undefined {
   return name !== undefined && isAttachmentName(name) ? name : undefined;
 }
 
+/** Whether a value that names an attachment is a `part`: a chunk that a later entry of its transaction commits. */
+export function isStagedChunk(value: Value): boolean {
+  return textOf(value).includes('"part":');
+}
+
 function prefixOf(size: number, checksum: number): string {
   return `${size}.${checksum.toString(16).padStart(8, '0')}.`;
 }

@@ -6,6 +6,7 @@ import { ATTACHMENTS_FORMAT } from '../../src/core/types/configuration.js';
 import { entry } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { disk } from '../../src/journal/storage.js';
+import { formatChunk } from '../../src/keep/common/log-entries.js';
 import { openClientListener, type ClientListener } from '../../src/net/clients/client-listener.js';
 import { AttachmentServer } from '../../src/net/log/attachment-server.js';
 import { AttachmentClient } from '../../src/net/log/fetch-attachment.js';
@@ -79,6 +80,18 @@ describe('attachments between two nodes (spec.md, "Attachments")', () => {
   afterEach(async () => {
     client.close();
     await Promise.all([listener.close(), sender.stop(), receiver.stop()]);
+  });
+
+  it('shows that a transaction is open from a staged chunk to its commit, across a backup timestamp', () => {
+    const store = receiver;
+    const content = newAttachmentName(Buffer.from('chunk'));
+    const chunk = (is_last: boolean): string => formatChunk({ epoch: 1, no: 1, is_last, content });
+    const timestamp = decree('{"backup_ms":1}', 0, 0);
+    const decrees = [decree(chunk(false), 65537, 1), timestamp, decree(chunk(true), 65537, 2), timestamp];
+    for (const [at, one] of decrees.entries()) {
+      store.recorded({ verdict: 'learnt', entry: entry(at), peer: agent(0), decree: one });
+    }
+    expect([0, 1, 2, 3, 4].filter((at) => store.isWithinTransaction(entry(at)))).to.deep.equal([1, 2]);
   });
 
   it('are sent from drafts and from flushed files over one connection', async () => {

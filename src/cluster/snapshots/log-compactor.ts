@@ -24,7 +24,7 @@ const RESERVE_BYTES = SEGMENT_BYTES + MAX_ATTACHMENT_BYTES;
 export interface LogCompactorOptions {
   readonly state: AgentState;
   readonly journal: Pick<Journal, 'bytesSince' | 'compact' | 'first'>;
-  readonly attachments?: Pick<AttachmentStore, 'bytesSince' | 'collect'>;
+  readonly attachments?: Pick<AttachmentStore, 'bytesSince' | 'collect' | 'isWithinTransaction'>;
   readonly snapshots: Snapshots;
   readonly holds: LogHolds;
   /** The transfer of the snapshot that this node needs to catch up. */

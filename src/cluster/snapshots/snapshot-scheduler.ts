@@ -24,6 +24,12 @@ const MAX_JITTER = 1.5;
  */
 const LEADER_GROWTH = 2;
 
+/**
+ * A snapshot within a large transaction of a managed program stores and verifies the staged data, all of it again each
+ * time, while clients wait. It is therefore postponed until the commit, or until this multiple of the threshold.
+ */
+const TRANSACTION_GROWTH = 8;
+
 /** If there was no snapshot to fetch, retry after this much further growth, relative to the threshold. */
 const COPY_RETRY_GROWTH = 0.25;
 
@@ -216,11 +222,17 @@ export class SnapshotScheduler {
     const is_uncovered = (snapshots.complete.at(-1)?.entry ?? 0) < journal.first;
     if (is_uncovered && this.can_save) return now_ms() >= this.#urgent_retry_ms.save;
     const since = snapshots.newest?.entry ?? state.learner.first;
-    if (state.learner.committed > since) return this.#growth >= this.#delay || this.#is_urgent;
+    if (state.learner.committed > since) return this.#growth >= this.#due_growth || this.#is_urgent;
     // Compaction needs two snapshots. A full disk prevents commits, so the second may have the same entry.
     const frees_space =
       state.learner.committed === since && this.#compactor.covered_bytes > MIN_URGENT_LOG_BYTES;
     return frees_space && this.can_save && this.#is_urgent;
+  }
+
+  get #due_growth(): number {
+    const { state, attachments } = this.#options;
+    const is_postponed = attachments?.isWithinTransaction(state.learner.committed) === true;
+    return is_postponed ? Math.max(this.#delay, TRANSACTION_GROWTH) : this.#delay;
   }
 
   /** Growth of the journal and its attachments since the last snapshot, relative to the threshold. */

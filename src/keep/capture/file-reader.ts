@@ -49,7 +49,7 @@ export class FileReader {
     accessing(source.path, () => nextData(source.fd, 0));
     const stats = fstatSync(source.fd, { bigint: true });
     const tail = Math.min(from, this.#store.table.get(source.id)?.size ?? 0);
-    for (const range of [...ranges.filter(([start]) => start < tail), [tail, Infinity] as const]) {
+    for (const range of joined([...ranges.filter(([start]) => start < tail), [tail, Infinity]])) {
       yield* this.compare(source, Number(stats.size), range);
     }
     return stats;
@@ -112,6 +112,17 @@ export class FileReader {
 function newPiece(): Buffer {
   const padding_bytes = BLOCK_BYTES - MALLOC_HEADER_BYTES;
   return Buffer.allocUnsafeSlow(padding_bytes + PIECE_BYTES).subarray(padding_bytes);
+}
+
+/** Joins each range with the previous one if it continues it. A large transaction lists thousands of adjacent pages. */
+function joined(ranges: readonly Range[]): Range[] {
+  const result: [start: number, end: number][] = [];
+  for (const [start, end] of ranges) {
+    const last = result.at(-1);
+    if (last?.[1] === start) last[1] = end;
+    else result.push([start, end]);
+  }
+  return result;
 }
 
 function floorToBlock(offset: number): number {

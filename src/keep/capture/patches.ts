@@ -163,14 +163,19 @@ function runsOf(patches: ReadonlyMap<number, Patch>): Run[] {
 /** Returns the ranges in which two buffers differ. Both must start on a word boundary. */
 export function differences(before: Buffer, after: Buffer): [number, number][] {
   const words = Math.floor(after.length / WORD_BYTES);
-  const [a, b] = [before, after].map(({ buffer, byteOffset }) => new Int32Array(buffer, byteOffset, words));
+  const a = new Int32Array(before.buffer, before.byteOffset, words);
+  const b = new Int32Array(after.buffer, after.byteOffset, words);
   const ranges: [number, number][] = [];
   const add = (start: number, end: number): void => {
     const last = ranges.at(-1);
     if (last !== undefined && start - last[1] < MIN_GAP_BYTES) last[1] = end;
     else ranges.push([start, end]);
   };
-  for (let i = 0; i < words; i++) if (a?.[i] !== b?.[i]) add(i * WORD_BYTES, (i + 1) * WORD_BYTES);
+  for (let i = 0; i < words; i++) {
+    const first = i;
+    while (i < words && a[i] !== b[i]) i++;
+    if (i > first) add(first * WORD_BYTES, i * WORD_BYTES);
+  }
   for (let i = words * WORD_BYTES; i < after.length; i++) if (before[i] !== after[i]) add(i, i + 1);
   return ranges;
 }

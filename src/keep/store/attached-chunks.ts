@@ -9,9 +9,9 @@ import { isAttachmentName, readAttachmentSync, writeDraft } from '../../snapshot
 import {
   decodeBody,
   decodeRecords,
+  encodeBody,
   encodedBytes,
   encodeRecords,
-  writeRecord,
   type ChangeRecord,
 } from './records.js';
 
@@ -41,20 +41,11 @@ export function* encodeAttached(
   yield* encodeGroup(records.slice(first), bytes, data_dir);
 }
 
-/** Reused while chunks are large, and collected afterwards. */
-let scratch: WeakRef<Buffer> | undefined;
-
 function encodeGroup(records: readonly ChangeRecord[], bytes: number, data_dir: string): Iterable<string> {
   if (bytes < MIN_ATTACHED_BYTES) return encodeRecords(records);
-  let body = scratch?.deref();
-  if (body === undefined || body.length < bytes) {
-    body = Buffer.allocUnsafeSlow(bytes);
-    scratch = new WeakRef(body);
-  }
-  let end = 0;
-  for (const record of records) end = writeRecord(body, end, record);
+  const body = encodeBody(records);
   try {
-    return [writeDraft(data_dir, body.subarray(0, end))];
+    return [writeDraft(data_dir, body)];
   } catch {
     // The capture no longer has these records, so they must not be lost. The node reports a full disk.
     return encodeRecords(records);

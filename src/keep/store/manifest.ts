@@ -212,7 +212,7 @@ export async function loadManifest(path: string, store: Store): Promise<Epochs> 
     for (let chunk = next(); chunk !== ''; chunk = next()) {
       for (const record of decodeRecords(chunk)) restore(store, record);
     }
-    for (const chunk of lines) store.spool.append(chunk);
+    for (const chunk of lines) store.spool.append(decodeRecords(chunk));
     for (const [id] of store.contents.all()) if (!isShareable(id, store.has_root)) store.contents.unshare(id);
     store.contents.sweep();
     store.loaded();

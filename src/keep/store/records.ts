@@ -105,8 +105,24 @@ export function encodedBytes(record: ChangeRecord): number {
   return HEADER_BYTES + payloadOf(record).length;
 }
 
+/** Reused while bodies are large, and collected afterwards. */
+let scratch: WeakRef<Buffer> | undefined;
+
+/** Encodes records as one uncompressed body of any size. The result is valid until the next call. */
+export function encodeBody(records: readonly ChangeRecord[]): Buffer {
+  const max_bytes = records.reduce((sum, record) => sum + encodedBytes(record), 0);
+  let bytes = scratch?.deref();
+  if (bytes === undefined || bytes.length < max_bytes) {
+    bytes = Buffer.allocUnsafeSlow(max_bytes);
+    scratch = new WeakRef(bytes);
+  }
+  let end = 0;
+  for (const record of records) end = writeRecord(bytes, end, record);
+  return bytes.subarray(0, end);
+}
+
 /** Adds a record to the body of a chunk, and returns the end of it. */
-export function writeRecord(
+function writeRecord(
   to: Buffer,
   start: number,
   record: ChangeRecord,

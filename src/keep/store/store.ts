@@ -32,8 +32,6 @@ import { Contents } from './contents.js';
 import { expandDelta } from './delta.js';
 import { FIRST_FREE_INODE, InodeTable, ROOT, type Inode } from './inode-table.js';
 import {
-  decodeRecords,
-  encodeRecords,
   invalid,
   type ChangeRecord,
   type DataRecord,
@@ -145,7 +143,7 @@ export class Store {
         });
       }
       this.#write(early);
-      for (const spooled of encodeRecords(late)) this.spool.append(spooled);
+      this.spool.append(late);
     };
   }
 
@@ -158,7 +156,7 @@ export class Store {
     const records = new Map<number, InodeRecord>();
     const names: NameRecord[] = [];
     let ignore: readonly string[] | undefined;
-    for (const record of this.#spooled(late)) {
+    for (const record of [...this.spool.metadata(), ...late]) {
       if (record.kind === 'inode') records.set(record.id, record);
       else if (record.kind === 'name') names.push(record);
       else if (record.kind === 'settings') ignore = record.ignore;
@@ -212,7 +210,7 @@ export class Store {
   }
 
   *#spooled(last: readonly ChangeRecord[]): Generator<ChangeRecord> {
-    for (const chunk of this.spool.chunks()) yield* decodeRecords(chunk);
+    yield* this.spool.records();
     yield* last;
   }
 

@@ -32,6 +32,7 @@ class Fixture {
   now_ms = 0;
   free_bytes = Infinity;
   can_compact = true;
+  is_within_transaction = false;
   applied: Entry | undefined;
   backup_needs: Entry | undefined;
   readonly holds = new LogHolds(() => this.now_ms);
@@ -82,6 +83,8 @@ class Fixture {
       journal,
       snapshots,
       holds: this.holds,
+      attachments: {
+ bytesSince: () => 0, collect: () => Promise.resolve(), isWithinTransaction: () => this.is_within_transaction },
       needed: () => this.backup_needs,
       freeBytes: () => Promise.resolve(this.free_bytes),
       app: {
@@ -157,6 +160,20 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
     const fixture = await Fixture.of();
     await fixture.grow(100);
     expect([fixture.saves, fixture.copies, fixture.events]).to.deep.equal([[], [], []]);
+  });
+
+  it('postpones a snapshot within a large transaction until its commit, a limit or a shortage of space', async () => {
+    const fixture = (await Fixture.of()).configure();
+    fixture.is_within_transaction = true;
+    for (const entries of [79, 1, 20]) await fixture.grow(entries);
+    fixture.is_within_transaction = false;
+    await fixture.grow(1);
+    fixture.is_within_transaction = true;
+    await fixture.grow(20);
+    expect(fixture.saves).to.deep.equal([80, 101]);
+    fixture.free_bytes = LOG_BYTES;
+    await fixture.tick();
+    expect(fixture.saves).to.deep.equal([80, 101, 121]);
   });
 
   it('takes no snapshot on a new member until it has applied its own membership entry', async () => {

@@ -145,7 +145,7 @@ describe('keep, directory: a failing disk', () => {
     deleted: (path: string) => fs.rmSync(path),
     truncated: (path: string) => fs.truncateSync(path, 10),
     altered: (path: string) =>
-      fs.writeFileSync(path, fs.readFileSync(path, 'latin1').replace('eHh4', 'eXl5')),
+      fs.writeFileSync(path, fs.readFileSync(path, 'latin1').replace('xxx', 'yyy'), 'latin1'),
   })) {
     it(`does not commit a transaction whose spool was ${name}`, async () => {
       const pair = await withFile(randomBytes(100));

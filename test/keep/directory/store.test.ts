@@ -10,6 +10,7 @@ import { runSliced } from '../../../src/keep/common/work.js';
 import { Contents, DamagedReplicaError } from '../../../src/keep/store/contents.js';
 import { loadManifest, saveManifest } from '../../../src/keep/store/manifest.js';
 import { decodeRecords, encodeRecords, type ChangeRecord } from '../../../src/keep/store/records.js';
+import { Spool } from '../../../src/keep/store/spool.js';
 import { Store } from '../../../src/keep/store/store.js';
 import { ObjectDirectory } from '../../../src/snapshots/object-directory.js';
 import { parseObjectName, parseObjectNames } from '../../../src/snapshots/objects.js';
@@ -77,6 +78,21 @@ describe('keep, directory: the store', function () {
     }
     expect([...table.all()]).to.deep.equal(before);
     expect(pair.append('{"hold":2,"node":1,"session":1}'), 'an epoch for databases').to.include('over');
+  });
+
+  it('gives a snapshot the same spooled chunks before and after they were loaded from one', () => {
+    const { top } = newPair();
+    const data = (offset: number): ChangeRecord => ({ kind: 'data', id: 20, offset, bytes: Buffer.alloc(250_000, offset) });
+    const batches = [[data(1), data(2), data(3)], [], [data(4), inode(20, 'file')], [data(5)]];
+    const expected = batches.flatMap((records) => [...encodeRecords(records)]);
+    const staged = new Spool(join(top, 'staged'));
+    const loaded = new Spool(join(top, 'loaded'));
+    for (const records of batches) staged.append(records);
+    for (const line of expected) loaded.append(decodeRecords(line));
+    for (const spool of [staged, loaded]) {
+      expect([...spool.chunks()]).to.deep.equal(expected);
+      expect([...spool.metadata()]).to.deep.equal([inode(20, 'file')]);
+    }
   });
 
   it('decodes damaged chunks or rejects them, but never fails otherwise', () => {
