@@ -217,7 +217,9 @@ export class AttachmentStore {
   recorded(record: JournalRecord): void {
     if (!this.#is_used || !('decree' in record)) return;
     // The cluster's own entries, such as the timestamps of a backup, can occur between two chunks.
-    if (record.decree.id === NO_CLIENT && this.isWithinTransaction(record.entry)) this.#staged_entries.add(record.entry);
+    if (record.decree.id === NO_CLIENT && this.isWithinTransaction(record.entry)) {
+      this.#staged_entries.add(record.entry);
+    }
     const name = this.nameIn(record.decree.value);
     if (name === undefined) return;
     this.#last_entry.set(name, Math.max(record.entry, this.#last_entry.get(name) ?? 0) as Entry);

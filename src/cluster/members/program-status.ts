@@ -23,7 +23,7 @@ export interface ReplicationMember extends ReplicationReport {
 }
 
 /**
- * The state of the program on the primary (docs/programs.md). `listening` replaces
+ * The state of the program on the primary (docs/program-reference.md). `listening` replaces
  * `healthy` if there is no health check.
  */
 export type ProgramCondition =

@@ -122,12 +122,7 @@ export function encodeBody(records: readonly ChangeRecord[]): Buffer {
 }
 
 /** Adds a record to the body of a chunk, and returns the end of it. */
-function writeRecord(
-  to: Buffer,
-  start: number,
-  record: ChangeRecord,
-  payload = payloadOf(record),
-): number {
+function writeRecord(to: Buffer, start: number, record: ChangeRecord, payload = payloadOf(record)): number {
   const at = to.writeUIntLE(payload.length, writeFields(to, record, start), LENGTH_BYTES);
   return at + payload.copy(to, at);
 }

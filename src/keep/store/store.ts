@@ -31,13 +31,7 @@ import { decodeChunk } from './attached-chunks.js';
 import { Contents } from './contents.js';
 import { expandDelta } from './delta.js';
 import { FIRST_FREE_INODE, InodeTable, ROOT, type Inode } from './inode-table.js';
-import {
-  invalid,
-  type ChangeRecord,
-  type DataRecord,
-  type InodeRecord,
-  type NameRecord,
-} from './records.js';
+import { invalid, type ChangeRecord, type DataRecord, type InodeRecord, type NameRecord } from './records.js';
 import { Spool } from './spool.js';
 import { addUnconvertedInodes } from '../legacy/changeset-inodes.js';
 

@@ -84,7 +84,10 @@ class Fixture {
       snapshots,
       holds: this.holds,
       attachments: {
- bytesSince: () => 0, collect: () => Promise.resolve(), isWithinTransaction: () => this.is_within_transaction },
+        bytesSince: () => 0,
+        collect: () => Promise.resolve(),
+        isWithinTransaction: () => this.is_within_transaction,
+      },
       needed: () => this.backup_needs,
       freeBytes: () => Promise.resolve(this.free_bytes),
       app: {

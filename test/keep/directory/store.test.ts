@@ -82,7 +82,12 @@ describe('keep, directory: the store', function () {
 
   it('gives a snapshot the same spooled chunks before and after they were loaded from one', () => {
     const { top } = newPair();
-    const data = (offset: number): ChangeRecord => ({ kind: 'data', id: 20, offset, bytes: Buffer.alloc(250_000, offset) });
+    const data = (offset: number): ChangeRecord => ({
+      kind: 'data',
+      id: 20,
+      offset,
+      bytes: Buffer.alloc(250_000, offset),
+    });
     const batches = [[data(1), data(2), data(3)], [], [data(4), inode(20, 'file')], [data(5)]];
     const expected = batches.flatMap((records) => [...encodeRecords(records)]);
     const staged = new Spool(join(top, 'staged'));
