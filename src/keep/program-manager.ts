@@ -171,7 +171,12 @@ export class ProgramManager {
     const ports = fronts.map(({ port }) => port);
     this.#options = { ...options, log };
     this.#start_timeout_ms = options.start_timeout_ms;
-    this.#unreplicated = new UnreplicatedFiles({ ...options, pids: () => this.#program.serverPids() });
+    this.#unreplicated = new UnreplicatedFiles({
+      ...options,
+      pids: () => this.#program.serverPids(),
+      responses: () => this.#stats.traffic.responses,
+      isEmpty: () => this.#data.status.bytes === 0,
+    });
     const program = new Program(
       run,
       paths[0] ?? options.directory?.path ?? '',
@@ -220,7 +225,13 @@ export class ProgramManager {
       pids: () => program.serverPids(),
     });
     this.#lock = new StartLock({ files: () => data.epoch_data, program, run, ports });
-    this.#proxy = new ProgramProxy({
+    this.#proxy = this.#newProxy(ports);
+  }
+
+  #newProxy(ports: readonly number[]): ProgramProxy {
+    const options = this.#options;
+    const { fronts, log } = options;
+    return new ProgramProxy({
       ...options.proxy,
       listen: fronts.map(({ listen }) => listen),
       program_ports: ports,
@@ -231,6 +242,7 @@ export class ProgramManager {
       listenerOf: (front) => this.#epoch?.health?.listenerOf(front),
       onInput: (has_bytes) => this.#dispatch({ type: 'input', has_bytes }),
       onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
+      onResponse: (total_ms, delay_ms) => this.#stats.traffic.note(total_ms, delay_ms),
       pacedBytes: () => this.#epoch?.capture.paced_bytes,
       peers: () => this.#peers,
     });
@@ -528,7 +540,7 @@ export class ProgramManager {
     this.#stats.started();
     const directory = epoch.mode === 'directory' ? this.#options.directory?.path : undefined;
     this.#unreplicated.started(this.#state.primary?.is_first === true, directory);
-    log('info', 'keep-starts', `starting ${run} (epoch ${epoch.number})`);
+    log('info', 'keep-starts', `starting ${run}`, { epoch: epoch.number });
     epoch.started({
       ports: fronts.map(({ port }) => port),
       timeout_ms: this.#start_timeout_ms,
@@ -816,10 +828,12 @@ export class ProgramManager {
     const { run, log } = this.#options;
     const was_serving = this.#is_serving;
     this.#is_serving = this.#epoch?.is_serving === true;
-    if (!this.#is_serving || was_serving) return;
+    if (this.#is_serving === was_serving) return;
+    this.#stats.traffic.setRunning(this.#is_serving);
+    if (!this.#is_serving) return;
     this.#failure = undefined;
-    const text = `this node is the primary: ${run} accepts connections (epoch ${this.#state.primary?.epoch}). Clients can use any node; here the port is ${this.#proxy_ports.join(', ')}`;
-    log('info', 'keep-runs', text);
+    const text = `this node is the primary: ${run} accepts connections. Clients can use any node; here the port is ${this.#proxy_ports.join(', ')}`;
+    log('info', 'keep-runs', text, { epoch: this.#state.primary?.epoch ?? 0 });
   }
 
   /** Sends this node's state to the other members, if it has changed. */
@@ -874,6 +888,7 @@ export class ProgramManager {
         ...(this.#epoch?.mode === 'databases' && migration ? [migration] : []),
         ...this.#unreplicated.lines,
       ],
+      unreplicated: this.#unreplicated.paths,
       not_ready:
         this.#epoch?.problem ??
         (ineligible && `this node cannot be the primary: ${ineligible.text}`) ??

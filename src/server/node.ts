@@ -44,6 +44,7 @@ import type { StatusSource, Recovered } from './recovery.js';
 import { SNAPSHOT_LOG_BYTES } from '../cluster/snapshots/snapshot-scheduler.js';
 import { nodeStatus, nodeConditions, type NodeSources } from './monitoring/node-status.js';
 import type { AgentStatus, CatchUpStatus } from './monitoring/status.js';
+import { stepDownText } from './monitoring/step-down-text.js';
 import { Monitor } from './monitoring/monitor.js';
 import { openTiebreakerStore } from '../cluster/tiebreaker/open-store.js';
 import { backupCopyText } from '../cluster/tiebreaker/pair-status.js';
@@ -495,7 +496,7 @@ export class Node implements StatusSource {
       },
       onStepDown: (reason) => {
         const level = this.#members.handover.is_in_progress || application.is_standby ? 'info' : 'warn';
-        log(level, 'abdicated', `stepped down as leader: ${reason}`);
+        log(level, 'abdicated', `stepped down as leader: ${stepDownText(reason)}`);
         this.#monitor.steppedDown(reason);
         this.#recovered.unanswered_index.follow();
         application.follow();

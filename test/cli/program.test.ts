@@ -51,7 +51,7 @@ describe('the command line', () => {
     expect((await parse('--help')).stdout).to.match(
       /^Run nodes:\n +cluster .*^Monitor a cluster:\n +status /ms,
     );
-    expect((await parse('start', '--help')).stdout).to.match(
+    expect((await parse('help', 'start')).stdout).to.match(
       /\n\nCommon options:\n +--data-dir .*^Unmodified program:\n +--run .*^Other options:\n/ms,
     );
     const { commands } = createProgram();
@@ -59,6 +59,13 @@ describe('the command line', () => {
     const namesIn = (groups: object): string[] => Object.values(groups).join(' ').split(' ');
     expect(commands.map((command) => command.name())).to.include.members(namesIn(COMMAND_GROUPS));
     expect(flags.map((flag) => flag.name())).to.include.members(namesIn(FLAG_GROUPS));
+  });
+
+  it('describes only the basic flags in start --help, and names all others', async () => {
+    const { stdout: brief } = await parse('start', '--help');
+    const { stdout: full } = await parse('help', 'start');
+    expect(brief).to.include('--keep <path>').and.include('"paxosd help start"').and.not.include('<ms>');
+    expect(brief.match(/--[a-z-]+/g)).to.include.members(full.match(/(?<=^ {2})--[a-z-]+/gm)!);
   });
 
   it('has help for every command and flag, with examples', async () => {

@@ -98,6 +98,11 @@ describe('the status summary', () => {
       'Healthy',
       'Node 1 is the leader. 3 of 3 voters are reachable: the cluster tolerates 1 failure.',
       '',
+      'Replicated:  Yes. Every acknowledged write is on at least 2 of 3 nodes.',
+      'Failover:    Partly. The service survives the loss of any one node, but 3 share a machine.',
+      'Backup:      None configured. Replicas cannot undo a deletion, so add --backup-to.',
+      'Latency:     Not measured. There were no recent requests.',
+      '',
       'NODE  ADDRESS         ROLE      STATE  LAG (ENTRIES)  RELEASE',
       '1     127.0.0.1:7001  leader    ready  0              0.2.0',
       '2     127.0.0.1:7002  follower  ready  0              0.2.0',
@@ -106,6 +111,45 @@ describe('the status summary', () => {
       'Application: kvapp',
       '',
     ]);
+  });
+
+  it('confirms replication, failover and the backup only if nothing contradicts them', () => {
+    const members = [1, 2, 3].map((id) => memberOf(id, { address: `10.0.0.${id}:7001` }));
+    const kept = { ...KEPT, member: 1, unkept: [] };
+    const backup_state = {
+      url: '/b',
+      lag_ms: 0,
+      is_restorable: true,
+      is_healthy: true,
+      verified_ms_ago: null,
+    };
+    const cases: [Partial<ShownView>, string][] = [
+      [{}, 'Yes|Yes|Yes'],
+      [{ may_fail: 0 }, 'Yes|No|Yes'],
+      [{ voters: 1, may_fail: 0 }, 'No|No|Yes'],
+      [{ kept: { ...kept, bytes: 0 } }, 'Nothing yet|Yes|Yes'],
+      [{ kept: { ...KEPT, member: 1 } }, 'See the notes|Yes|Yes'],
+      [{ troubles: [{ code: 'directory-empty', text: '', advice: '' }] }, 'No|No|Yes'],
+      [{ troubles: [{ code: 'database-unreplicated', text: '', advice: '' }] }, 'No|No|Yes'],
+      [{ backup_state: { ...backup_state, is_healthy: false } }, 'Yes|Yes|Unhealthy'],
+      [
+        { backup_state: { ...backup_state, placement: 'same-device' } },
+        'Yes|Yes|On the same device as the data',
+      ],
+    ];
+    for (const [changes, expected] of cases) {
+      const text = summaryOf({ members, kept, backup_state, ...changes });
+      expect(text.match(/(?<=^(Replicated|Failover|Backup): +)\w[^.]*/gm)?.join('|')).to.equal(expected);
+    }
+  });
+
+  it("shows the clients' delay and its cause, but no old figure while the primary is blocked", () => {
+    const kept = { ...KEPT, member: 1, response_time: { p50_ms: 6, p99_ms: 9 }, costly: ['big.aof is slow'] };
+    expect(summaryOf({ kept }))
+      .to.include('1.1 ms per response. Median wait for replication, out of 6 ms in total; p99 4 ms.')
+      .and.include('- big.aof is slow');
+    const members = [memberOf(1, { report: { ...REPORT, ready: false } })];
+    expect(summaryOf({ kept, members })).to.match(/^Delay: +Unknown/m);
   });
 
   it('starts with the most severe outage', () => {
@@ -134,7 +178,9 @@ describe('the status summary', () => {
       memberOf(5, { role: 'joining', presence: 'unheard', last_heard_ms_ago: null, behind: null }),
       memberOf(6, { role: 'joining', demoted: true, presence: 'refused' }),
     ];
-    const rows = cellsOf(summaryOf({ members, kept: { ...KEPT, member: 2 } })).slice(4, 10);
+    const rows = cellsOf(summaryOf({ members, kept: { ...KEPT, member: 2 } })).filter(([id]) =>
+      /^\d$/.test(id!),
+    );
     expect(rows.map((row) => row.slice(2, 5))).to.deep.equal([
       ['replica, leader', 'not ready', '0'],
       ['primary', 'reachable', '0'],
@@ -157,19 +203,19 @@ describe('the status summary', () => {
     expect(
       summaryOf({ kept: { ...KEPT, member: 1 }, alarms: '1 alarm' }, nodes)
         .split('\n')
-        .slice(8),
+        .slice(-8),
     ).to.deep.equal([
       'Program:     on node 1 for 3 min (healthy, pid 4711)',
       'URL:         http://127.0.0.1:8090/',
       'Data:        notes/data.db (1.2 MiB)',
       'Alarms:      1 alarm',
-      'Backup:      4 s behind, verified 3 h ago (s3://b/notes)',
       '',
       'Notes:',
       '- notes/uploads is not replicated',
       '',
     ]);
-    expect(summaryOf({}, nodes.slice(0, 1))).to.include('Backup:      not restorable yet');
+    expect(summaryOf({}, nodes.slice(0, 1))).to.include('Not yet. s3://b/notes is not restorable yet.');
+    expect(summaryOf({}, nodes)).to.include('Yes. s3://b/notes is 4 s behind, verified 3 h ago.');
   });
 
   it('wraps a problem and its remedy at 100 columns, and never splits a command', () => {

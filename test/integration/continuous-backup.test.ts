@@ -153,7 +153,7 @@ describeWithMinio('continuous backup of running nodes', function () {
     expect(request.headers['user-agent']).to.match(/^paxosd\//);
     monitor.close();
     expect(await succeed('status', node.http_port, '--verbose')).to.match(
-      /^Backup: .*verified \d+ s ago.*Backup to s3:.*Restorable\sfrom\s2/ms,
+      /^Backup: .*verified\s+\d+\s+s\s+ago.*Backup to s3:.*Restorable\sfrom\s2/ms,
     );
     expect(await succeed('backup', '--list', url)).to.match(/restorable from .*\n {2}verified 2/);
     expect(await succeed('backup', '--check', url)).to.include('1 of 1 databases passed');

@@ -22,8 +22,10 @@ describe('keep: the statistics of a program', () => {
       writeFileSync(join(directory, 'data.db'), 'twelve bytes');
       for (let i = 0; i < 99; i++) stats.released(1);
       stats.released(400);
-      const { held_back, lately, ...rest } = stats.report(ABOUT, directory);
-      expect(rest).to.eql({ ...ABOUT, bytes: 12, starts: 1, problem: undefined });
+      stats.traffic.note(5, 1);
+      const { held_back, lately, response_time, ...rest } = stats.report(ABOUT, directory);
+      expect(response_time?.p99_ms).to.equal(5);
+      expect(rest).to.deep.include({ ...ABOUT, bytes: 12, starts: 1, problem: undefined });
       expect(held_back.count).to.equal(100);
       expect(lately?.p50_ms).to.be.within(0.5, 1);
       expect(lately?.p99_ms).to.equal(1);

@@ -5,6 +5,7 @@ import {
   mkdirSync,
   openSync,
   closeSync,
+  rmSync,
   symlinkSync,
   truncateSync,
   utimesSync,
@@ -12,6 +13,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { isSharedDirectory } from '../../src/keep/program/outside-files.js';
 import { UnreplicatedFiles } from '../../src/keep/program/unreplicated-files.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 
@@ -22,6 +24,14 @@ describe('keep: the warning about unreplicated data', () => {
   let lines: string[];
   let pids: number[];
   let unreplicated: UnreplicatedFiles;
+  let responses = 0;
+  let is_idle: boolean;
+  let is_empty: boolean;
+  const probes = {
+    pids: () => pids,
+    responses: () => (is_idle ? responses : ++responses),
+    isEmpty: () => is_empty,
+  };
   const file = (name: string): string => join(directory(), name);
 
   /** Writes a file with a modification time `after_ms` in the future. */
@@ -47,12 +57,14 @@ describe('keep: the warning about unreplicated data', () => {
   }
 
   beforeEach(() => {
+    is_idle = false;
+    is_empty = false;
     lines = [];
     pids = [];
     unreplicated = new UnreplicatedFiles({
       ...{
         run: 'notes.py',
-        pids: () => pids,
+        ...probes,
         files: [file('data.db'), file('log.db')],
         names: ['notes/data.db', 'notes/log.db'],
       },
@@ -147,7 +159,7 @@ describe('keep: the warning about unreplicated data', () => {
       });
       const reported = [...(cwd === 'project' ? ['project/media/photo'] : []), 'outside.db'];
       expect(lines.map((line) => line.split(' is not replicated')[0])).to.eql(reported.map(file));
-      expect(lines[0]).to.include(`Move it into ${file('project/files')}`);
+      expect(lines[0]).to.include('Importing unreplicated data');
     });
   }
 
@@ -155,7 +167,7 @@ describe('keep: the warning about unreplicated data', () => {
     mkdirSync(file('files'));
     unreplicated = new UnreplicatedFiles({
       run: 'notes.py',
-      pids: () => pids,
+      ...probes,
       files: [],
       ignored: [directory(), file('cache.db')],
       names: [],
@@ -172,13 +184,84 @@ describe('keep: the warning about unreplicated data', () => {
     expect(lines.join()).to.include('outside.db').and.not.include('cache.db');
   });
 
+  describe('with a mistyped directory', () => {
+    let polls = 0;
+    /** Each poll is an hour after the last, so no scan is postponed. */
+    const poll = (cwd = 'site'): Promise<void> =>
+      withOpen([], cwd, () => unreplicated.poll(Date.now() + ++polls * 60 * MINUTE_MS));
+
+    beforeEach(() => {
+      for (const name of ['site/data', 'site/dta', 'code']) mkdirSync(file(name), { recursive: true });
+      unreplicated.started(false, file('site/dta'));
+    });
+
+    it("searches a service's home directory, but no directory that many programs share", () => {
+      const shared = ['/', '/root', '/srv', '/home/user', '/var/lib'];
+      expect([...shared, '/srv/notes', '/var/lib/gitea', '/home/user/site'].filter(isSharedDirectory)).to.eql(
+        shared,
+      );
+    });
+
+    it('searches next to the directory only while that is empty', async () => {
+      write('site/data/notes.txt');
+      is_empty = true;
+      await poll('code');
+      expect(unreplicated.paths).to.eql({ databases: [], files: [file('site/data/notes.txt')] });
+      is_empty = false;
+      is_idle = true;
+      await poll('code');
+      expect(unreplicated.paths).to.equal(undefined);
+    });
+
+    it('finds a closed database among many other files, and lists it until it is deleted', async () => {
+      for (let i = 0; i < 12; i++) write(`site/upload-${i}`);
+      write('site/data/a.txt');
+      await poll();
+      writeFileSync(file('site/data/notes'), 'SQLite format 3\0');
+      write('site/data/notes-wal');
+      await poll();
+      expect(unreplicated.paths?.databases).to.eql([file('site/data/notes')]);
+      rmSync(file('site/data'), { recursive: true });
+      await poll();
+      expect(unreplicated.paths?.databases).to.eql([]);
+    });
+
+    it('omits a database that is only read', async () => {
+      write('site/data/cities.db', -MINUTE_MS);
+      write('site/data/cities.db-shm');
+      await poll();
+      expect(lines).to.eql([]);
+    });
+
+    it('searches a formerly replicated directory, but not that of another node', async () => {
+      mkdirSync(file('site/data.paxosd'));
+      for (const name of ['site/data.paxosd/marker', 'site/data/notes.db']) write(name);
+      await poll();
+      expect(lines).to.eql([]);
+      write('site/data.paxosd/marker', -MINUTE_MS);
+      await poll();
+      expect(unreplicated.paths?.databases).to.eql([file('site/data/notes.db')]);
+    });
+
+    it('does not search again until a client has received a response', async () => {
+      is_idle = true;
+      await poll();
+      write('site/data/notes.txt');
+      await poll();
+      expect(lines).to.eql([]);
+      responses++;
+      await poll();
+      expect(lines).to.have.length(1);
+    });
+  });
+
   describe('outside the directory of --keep FILE', () => {
     function setUp(...ignored: string[]): void {
       for (const name of ['kept', 'cache']) mkdirSync(file(name));
       symlinkSync(file('target.db'), file('kept/data.db'));
       unreplicated = new UnreplicatedFiles({
         run: 'notes.py',
-        pids: () => pids,
+        ...probes,
         files: [file('kept/data.db')],
         ignored: ignored.map(file),
         names: ['data.db'],

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import type { ClusterView, KeptView } from '../../src/server/monitoring/cluster-view.js';
+import { OVER_TLS } from '../../src/net/common/access.js';
 import { itSlow } from '../support/depth.js';
 import { browserTitle, describePages, startBrowser } from '../support/browser.js';
 import { Cluster, type TestNode } from '../support/cluster.js';
@@ -74,11 +75,12 @@ describePages(browserTitle('pages: live'), () => {
     await page.getByText('3 of 3 voters are reachable: the cluster tolerates 1 failure.').waitFor();
     // A disk that is busy with other work is reported as a problem.
     await page.getByRole('heading', { level: 1, name: /^(Healthy|Serving, with)/ }).waitFor();
+    await page.getByText('Every acknowledged write is on at least 2 of 3 nodes.').waitFor();
     const cards = page.getByRole('list').first().getByRole('listitem');
     expect(await cards.count()).to.equal(3);
     await cards
       .filter({ hasText: `Node ${idOf(leader)}` })
-      .getByText('leads')
+      .getByText('leader', { exact: true })
       .waitFor();
 
     const watch =
@@ -91,7 +93,7 @@ describePages(browserTitle('pages: live'), () => {
     await expectEvents('b');
 
     await leader.kill();
-    const takeover = new RegExp(`^node \\d took over from node ${idOf(leader)} after \\d+ ms$`);
+    const takeover = new RegExp(`^node \\d took over as leader from node ${idOf(leader)} after \\d+ ms$`);
     await page.getByText(takeover).waitFor();
     await client.request('{"op":"put","key":"a","value":"c"}');
     await expectEvents('b,c');
@@ -113,6 +115,16 @@ describePages(browserTitle('pages: live'), () => {
     await leader.start();
     await page.getByText('3 of 3 voters are reachable: the cluster tolerates 1 failure.').waitFor();
     expect([...hosts]).to.eql([`${node.address}:${node.http_port}`]);
+  });
+
+  it('links to HTTPS if the node refuses a plain connection', async () => {
+    const [node] = cluster.nodes as [TestNode];
+    const address = `${node.address}:${node.http_port}`;
+    const page = await browser.newPage();
+    await page.route('**/cluster', (route) => route.fulfill({ status: 403, json: { error: OVER_TLS } }));
+    await page.goto(`http://${address}/`);
+    expect(await page.getByRole('link').first().getAttribute('href')).to.equal(`https://${address}/`);
+    await page.getByText(`ssh -N -L 18001:${address} ${node.address}`).waitFor();
   });
 
   itSlow('fits a phone screen, and reports when its node stops responding', async () => {
@@ -149,7 +161,7 @@ describePages(browserTitle('pages: live'), () => {
       const [node] = keyed.nodes as [TestNode];
       await Promise.all(keyed.nodes.map((one) => one.start('--key', keys)));
       const page = await open(node);
-      await page.getByText('paxosd key client watcher --role read --key cluster.key').waitFor();
+      await page.getByText('paxosd key client watcher --role read').waitFor();
       const token = page.getByLabel('Token or contents of a credentials file');
       await token.fill('pxt1.read.nobody.0.0.0');
       await page.keyboard.press('Enter');

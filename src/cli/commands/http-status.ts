@@ -119,6 +119,10 @@ const SHOWN = object(
 
 const text = { type: 'string' };
 const number_or_null = { type: ['number', 'null'] };
+const quantiles = {
+  ...object({ p50_ms: { type: 'number' }, p99_ms: { type: 'number' } }),
+  type: ['object', 'null'],
+};
 
 /** Schema of the displayed fields of `/cluster`. */
 const SHOWN_VIEW = object(
@@ -142,14 +146,29 @@ const SHOWN_VIEW = object(
     },
     troubles: { type: 'array', items: object({ text, advice: text, command: text }, ['command']) },
     kept: {
-      ...object({ member: count_or_null, file: text, bytes: count, unkept: texts, url: text }, ['url']),
+      ...object(
+        {
+          member: count_or_null,
+          file: text,
+          bytes: count,
+          unkept: texts,
+          url: text,
+          costly: texts,
+          unreplicated: object({ databases: texts }),
+          held_back: quantiles,
+          response_time: quantiles,
+        },
+        ['url', 'costly', 'unreplicated', 'response_time'],
+      ),
       type: ['object', 'null'],
     },
+    plots: object({ median_ms: { type: 'array', items: number_or_null } }),
+    backup_state: object({ url: text, lag_ms: { type: 'number' }, verified_ms_ago: number_or_null }),
     versions: texts,
     alarms: text,
     calls: text,
   },
-  ['kept', 'versions', 'alarms', 'calls'],
+  ['kept', 'backup_state', 'versions', 'alarms', 'calls'],
 );
 
 let validator: Promise<Ajv2020> | undefined;

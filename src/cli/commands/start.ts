@@ -1,4 +1,3 @@
-import { isatty } from 'node:tty';
 import { Option, type Command } from 'commander';
 import {
   createAgent,
@@ -111,10 +110,10 @@ export function addStart(program: Command): Command {
     .option('--http-requests', 'accept client requests over HTTP; without a key they are not authenticated');
   return addBackupFlags(addKeepFlags(addPairFlags(addNodeFlags(command))))
     .addOption(
-      new Option('--log-format <format>', 'log format (default: pretty on a terminal, else json)').choices([
-        'pretty',
-        'json',
-      ]),
+      new Option(
+        '--log-format <format>',
+        'log format (default: pretty on a terminal or under systemd, else json)',
+      ).choices(['pretty', 'json']),
     )
     .addOption(new Option('--supervised').hideHelp())
     .addOption(new Option('--report-progress').hideHelp())
@@ -178,7 +177,7 @@ async function start(
   const { data_dir, backup } = options;
   configureHeap(flags.witness ? 'witness' : flags.keep === undefined ? 'app' : 'program');
   const { logFormat: format } = flags;
-  const logger = createLogger(levelFrom(process.env), format === undefined ? isatty(2) : format === 'pretty');
+  const logger = createLogger(levelFrom(process.env), format && format === 'pretty');
   const running: { agent?: Agent } = {};
   exitOnUncaught(logger, (why) => running.agent?.record(why));
   logWarnings(logger);

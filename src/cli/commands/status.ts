@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { formatAddress, type Address, type AgentStatus } from '../../index.js';
+import { formatAddress, OptionError, type Address, type AgentStatus } from '../../index.js';
 import { readCredentials } from '../../keys/credentials.js';
 import { standardError } from '../../cluster/common/output.js';
 import { Exit } from '../terminal/failure.js';
@@ -10,10 +10,12 @@ import { paragraph } from '../terminal/columns.js';
 import { detailsText, warningsOf, type ShownView, type Typist } from '../terminal/status-details.js';
 import { summaryText } from '../terminal/status-summary.js';
 import { addAs, timeoutFlag, type AsFlag } from '../arguments/as.js';
+import { defaultToOnlyConfig } from '../config/default-config.js';
 import { targetOf } from '../arguments/values.js';
 
 const EXAMPLES = `
 Examples:
+  paxosd status                           use the only configuration file in /etc/paxosd
   paxosd status 10.0.0.1:8001             summarize the cluster, as this node sees it
   paxosd status 8001 8002 8003 --verbose  add each node's details; a bare port refers to 127.0.0.1
   paxosd status 10.0.0.1:8001 --json      print the node's full status as JSON
@@ -25,6 +27,7 @@ Exit codes: 0 all nodes responded, 1 at least one did not.`;
 const DEFAULT_TIMEOUT_MS = 2_000;
 
 interface StatusFlags extends AsFlag {
+  readonly config?: string;
   readonly json?: true;
   readonly verbose?: true;
   readonly timeoutMs: number;
@@ -36,11 +39,11 @@ export function addStatus(program: Command): void {
     .command('status')
     .summary('show the health of a cluster and its problems')
     .description(
-      'Show the health of a cluster, its members, its program and backup, and each problem with its remedy.',
+      'Show whether the data is replicated and backed up, whether a machine can fail, the delay for clients, and each problem with its remedy.',
     )
     .argument(
       '[host:port...]',
-      'HTTP addresses (--http) or local ports; required without --config',
+      'HTTP addresses (--http) or local ports (default: from --config, or the only file in /etc/paxosd)',
       targetOf('status'),
     )
     .option('-v, --verbose', 'also print the log positions, storage, processes and peers of each listed node')
@@ -50,8 +53,14 @@ export function addStatus(program: Command): void {
     )
     .addOption(timeoutFlag('timeout per node', DEFAULT_TIMEOUT_MS))
     .addHelpText('after', EXAMPLES);
+  defaultToOnlyConfig(status, 'PAXOSD_HTTP', () => status.args.length === 0);
   addAs(status).action(async (targets: readonly Address[], flags: StatusFlags) => {
-    const { json, timeoutMs, as } = flags;
+    const { json, timeoutMs, as, config } = flags;
+    if (targets.length === 0 && config !== undefined) {
+      throw new OptionError(
+        `${config} has no "http" setting, which the status needs. Add "http: 127.0.0.1:8001" and restart the node, or run "paxosd members --config ${config}"`,
+      );
+    }
     if (targets.length === 0) {
       status.error("error: missing required argument 'host:port'", { code: 'commander.missingArgument' });
     }

@@ -3,6 +3,7 @@ import { OptionError } from '../../index.js';
 import { suggestConfig } from '../terminal/shell.js';
 import { addressNode, useKey } from './admin-config.js';
 import { readSettings } from './config-file.js';
+import { defaultToOnlyConfig } from './default-config.js';
 import { configurable, flagsOf, parseValues, type ParsedSetting } from './settings.js';
 import { CONFIG_VARIABLE, environmentSettings } from './environment.js';
 
@@ -41,6 +42,8 @@ export function addConfigFlags(program: Command): void {
           settings.filter(({ option }) => used.includes(option.long ?? '')),
         );
       });
+    } else if (name === 'key') {
+      addKeyConfig(program, command);
     } else if (name === 'exec') {
       onConfig(
         command,
@@ -64,6 +67,20 @@ export function addConfigFlags(program: Command): void {
       });
     }
   }
+}
+
+function addKeyConfig(program: Command, key: Command): void {
+  const client = key.commands.find((one) => one.name() === 'client');
+  if (client === undefined) return;
+  defaultToOnlyConfig(client, 'PAXOSD_KEY', () => client.getOptionValue('key') === undefined);
+  const help = "a node's configuration file, in place of --key (default: the only file in /etc/paxosd)";
+  onConfig(client, help, async (path) => {
+    const settings = await nodeSettings(program, path);
+    apply(
+      client,
+      settings.filter(({ option }) => option.long === '--key'),
+    );
+  });
 }
 
 /** Sets the options of `start`, `init` or `cluster` from a file and from `env`. */

@@ -33,6 +33,13 @@ export const FLAG_GROUPS: Groups = {
     'segment-bytes snapshot-log-bytes record-bytes',
 };
 
+/** `--help` describes the flags that a first cluster needs, and only names the others. `paxosd help` describes all. */
+const BASIC_FLAGS = new Set(
+  'nodes base-port data-dir config join http key run keep front keep-ignore front-mode app backup-to'.split(
+    ' ',
+  ),
+);
+
 /** Groups the commands, and the flags of the commands that run nodes, by task. Call this after all are defined. */
 export function groupHelp(program: Command): void {
   const standard = new Help();
@@ -45,8 +52,27 @@ export function groupHelp(program: Command): void {
     command.configureHelp({
       groupItems,
       visibleOptions: () => arrange(standard.visibleOptions(command), FLAG_GROUPS, 'Other options'),
+      formatHelp: (_command, help) =>
+        command.args.some((word) => word === '--help' || word === '-h')
+          ? briefHelp(command, help)
+          : standard.formatHelp.call(help, command, help),
     });
   }
+}
+
+function briefHelp(command: Command, help: Help): string {
+  const options = help.visibleOptions(command);
+  const others = options.filter((option) => !BASIC_FLAGS.has(option.name()));
+  const basic = Object.assign(new Help(), help, {
+    visibleOptions: () => options.filter((option) => !others.includes(option)),
+  });
+  const groups = groupItems(others, others, ({ helpGroupHeading = '' }) => helpGroupHeading);
+  const width = Math.max(...[...groups.keys()].map(({ length }) => length));
+  const lines = [...groups].map(([heading, flags]) =>
+    help.formatItem(heading, width, flags.map(({ long }) => long).join(' '), help),
+  );
+  const described = Help.prototype.formatHelp.call(basic, command, basic);
+  return `${described}\nFurther options, which "paxosd help ${command.name()}" describes:\n${lines.join('\n')}\n`;
 }
 
 /** Commander orders the groups by the definition of their items. This uses the order of the visible items. */

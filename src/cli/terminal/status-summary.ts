@@ -1,9 +1,11 @@
 import type { AgentStatus } from '../../index.js';
-import { backupAgeText } from '../../server/backup/status.js';
+import { backupView } from '../../server/backup/status.js';
 import type { KeptView, MemberView, Problem } from '../../server/monitoring/cluster-view.js';
 import { conditionText } from '../../cluster/members/program-status.js';
 import { printable } from '../../common/logging.js';
 import { number, span } from '../../pages/live/format.js';
+import { remarkOf, roleOf } from '../../pages/live/member-role.js';
+import { notesOnFiles, overviewOf } from '../../pages/live/overview.js';
 import { verdictOf } from '../../pages/live/verdict.js';
 import { paragraph, table } from './columns.js';
 import { backupOf, notReadyOf, warningsOf, type ShownView, type Typist } from './status-details.js';
@@ -15,19 +17,17 @@ const HEADINGS = ['NODE', 'ADDRESS', 'ROLE', 'STATE', 'LAG (ENTRIES)', 'RELEASE'
 const LABEL_WIDTH = 'Application: '.length;
 
 /**
- * Formats one screen about a cluster: the verdict and the problems of its status page, and the members. `nodes`
+ * Formats one screen about a cluster: the verdict, overview, members and problems of its status page. `nodes`
  * are the members whose own status is known.
  */
 export function summaryText(view: ShownView, nodes: readonly AgentStatus[], typed: Typist): string {
   const { headline, summary } = verdictOf(view);
-  const fields = fieldsOf(view, nodes).map(([label, text]) =>
-    paragraph(text, `${label}:`.padEnd(LABEL_WIDTH)),
-  );
   const versions = (view.versions ?? []).flatMap((text) => text.split('\n'));
   return [
     `${headline}\n${summary}\n`,
+    fieldsText(overviewFields(view, nodes)),
     table([HEADINGS, ...view.members.map((member) => rowOf(member, view))]),
-    fields.join(''),
+    fieldsText(fieldsOf(view, nodes)),
     section(
       'Problems',
       view.troubles.map((problem) => problemText(problem, typed)),
@@ -52,16 +52,7 @@ function section(heading: string, items: readonly string[]): string {
 function rowOf(member: MemberView, view: ShownView): string[] {
   const { id, address, presence, behind, release } = member;
   const lag = presence === 'here' && behind !== null ? number(behind) : '-';
-  return [String(id), address, roleOf(member, view), stateOf(member), lag, release ?? '-'];
-}
-
-/** The primary of a managed program is not always the leader, so a member can have two roles. */
-function roleOf({ id, role, leads, witness, demoted }: MemberView, { kept }: ShownView): string {
-  if (demoted) return 'demoted';
-  if (role !== 'voter') return role;
-  if (witness) return 'witness';
-  if (!kept) return leads ? 'leader' : 'follower';
-  return `${kept.member === id ? 'primary' : 'replica'}${leads ? ', leader' : ''}`;
+  return [String(id), address, roleOf(member, view.kept), stateOf(member), lag, release ?? '-'];
 }
 
 function stateOf({ presence, last_heard_ms_ago, behind, keeps_up, report }: MemberView): string {
@@ -76,13 +67,22 @@ function stateOf({ presence, last_heard_ms_ago, behind, keeps_up, report }: Memb
 
 type Field = readonly [label: string, text: string];
 
-function fieldsOf({ kept, alarms = '', calls = '' }: ShownView, nodes: readonly AgentStatus[]): Field[] {
+function fieldsText(fields: readonly Field[]): string {
+  return fields.map(([label, text]) => paragraph(text, `${label}:`.padEnd(LABEL_WIDTH))).join('');
+}
+
+/** Releases up to 0.5.0 have the fields of the backup only in each node's own status. */
+function overviewFields(view: ShownView, nodes: readonly AgentStatus[]): Field[] {
   const backup = backupOf(nodes);
+  const items = overviewOf({ ...(backup && { backup_state: backupView(backup, Date.now()) }), ...view });
+  return items.map(({ label, answer, detail }) => [label, `${answer}. ${detail}`]);
+}
+
+function fieldsOf({ kept, alarms = '', calls = '' }: ShownView, nodes: readonly AgentStatus[]): Field[] {
   const fields: Field[] = [
     ...(kept ? programFields(kept) : applicationFields(nodes)),
     ['Alarms', alarms],
     ['Calls', calls],
-    ['Backup', backup === undefined ? '' : backupAgeText(backup, Date.now())],
   ];
   return fields.filter(([, text]) => text !== '');
 }
@@ -126,13 +126,13 @@ function notesOf(view: ShownView, nodes: readonly AgentStatus[]): string[] {
     leader !== null && members.some((member) => member.address === address && member.report !== null);
   return [
     ...nodes.filter((node) => !isExplained(node)).flatMap(notReadyOf),
-    ...reachable.flatMap(({ id, address, state, report, witness }) => {
-      // The state continues after "; " if the member is leaving, or cannot replace the leader or the primary.
-      const [, ...details] = state.split('; ');
-      const is_shown = details.length > 0 && report?.ready === true && !witness && kept?.member !== id;
-      return is_shown ? [`${address}: ${details.join('; ')}`] : [];
+    ...members.flatMap((member) => {
+      const remark = remarkOf(member, kept);
+      return remark !== '' && member.report?.ready === true ? [`${member.address}: ${remark}`] : [];
     }),
-    ...(kept?.unkept ?? []),
+    ...(kept ? notesOnFiles(kept) : []),
+    // The primary's own status has the same lines.
+    ...(nodes.some(({ address }) => address === kept?.primary) ? [] : (kept?.costly ?? [])),
     ...nodes.flatMap((node) => warningsOf(node, isReachable)),
   ];
 }

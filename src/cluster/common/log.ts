@@ -3,6 +3,7 @@ import { isatty } from 'node:tty';
 import pino, { type Logger } from 'pino';
 import type Pretty from 'pino-pretty';
 import type { Log } from '../../common/logging.js';
+import { isJournald, journaldLine } from './journald.js';
 import { standardError } from './output.js';
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
@@ -22,14 +23,15 @@ export function levelFrom(env: Readonly<Record<string, string | undefined>>): Lo
   return level;
 }
 
-/** Creates a non-blocking logger on standard error: human-readable on a terminal, JSON lines otherwise. */
-export function createLogger(level: LogLevelName, is_terminal = isatty(2)): Logger {
-  const asShown = is_terminal ? prettifier() : (line: string) => line;
+/** Creates a non-blocking logger on standard error: by default text on a terminal or for journald, else JSON lines. */
+export function createLogger(level: LogLevelName, is_text = isatty(2) || isJournald(2)): Logger {
+  const asShown = is_text ? prettifier() : (line: string) => line;
   standardError.describeGap = (lines, reason) => asShown(gapLine(lines, reason));
   return pino({ level, base: null }, { write: (line: string) => standardError.write(asShown(line)) });
 }
 
 function prettifier(): (line: string) => string {
+  if (isJournald(2)) return journaldLine;
   // Loaded lazily, because it is needed only on a terminal.
   const { prettyFactory } = createRequire(import.meta.url)('pino-pretty') as typeof Pretty;
   return prettyFactory({ ignore: 'pid,hostname', translateTime: 'HH:MM:ss.l', singleLine: true });

@@ -60,9 +60,14 @@ export interface ProgramReport {
   readonly starts: number;
   /** One line per unreplicated file; empty if the program does not run here. */
   readonly unkept: readonly string[];
-  /** The time that output was buffered on this node: in total, and recently. */
+  /** The files that those lines name. Absent if there are none, and in releases up to 0.5.0. */
+  readonly unreplicated?: UnreplicatedPaths | undefined;
+  /** The time that output was buffered on this node: for all of it, and for the recent responses. */
   readonly held_back: Durations;
   readonly lately: HeldBack | null;
+  /** The whole time of those responses, including the program's. Absent if there are none, and up to 0.5.0. */
+  readonly response_time?: HeldBack | undefined;
+  readonly traffic?: { history(): TrafficHistory };
   /** Why the program cannot run here or last exited; undefined if no reason is known. */
   readonly problem: string | undefined;
   /** Why this node is not ready, apart from a missing primary; undefined if nothing is known. */
@@ -78,6 +83,18 @@ export interface ProgramReport {
   /** Absent unless this node is copying all the data. */
   readonly copy?: CopyProgress | undefined;
 }
+
+/** Examples of the files that were written outside the replicated paths. */
+export interface UnreplicatedPaths {
+  readonly databases: readonly string[];
+  readonly files: readonly string[];
+}
+
+/** The procedure to which messages about such files refer. */
+export const IMPORT_GUIDE = '"Importing unreplicated data" in docs/troubleshoot.md';
+
+/** The responses to clients and their delay, by second and oldest first; null while the program did not run here. */
+export type TrafficHistory = Readonly<Record<'answers' | 'median_ms' | 'p99_ms', readonly (number | null)[]>>;
 
 /** `adoption`: from the first primary's files into the log. `checkout`: from a replica's store into its files. */
 export interface CopyProgress {
@@ -119,7 +136,7 @@ export interface HeldBack {
 /** The `kept` section of `/status`: the managed program as seen by one node. */
 export interface KeptStatus extends Omit<
   ProgramReport,
-  'wal_bytes' | 'held_back' | 'lately' | 'problem' | 'not_ready' | 'proxy' | 'fronts' | 'patterns'
+  'wal_bytes' | 'held_back' | 'lately' | 'problem' | 'not_ready' | 'proxy' | 'fronts' | 'patterns' | 'traffic'
 > {
   /** The address of the primary; null if this node knows of none. */
   readonly runs_on: string | null;
@@ -240,7 +257,7 @@ export function keptStatus(
   since_ms: (member: number) => number | null,
 ): KeptStatus {
   const primary = primaryAmong(members);
-  const { program, file, bytes, epoch, starts, lately, set_aside } = report;
+  const { program, file, bytes, epoch, starts, set_aside } = report;
   const fronts = members.find(({ node }) => node === self)?.fronts ?? '';
   const { address, pid, health } =
     primary ?? members.find((one) => one.is_present && one.health !== undefined) ?? {};
@@ -260,12 +277,24 @@ export function keptStatus(
     ...(report.copy && { copy: report.copy }),
     ...(report.volume_problem !== undefined && { volume_problem: report.volume_problem }),
     ...(report.holds_requests && { holds_requests: true }),
-    unkept: primary?.node === self ? report.unkept : [],
+    ...(primary?.node === self ? primaryFields(report) : { unkept: [], held_back: null }),
     runs_on: primary === undefined ? null : formatAddress(primary.address),
     since_ms: primary === undefined ? null : since_ms(primary.node),
     ports: fronts === '' ? [] : fronts.split(','),
-    held_back: primary?.node === self ? lately : null,
     problem: statusProblem(report, primary) ?? null,
+  };
+}
+
+/** These describe the local run of the program, so they are outdated on a former primary. */
+function primaryFields(
+  report: ProgramReport,
+): Pick<KeptStatus, 'unkept' | 'unreplicated' | 'held_back' | 'response_time'> {
+  const { unreplicated, lately, response_time } = report;
+  return {
+    unkept: report.unkept,
+    held_back: lately,
+    ...(unreplicated && { unreplicated }),
+    ...(response_time && { response_time }),
   };
 }
 

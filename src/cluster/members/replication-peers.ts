@@ -206,7 +206,7 @@ export class ReplicationPeers {
       driver.dispatch({ type: 'configure', configuration: { ...next, format } });
     }
     if (this.format >= DIRECTORY_FORMAT) return undefined;
-    return peers.whyNotAll(DIRECTORY_FORMAT) ?? 'the leader has not raised the format of the log yet';
+    return peers.whyNotAll(DIRECTORY_FORMAT) ?? 'waiting for the leader to enable the replication of files';
   }
 
   /** The node retains each draft of the primary, and the attachment made from it, until it is released here. */

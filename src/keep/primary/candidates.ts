@@ -209,9 +209,12 @@ export class Candidates {
   #notePrimary(primary: ReplicationMember): void {
     const { node, address, runs } = primary;
     this.legacy.notePrimary(primary);
-    const text = `the primary is ${formatAddress(address)} (epoch ${runs}); this node is a replica`;
-    if (text !== this.#primary && node !== this.#peers.self) this.#log('info', 'keep-follows', text);
-    this.#primary = text;
+    const text = `the primary is ${formatAddress(address)}; this node is a replica`;
+    const promotion = `${runs} ${text}`;
+    if (promotion !== this.#primary && node !== this.#peers.self) {
+      this.#log('info', 'keep-follows', text, { epoch: runs });
+    }
+    this.#primary = promotion;
   }
 }
 

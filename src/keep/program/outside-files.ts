@@ -6,7 +6,6 @@
  */
 import { statSync, type Stats } from 'node:fs';
 import { lstat, readdir, readlink } from 'node:fs/promises';
-import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { allProcesses, linkTarget, openFilesOf } from '../../process/processes.js';
 import { isDatabase } from '../fs/ignore.js';
@@ -20,6 +19,18 @@ const MAX_DESCRIPTORS = 2_000;
 /** Files that describe one run of the program, and places that never have its data. */
 const TRANSIENT = /^\/(dev|proc|run|sys|var\/(cache|log))\/|\.(lock|log|pid)$| \(deleted\)$/;
 const TEMPORARY = /^(\/var)?\/tmp\//;
+
+/**
+ * Directories in which many programs write: the top-level ones, which include root's home, the homes of people, and
+ * system directories. The home of a service's user, such as `/srv/notes`, belongs to that service.
+ */
+const SHARED_DIRECTORY =
+  /^(\/[^/]*|(\/var)?\/home\/[^/]+|\/var\/(lib|local|opt|spool|tmp)|\/usr\/(local|share))$/;
+
+const SQLITE_SUFFIX = /-(wal|shm|journal)$/;
+
+/** SQLite is recognized by its header. These are the usual names for bbolt, LMDB and Redis. */
+const DATABASE_NAME = /\.(db|mdb|rdb|aof)$/;
 
 type FileKind = 'databases' | 'all';
 
@@ -68,7 +79,7 @@ async function writtenFile(descriptor: string, kind: FileKind): Promise<string |
       return undefined;
     }
     if (!(await lstat(path)).isFile()) return undefined;
-    const database = path.replace(/-(wal|shm|journal)$/, '');
+    const database = path.replace(SQLITE_SUFFIX, '');
     if (isDatabase(toBytePath(database))) return database;
     return kind === 'databases' || TEMPORARY.test(path) ? undefined : path;
   } catch {
@@ -78,13 +89,31 @@ async function writtenFile(descriptor: string, kind: FileKind): Promise<string |
 }
 
 /**
- * Returns the working directory of a process if it is the program's own: it contains the replicated
- * `directory`, and is neither a top-level directory nor the home directory.
+ * Returns the directories in which a changed file is probably the program's. Normally that is its working directory,
+ * if that contains the replicated `directory`. An empty `directory` may be mistyped in any component, so then the
+ * working directory counts wherever it is, and so does the parent of `directory`.
  */
-export function projectDirectory(pid: number | undefined, directory: string): string | undefined {
-  const cwd = pid === undefined ? undefined : linkTarget(join('/proc', String(pid), 'cwd'));
-  const is_own = cwd && isWithin(dirname(directory), cwd) && dirname(cwd) !== '/' && cwd !== homedir();
-  return is_own ? cwd : undefined;
+export function programDirectories(pid: number | undefined, directory: string, is_empty: boolean): string[] {
+  const cwd = pid === undefined ? '' : linkTarget(join('/proc', String(pid), 'cwd'));
+  if (!cwd) return [];
+  const parent = dirname(directory);
+  if (!isSharedDirectory(cwd) && isWithin(parent, cwd)) return [cwd];
+  return is_empty ? [parent, cwd].filter((path) => !isSharedDirectory(path)) : [];
+}
+
+export function isSharedDirectory(path: string): boolean {
+  return SHARED_DIRECTORY.test(path);
+}
+
+/** Returns the database that a file is or belongs to, or undefined. */
+export function databaseOf(path: string): string | undefined {
+  const database = path.replace(SQLITE_SUFFIX, '');
+  if (statOf(database)?.isFile() !== true) return undefined;
+  try {
+    return DATABASE_NAME.test(database) || isDatabase(toBytePath(database)) ? database : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Returns the `ignored` paths that contain none of the `replicated` paths and none of their link targets. */

@@ -4,22 +4,28 @@
  * since the program started.
  *
  * The search is advisory, and never withholds a response or changes a file. One scan runs at a time, its size is
- * bounded, and a slow scan postpones the next. A warning that is still listed is not logged again.
+ * bounded, and a slow scan postpones the next. Directories are searched only after a start or a response, so an idle
+ * node does not walk them. A warning lasts while its file exists, and is logged once.
  */
 import { type Dirent } from 'node:fs';
 import { lstat, readdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
+import { IMPORT_GUIDE, type UnreplicatedPaths } from '../../cluster/members/program-status.js';
 import { describeError } from '../../common/errors.js';
 import { isAccessible } from '../../common/path-errors.js';
 import type { Log } from '../../common/logging.js';
 import { isWithin } from '../fs/paths.js';
+import { NODE_LOCK } from '../fs/state-directory.js';
 import { tryResolveLinks } from '../sqlite/paths.js';
+import { forStatus } from './for-status.js';
+import { isLocked } from './marker.js';
 import {
+  databaseOf,
   filesOpenForWriting,
   isRedirectedOutput,
   isTransient,
   lastWriteOf,
-  projectDirectory,
+  programDirectories,
   statOf,
   withoutParentsOf,
 } from './outside-files.js';
@@ -28,10 +34,14 @@ import {
 const SCAN_MS = 5_000;
 const IDLE_RATIO = 200;
 
+/** The ratio while the replicated directory is empty, when all of the program's data may be elsewhere. */
+const EMPTY_IDLE_RATIO = 20;
+
 /** A scan stops after this many files and directories. */
 const MAX_ENTRIES = 20_000;
 
-const MAX_WARNINGS = 10;
+/** Databases have their own limit, so that other files cannot hide them. */
+const MAX_LISTED = { files: 10, databases: 5 };
 
 /** A program that has not created its database by this time probably uses another path. */
 const NO_DATABASE_MS = 15_000;
@@ -58,24 +68,40 @@ export interface UnreplicatedFilesOptions {
   readonly replica_dir: string;
   /** Returns the program's processes, the oldest first. */
   readonly pids: () => readonly number[];
+  /** Returns the number of responses so far. */
+  readonly responses: () => number;
+  /** Whether the replicated files contain no data. */
+  readonly isEmpty: () => boolean;
   readonly log: Log;
 }
 
-interface Database {
+/** An absolute path, and its spelling in messages. */
+interface NamedPath {
   readonly file: string;
   readonly name: string;
 }
 
+interface Finding extends NamedPath {
+  readonly kind: keyof UnreplicatedPaths;
+  /** The directory in which it was found; undefined for an open file elsewhere. */
+  readonly root: string | undefined;
+}
+
 export class UnreplicatedFiles {
   readonly #options: UnreplicatedFilesOptions;
-  #databases: readonly Database[] = [];
+  #databases: readonly NamedPath[] = [];
   #directory: string | undefined;
   /** The replicated and ignored files, as named and with links resolved. */
   #own: readonly string[] = [];
   /** The current warnings, by subject. */
   readonly #warnings = new Map<string, string>();
+  /** The files of the warnings that name one, by the same subjects. */
+  readonly #findings = new Map<string, Finding>();
+  /** The number of responses before the last search of the directories; undefined after a start. */
+  #scanned_responses: number | undefined;
   /** The files that were found to be redirected output, which a shell has opened and not the program. */
   readonly #outputs = new Set<string>();
+  #is_empty = false;
   #started_ms = 0;
   #timer: NodeJS.Timeout | undefined;
   #next_scan_ms = 0;
@@ -88,12 +114,25 @@ export class UnreplicatedFiles {
     return [...this.#warnings.values()];
   }
 
+  get paths(): UnreplicatedPaths | undefined {
+    if (this.#findings.size === 0) return undefined;
+    return { databases: this.#namesOf('databases'), files: this.#namesOf('files') };
+  }
+
+  #namesOf(kind: Finding['kind']): string[] {
+    return [...this.#findings.values()].filter((one) => one.kind === kind).map(({ name }) => name);
+  }
+
   /** `is_first`: this is the first start of the program in this cluster. `directory`: `--keep DIR`. */
   started(is_first: boolean, directory?: string): void {
     const { run, files, ignored = [], names, log } = this.#options;
     this.ended();
     // A migration has replicated the files that were reported until now.
-    if (directory !== undefined && this.#directory === undefined) this.#warnings.clear();
+    if (directory !== undefined && this.#directory === undefined) {
+      this.#warnings.clear();
+      this.#findings.clear();
+    }
+    this.#scanned_responses = undefined;
     this.#directory = directory && tryResolveLinks(directory);
     // With `--keep DIR`, a pattern such as `/var` refers to the top of the directory.
     const excluded = directory === undefined ? ignored : withoutParentsOf([directory], ignored);
@@ -128,36 +167,81 @@ export class UnreplicatedFiles {
     } catch (error) {
       this.#warn('error', `cannot search for unreplicated files: ${describeError(error)}`);
     }
-    const idle_ms = (performance.now() - start_ms) * IDLE_RATIO;
+    const idle_ms = (performance.now() - start_ms) * (this.#is_empty ? EMPTY_IDLE_RATIO : IDLE_RATIO);
     this.#next_scan_ms = idle_ms > SCAN_MS ? now_ms + idle_ms : 0;
   }
 
   async #scanAll(): Promise<void> {
-    const roots = new Map(this.#databases.map(({ file, name }) => [dirname(file), dirname(name)]));
     const pids = this.#options.pids();
-    const project = this.#directory && projectDirectory(pids[0], this.#directory);
-    if (project !== undefined) roots.set(project, project);
-    for (const [root, named] of roots) await this.#scan(root, named);
-    await this.#scanOpen(pids, [...roots.keys()].map(tryResolveLinks));
+    const responses = this.#options.responses();
+    const has_first_data = this.#is_empty && this.#findings.size > 0 && !this.#options.isEmpty();
+    if (responses !== this.#scanned_responses || has_first_data) {
+      await this.#scanDirectories(pids[0]);
+      this.#scanned_responses = responses;
+    }
+    await this.#scanOpen(pids);
+    this.#forget(({ file }) => !isAccessible(file));
   }
 
-  /** Searches the open files outside `roots`. With `--keep FILE`, only databases count. */
-  async #scanOpen(pids: readonly number[], roots: readonly string[]): Promise<void> {
+  async #scanDirectories(pid: number | undefined): Promise<void> {
+    const roots = new Map(this.#databases.map(({ file, name }) => [dirname(file), dirname(name)]));
+    if (this.#directory !== undefined) {
+      const was_empty = this.#is_empty;
+      this.#is_empty = this.#options.isEmpty();
+      for (const root of programDirectories(pid, this.#directory, this.#is_empty)) roots.set(root, root);
+      // The program uses the directory after all, so the results of the wider search may belong to other processes.
+      if (was_empty && !this.#is_empty) this.#forget(({ root }) => root !== undefined && !roots.has(root));
+    }
+    for (const [root, named] of roots) await this.#scan(root, named);
+  }
+
+  /** Searches the open files. With `--keep FILE`, only databases count. */
+  async #scanOpen(pids: readonly number[]): Promise<void> {
     for (const file of await filesOpenForWriting(pids, this.#directory === undefined ? 'databases' : 'all')) {
-      if (this.#isOwn(file) || roots.some((root) => isWithin(file, root))) continue;
-      if (lastWriteOf(file) > this.#started_ms && this.#warnings.size < MAX_WARNINGS) {
-        this.#warnFile(file, file, file);
-      }
+      if (this.#findings.has(file) || this.#isOwn(file)) continue;
+      if (lastWriteOf(file) > this.#started_ms) this.#noteWritten(file, file);
     }
   }
 
-  #warnFile(subject: string, path: string, name: string): void {
-    if (this.#warnings.has(subject) || this.#outputs.has(path)) return;
-    if (isRedirectedOutput(path)) {
-      this.#outputs.add(path);
+  #forget(isObsolete: (finding: Finding) => boolean): void {
+    for (const [subject, finding] of this.#findings) {
+      if (!isObsolete(finding)) continue;
+      this.#findings.delete(subject);
+      this.#warnings.delete(subject);
+      this.#warnings.delete('more');
+    }
+  }
+
+  #noteWritten(subject: string, path: string, root?: NamedPath): void {
+    const database = databaseOf(path);
+    // A reader also changes the files next to a database.
+    if (database !== undefined && lastWriteOf(database) <= this.#started_ms) return;
+    if (database === undefined && this.#findings.has(subject)) return;
+    const file = tryResolveLinks(database ?? path);
+    // A link may lead to a replicated file, or nowhere.
+    if (this.#isOwn(file) || !isAccessible(file)) return;
+    const kind = database === undefined ? 'files' : 'databases';
+    const is_listed = [...this.#findings.values()].some((one) => one.file === file && one.kind === kind);
+    if (is_listed || this.#outputs.has(file)) return;
+    const name = root === undefined ? file : join(root.name, relative(root.file, database ?? path));
+    this.#list(subject, { file, name, kind, root: root?.file });
+  }
+
+  #list(subject: string, finding: Finding): void {
+    const { file, name, kind } = finding;
+    if (this.#namesOf(kind).length >= MAX_LISTED[kind]) {
+      this.#warn('more', 'further files may be unreplicated; only the first ones are listed');
       return;
     }
-    const remedy = this.#directory ? `. Move it into ${this.#directory}, or add it to --keep-ignore` : '';
+    if (isRedirectedOutput(file)) {
+      this.#outputs.add(file);
+      return;
+    }
+    this.#findings.set(subject, finding);
+    this.#warnings.delete(subject);
+    const remedy = this.#directory
+      ? `. If you need it, see ${IMPORT_GUIDE}; otherwise add it to --keep-ignore`
+      : '';
     this.#warn(subject, `${name} is not replicated: after a failover it is missing or outdated${remedy}`);
   }
 
@@ -167,7 +251,7 @@ export class UnreplicatedFiles {
     this.#options.log('warn', 'keep-not', text);
   }
 
-  #checkExists({ file, name }: Database, now_ms: number): void {
+  #checkExists({ file, name }: NamedPath, now_ms: number): void {
     if ((statOf(file)?.size ?? 0) > 0) this.#warnings.delete(file);
     else if (now_ms - this.#started_ms >= NO_DATABASE_MS) {
       this.#warn(
@@ -177,7 +261,7 @@ export class UnreplicatedFiles {
     }
   }
 
-  #checkSize({ file, name }: Database): void {
+  #checkSize({ file, name }: NamedPath): void {
     const bytes = statOf(file)?.size ?? 0;
     if (bytes < LARGE_BYTES) return;
     this.#warn(
@@ -187,8 +271,8 @@ export class UnreplicatedFiles {
   }
 
   /**
-   * Searches breadth first, and names one modified file for each entry of `root`. `named` is `root` as the
-   * user wrote it.
+   * Searches breadth first, and names one modified file for each entry of `root`, a database if there is one.
+   * `named` is `root` as the user wrote it.
    */
   async #scan(root: string, named: string): Promise<void> {
     const directories = [root];
@@ -200,11 +284,8 @@ export class UnreplicatedFiles {
       for (const entry of entries) {
         const path = join(directory, entry.name);
         const subject = join(root, relative(root, path).split('/')[0] ?? '');
-        if (this.#warnings.has(subject) || IGNORED.has(entry.name) || this.#isOwn(path)) continue;
-        if (this.#warnings.size >= MAX_WARNINGS) {
-          this.#warn('more', 'further files may be unreplicated; only the first ones are listed');
-          return;
-        }
+        if (this.#findings.get(subject)?.kind === 'databases' || IGNORED.has(entry.name) || this.#isOwn(path))
+          {continue;}
         count++;
         if (count > MAX_ENTRIES) {
           this.#warn(
@@ -219,19 +300,30 @@ export class UnreplicatedFiles {
         }
         const stats = await lstat(path).catch(() => undefined);
         if ((stats?.mtimeMs ?? 0) > this.#started_ms) {
-          this.#warnFile(subject, path, join(named, relative(root, path)));
+          this.#noteWritten(subject, path, { file: root, name: named });
         }
       }
     }
+  }
+
+  /**
+   * Another node on this machine may replicate a directory next to this one. A state directory that is no longer in
+   * use is no evidence of that, because it also remains when `--keep` is changed to a wrong path.
+   */
+  #belongsToOtherNode(path: string): boolean {
+    const state_path = `${path}.paxosd`;
+    if (path.endsWith('.paxosd')) return true;
+    if (!isAccessible(state_path)) return false;
+    const is_outdated = (statOf(join(state_path, 'marker'))?.mtimeMs ?? Infinity) < this.#started_ms;
+    if (!is_outdated || statOf(path)?.isDirectory() !== true) return true;
+    return forStatus(() => isLocked(join(state_path, NODE_LOCK)), true);
   }
 
   #isOwn(path: string): boolean {
     if (path === dirname(resolve(this.#options.replica_dir))) return true;
     const directory = this.#directory;
     if (directory !== undefined) {
-      // Another node on this machine may replicate a directory next to this one.
-      const is_other = path.endsWith('.paxosd') || isAccessible(`${path}.paxosd`);
-      if (is_other || isWithin(path, directory) || isTransient(path)) return true;
+      if (isWithin(path, directory) || isTransient(path) || this.#belongsToOtherNode(path)) return true;
     }
     return this.#own.some(
       (file) => isWithin(path, file) || (path.startsWith(file) && OWN_SUFFIX.test(path.slice(file.length))),

@@ -8,23 +8,28 @@ const TOKEN = 'paxosd-token';
 
 const NO_TOKEN = 'A token starts with pxt1 and contains only printable ASCII characters without spaces.';
 
-/** The result of fetching /cluster. `wants_token` is set if authentication is required. */
+/** The result of fetching /cluster. `needs` is set if the user must act before another attempt. */
 export type ClusterResponse =
   | { readonly ok: true; readonly view: ClusterView }
-  | { readonly ok: false; readonly error: string; readonly wants_token: boolean };
+  | { readonly ok: false; readonly error: string; readonly needs?: 'token' | 'tls' | undefined };
 
 export async function fetchCluster(): Promise<ClusterResponse> {
   const token = sessionStorage.getItem(TOKEN);
-  if (token !== null && !/^[!-~]+$/.test(token)) return { ok: false, error: NO_TOKEN, wants_token: true };
+  if (token !== null && !/^[!-~]+$/.test(token)) return { ok: false, error: NO_TOKEN, needs: 'token' };
   const headers = new Headers(token === null ? [] : [['authorization', `Bearer ${token}`]]);
   try {
     const response = await fetch('cluster', { headers, signal: AbortSignal.timeout(TIMEOUT_MS) });
     const body = (await response.json()) as ClusterView | { readonly error: string };
-    if ('error' in body) return { ok: false, error: body.error, wants_token: response.status === 401 };
+    if ('error' in body) return { ok: false, error: body.error, needs: requirementOf(response) };
     return { ok: true, view: body };
   } catch {
-    return { ok: false, error: 'This node is not responding.', wants_token: false };
+    return { ok: false, error: 'This node is not responding.' };
   }
+}
+
+function requirementOf({ status }: Response): 'token' | 'tls' | undefined {
+  if (status === 401) return 'token';
+  return status === 403 && location.protocol === 'http:' ? 'tls' : undefined;
 }
 
 /** Stores a token, extracting it if an entire credentials file was pasted. */

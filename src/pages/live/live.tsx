@@ -8,6 +8,8 @@ import { Plot } from './plot.js';
 import { Program } from './program.js';
 import { SignIn } from './sign-in.js';
 import { ago, duration, number } from './format.js';
+import { notesOnFiles, overviewOf } from './overview.js';
+import { UseTls } from './use-tls.js';
 import { verdictOf } from './verdict.js';
 
 const REFRESH_MS = 1_000;
@@ -27,7 +29,7 @@ function useCluster(): {
     });
   }, []);
   useEffect(() => {
-    const is_refused = answer?.ok === false && answer.wants_token;
+    const is_refused = answer?.ok === false && answer.needs !== undefined;
     if (answer === undefined) refresh();
     if (is_refused) return undefined;
     const poll = (): void => {
@@ -44,9 +46,39 @@ function useCluster(): {
 }
 
 function summary(view: ClusterView): string {
-  const { alarms, calls, backup } = view;
+  const { alarms, calls } = view;
   const later = [alarms, calls].map((text) => (text === '' ? '' : ` ${text}.`)).join('');
-  return `${verdictOf(view).summary}${later}${backup ? ` ${backup}` : ''}`;
+  return `${verdictOf(view).summary}${later}`;
+}
+
+function Overview({ view }: { view: ClusterView }): JSX.Element {
+  return (
+    <section class="overview" aria-label="Overview">
+      {overviewOf(view).map(({ question, severity, answer, detail }) => (
+        <div key={question} data-severity={severity}>
+          <h2>{question}</h2>
+          <p class="answer">{answer}</p>
+          <p>{detail}</p>
+        </div>
+      ))}
+    </section>
+  );
+}
+
+/** Shows the findings that do not change the verdict. */
+function Notes({ view: { kept } }: { view: ClusterView }): JSX.Element | null {
+  const notes = kept ? [...notesOnFiles(kept), ...(kept.costly ?? [])] : [];
+  if (notes.length === 0) return null;
+  return (
+    <section aria-labelledby="notes">
+      <h2 id="notes">Notes</h2>
+      <ul class="troubles notes">
+        {notes.map((note) => (
+          <li key={note}>{note}</li>
+        ))}
+      </ul>
+    </section>
+  );
 }
 
 function Problems({ view }: { view: ClusterView }): JSX.Element | null {
@@ -89,18 +121,18 @@ function Plots({ view }: { view: ClusterView }): JSX.Element {
     .map(({ ago_ms }) => Math.round(ago_ms / 1000))
     .filter((ago_s) => ago_s < view.plots.answers.length);
   const shared = { marks, cursor, onCursor: setCursor };
-  const { answers, median_ms, p99_ms } = view.plots;
+  const { answers, median_ms, p99_ms } = view.client_plots ?? view.plots;
   return (
     <section class="plots" aria-label="Recent throughput and latency">
       <Plot
-        title={view.kept ? 'Replication requests' : 'Responses'}
+        title={view.kept ? 'Client requests' : 'Responses'}
         lines={[{ name: 'per second', values: answers, style: 'strong' }]}
         format={number}
         scale="linear"
         {...shared}
       />
       <Plot
-        title={view.kept ? 'Replication latency' : 'Latency'}
+        title={view.kept ? 'Delay added by replication' : 'Latency'}
         lines={[
           { name: 'p50', values: median_ms, style: 'plain' },
           { name: 'p99', values: p99_ms, style: 'faint' },
@@ -111,6 +143,11 @@ function Plots({ view }: { view: ClusterView }): JSX.Element {
       />
     </section>
   );
+}
+
+function Backup({ view }: { view: ClusterView }): JSX.Element | null {
+  if (view.backup === undefined) return null;
+  return (<section aria-labelledby="backup"><h2 id="backup">Backup</h2><p class="backup">{view.backup}</p></section>);
 }
 
 function Events({ view }: { view: ClusterView }): JSX.Element {
@@ -136,7 +173,8 @@ export function Live(): JSX.Element {
   useEffect(() => {
     document.title = `${title} · paxosd`;
   }, [title]);
-  if (problem?.wants_token === true) return <SignIn error={problem.error} onToken={refresh} />;
+  if (problem?.needs === 'tls') return <UseTls />;
+  if (problem?.needs === 'token') return <SignIn error={problem.error} onToken={refresh} />;
   return (
     <>
       <header class={problem === undefined ? verdict?.severity : 'bad'}>
@@ -151,11 +189,14 @@ export function Live(): JSX.Element {
       </header>
       {latest && (
         <div class={problem === undefined ? 'view' : 'view stale'}>
+          <Overview view={latest} />
           <Problems view={latest} />
+          <Notes view={latest} />
           <Versions view={latest} />
           {latest.kept && <Program kept={latest.kept} />}
           <Members view={latest} />
           <Plots view={latest} />
+<Backup view={latest} />
           <Events view={latest} />
         </div>
       )}

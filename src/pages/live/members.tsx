@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import type { ClusterView, MemberView } from '../../server/monitoring/cluster-view.js';
 import { ago, number, size, span } from './format.js';
+import { remarkOf, roleOf } from './member-role.js';
 
 function styleOf({ leads, presence, report }: MemberView): string {
   if (presence !== 'here') return 'gone';
@@ -18,8 +19,9 @@ function progressText({ leads, behind, keeps_up, presence, last_heard_ms_ago, re
   return keeps_up ? 'up to date' : `${number(behind)} entries behind`;
 }
 
-function Member({ member, isAsked }: { member: MemberView; isAsked: boolean }): JSX.Element {
-  const { id, address, state, role, report, release } = member;
+function Member({ member, view }: { member: MemberView; view: ClusterView }): JSX.Element {
+  const { id, address, presence, state, report, release } = member;
+  const remark = remarkOf(member, view.kept);
   const rows: readonly (readonly [string, string])[] =
     report === null
       ? [['release', release ?? 'unknown']]
@@ -33,9 +35,10 @@ function Member({ member, isAsked }: { member: MemberView; isAsked: boolean }): 
     <li class={`member ${styleOf(member)}`}>
       <h3>
         <span class="dot" aria-hidden="true" /> Node {id}
-        {isAsked && <span class="quiet"> · this node</span>}
+        {id === view.asked && <span class="quiet"> · this node</span>}
       </h3>
-      <p class="state">{role === 'voter' ? state : `${state} (${role})`}</p>
+      <p class="state">{presence === 'here' ? roleOf(member, view.kept) : state}</p>
+      {remark !== '' && <p>{remark}</p>}
       <p>{progressText(member)}</p>
       <p class="address">{address}</p>
       <dl>
@@ -56,7 +59,7 @@ export function Members({ view }: { view: ClusterView }): JSX.Element {
       <h2 id="nodes">Nodes</h2>
       <ul class="members">
         {view.members.map((member) => (
-          <Member key={member.id} member={member} isAsked={member.id === view.asked} />
+          <Member key={member.id} member={member} view={view} />
         ))}
       </ul>
     </section>

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { KeptView } from '../../server/monitoring/cluster-view.js';
 import type { ProgramCondition } from '../../cluster/members/program-status.js';
-import { duration, number, size, span } from './format.js';
+import { number, size, span } from './format.js';
 
 const CONDITIONS: Readonly<Record<ProgramCondition, string>> = {
   'pre-start': 'The pre-start command is running',
@@ -15,21 +15,14 @@ const CONDITIONS: Readonly<Record<ProgramCondition, string>> = {
   failed: 'Failed repeatedly; waiting for the next attempt',
 };
 
-/** Shows the managed program (`--keep`): its process, health, clients and replication latency. */
+/** Shows the managed program (`--keep`): its process, health and clients. */
 export function Program({ kept }: { kept: KeptView }): JSX.Element {
-  const { program, file, bytes, member, since_ms, epoch, held_back, ports, unkept } = kept;
+  const { program, file, bytes, member, since_ms, ports } = kept;
   const { pid, health, connections, url, primary } = kept;
   const rows: readonly (readonly [string, string])[] = [
     ...(pid === undefined ? [] : [['pid', String(pid)] as const]),
     ...(connections === undefined ? [] : [['connections', number(connections)] as const]),
     [ports.length > 1 ? 'proxy ports' : 'proxy port', ports.join(', ')],
-    ['epoch', number(epoch)],
-    ...(held_back === null
-      ? []
-      : [
-          ['response delay p50', duration(held_back.p50_ms)] as const,
-          ['response delay p99', duration(held_back.p99_ms)] as const,
-        ]),
   ];
   return (
     <section aria-labelledby="program">
@@ -67,9 +60,6 @@ export function Program({ kept }: { kept: KeptView }): JSX.Element {
             </div>
           ))}
         </dl>
-        {unkept.map((line) => (
-          <p key={line}>{line}</p>
-        ))}
       </div>
     </section>
   );

@@ -27,8 +27,12 @@ export function SignIn({ error, onToken }: { error: string; onToken: () => void 
           <button type="submit">Show the cluster</button>
         </div>
       </form>
-      <p>To create a read-only token, run this on a machine with the cluster key:</p>
-      <Command text="paxosd key client watcher --role read --key cluster.key" />
+      <p>To create a read-only token, run this as root on a node’s machine, and paste its output:</p>
+      <Command text="paxosd key client watcher --role read" />
+      <p class="quiet">
+        It uses the key of the only configuration file in /etc/paxosd. Otherwise add the --config or --key
+        flag with which the node runs.
+      </p>
     </section>
   );
 }

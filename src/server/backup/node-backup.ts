@@ -22,6 +22,7 @@ import { MemberSettings } from './member-settings.js';
 import { noteAtStart, readBackupNote, writeBackupNote, type BackupNote } from './note.js';
 import type { BackupOptions } from '../../cluster/common/backup-options.js';
 import { ping } from './ping.js';
+import { placementOf } from './placement.js';
 import { VERIFICATION_DIRECTORY, type BackupProgress, type UploaderReport } from './protocol.js';
 import { DAY_MS, spanText, TIMELINE_PROBLEMS, type BackupProblem, type BackupStatus } from './status.js';
 import { StoreCheck } from './store-check.js';
@@ -87,6 +88,7 @@ export class NodeBackup {
   #logged: readonly string[] = [];
   #uploader: UploaderProcess | undefined;
   #check: StoreCheck | undefined;
+  #placement: BackupStatus['placement'];
   #timer: NodeJS.Timeout | undefined;
   /** Whether the uploader's last report named a restorable timeline. */
   #has_timeline = false;
@@ -161,6 +163,9 @@ export class NodeBackup {
   start(): void {
     if (this.#settings === undefined) return;
     this.#check = new StoreCheck(openStore(this.#settings.url), this.#node.now_ms);
+    void placementOf(this.#settings.url, this.#node.options.data_dir).then((placement) => {
+      this.#placement = placement;
+    });
     this.committed();
     this.#timer = setInterval(() => this.#tick(), TICK_MS).unref();
   }
@@ -245,6 +250,7 @@ export class NodeBackup {
       lag_ms: this.#lag.lag_ms(this.#node.now_ms()),
       restorable_from_at_ms: from_ms || null,
       verified_at_ms: verified_ms || null,
+      ...(this.#placement && { placement: this.#placement }),
       problems: [...this.#problems().values()],
       requests: { ...this.#requests },
     };

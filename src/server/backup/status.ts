@@ -11,10 +11,22 @@ export interface BackupStatus {
   readonly lag_ms: number;
   readonly restorable_from_at_ms: number | null;
   readonly verified_at_ms: number | null;
+  /** Absent if the backup is not known to be on this machine, and in releases up to 0.5.0. */
+  readonly placement?: BackupPlacement | undefined;
   /** Each problem with its remedy. The backup is healthy if there is none. */
   readonly problems: readonly BackupProblem[];
   /** Requests sent by this node since it started. */
   readonly requests: Readonly<RequestCounts>;
+}
+
+/** Where a backup directory is, relative to the node's data directory. */
+export type BackupPlacement = 'same-device' | 'same-machine';
+
+/** The state of the backup for the overview. It has no absolute times, because a browser's clock may be wrong. */
+export interface BackupView extends Pick<BackupStatus, 'url' | 'lag_ms' | 'placement'> {
+  readonly is_restorable: boolean;
+  readonly is_healthy: boolean;
+  readonly verified_ms_ago: number | null;
 }
 
 export interface BackupProblem {
@@ -41,15 +53,19 @@ function lagText({ lag_ms }: BackupStatus): string {
   return lag_ms === 0 ? 'up to date' : `${spanText(Math.max(lag_ms, 1000))} behind`;
 }
 
-/** The summary for `paxosd status`. */
-export function backupAgeText(status: BackupStatus, now_ms: number): string {
-  const { url, restorable_from_at_ms: from_ms, verified_at_ms: verified_ms } = status;
-  const verified =
-    verified_ms === null ? 'not verified yet' : `verified ${spanText(now_ms - verified_ms)} ago`;
-  return `${from_ms === null ? 'not restorable yet' : `${lagText(status)}, ${verified}`} (${url})`;
+export function backupView(status: BackupStatus, now_ms: number): BackupView {
+  const { url, lag_ms, placement, problems, restorable_from_at_ms, verified_at_ms } = status;
+  return {
+    url,
+    lag_ms,
+    placement,
+    is_restorable: restorable_from_at_ms !== null,
+    is_healthy: problems.length === 0,
+    verified_ms_ago: verified_at_ms === null ? null : Math.max(0, now_ms - verified_at_ms),
+  };
 }
 
-/** The summary for the status page and `paxosd status --verbose`. */
+/** The summary for `/cluster` and `paxosd status --verbose`. */
 export function backupText(status: BackupStatus, now_ms: number): string {
   const { url, restorable_from_at_ms: from_ms, verified_at_ms: verified_ms, requests } = status;
   return [

@@ -1,6 +1,6 @@
 import type { Role } from '../../core/types/membership.js';
 import type { AlarmsStatus } from '../../app/time/format.js';
-import type { BackupStatus } from '../backup/status.js';
+import type { BackupStatus, BackupView } from '../backup/status.js';
 import type { CallsSummary } from '../../app/calls/calls.js';
 import type { KeptStatus, ProgramMoved } from '../../cluster/members/program-status.js';
 import type { Presence } from '../../cluster/members/member-list.js';
@@ -22,7 +22,10 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
   /** The managed program; null if there is none. */
   readonly kept: KeptView | null;
+  /** The requests to the log. With a managed program they are paxosd's own. */
   readonly plots: Plots;
+  /** The responses of a managed program, and their wait for replication. Releases up to 0.5.0 omit it. */
+  readonly client_plots?: Plots;
   /** Newest first. */
   readonly events: readonly EventView[];
   /**
@@ -36,6 +39,8 @@ export interface ClusterView {
   readonly calls: string;
   /** Summary of the continuous backup; absent if there is none. */
   readonly backup?: string;
+  /** The same as fields. Releases up to 0.5.0 omit it. */
+  readonly backup_state?: BackupView;
   /** Current problems, most severe first. */
   readonly troubles: readonly Problem[];
 }
@@ -68,6 +73,8 @@ export interface MemberView {
 export interface KeptView extends Omit<KeptStatus, 'runs_on'> {
   /** The ID of the primary; null if the program is not running. */
   readonly member: number | null;
+  /** The primary's causes of slow responses, each with a remedy. Releases up to 0.5.0 omit it. */
+  readonly costly?: readonly string[];
 }
 
 /** One value per second, oldest first; null if unknown or if there was nothing to measure. */
@@ -121,13 +128,15 @@ export interface SelfReport {
   readonly alarms: AlarmsStatus;
   /** The application's pending calls. */
   readonly calls: readonly CallsSummary[];
-  /** Used only by the node itself, which receives the leader's state in greetings. */
+  /** The continuous backup; absent if this node has none. */
   readonly backup?: BackupStatus | undefined;
   /** `sharedSettings`, and the `--front` flags if there are any. Releases up to 0.5.0 omit both. */
   readonly settings?: Readonly<Record<string, string>> | undefined;
   readonly fronts?: readonly PortMapping[] | undefined;
   /** Per-second history as in `Plots`, plus the number of entries chosen in each second. */
   readonly seconds: Seconds;
+  /** This node's part of `client_plots`. */
+  readonly client_seconds?: Plots | undefined;
   readonly events: readonly (NodeEvent & { readonly ago_ms: number })[];
 }
 

@@ -1,4 +1,5 @@
 import type { EventView, NodeEvent, SelfReport } from './cluster-view.js';
+import { stepDownText } from './step-down-text.js';
 
 /** The number of events that fits on the page. */
 const MAX_EVENTS = 30;
@@ -54,7 +55,7 @@ function formatEvent(member: number, event: Exclude<NodeEvent, Slow['event']>): 
     case 'program-runs':
       return formatProgramStart(member, event);
     case 'gave-way':
-      return `${node} stepped down: ${event.text}`;
+      return `${node} stepped down as leader: ${stepDownText(event.text)}`;
     case 'hindered':
       return `${node} cannot serve requests: ${event.text}`;
     case 'serves':
@@ -67,10 +68,10 @@ function formatEvent(member: number, event: Exclude<NodeEvent, Slow['event']>): 
 }
 
 function formatElection(member: number, { from, after_ms }: NodeEvent & { kind: 'took-over' }): string {
-  if (from === null) return `node ${member} was elected`;
-  if (from === member) return `node ${member} was re-elected`;
+  if (from === null) return `node ${member} was elected leader`;
+  if (from === member) return `node ${member} was re-elected leader`;
   const time = after_ms === null || after_ms < HANDED_OVER_MS ? '' : ` after ${Math.round(after_ms)} ms`;
-  return `node ${member} took over from node ${from}${time}`;
+  return `node ${member} took over as leader from node ${from}${time}`;
 }
 
 function formatProgramStart(

@@ -164,6 +164,7 @@ export class Monitor {
       settings: sharedSettings(this.#options.state.config, this.#options.settings, program),
       fronts: program?.fronts,
       seconds: this.#history.seconds,
+      client_seconds: program?.traffic?.history(),
       events: this.#event_log.events,
     };
   }

@@ -13,6 +13,7 @@ import { quorumSize } from '../../core/types/quorum.js';
 import type { DiskSpace, SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
+import { emptyDirectory, unreplicatedDatabases, withoutProgram } from './program-problems.js';
 import { settingProblems } from './shared-settings.js';
 import type { BrokenLink } from '../../cluster/members/link-monitor.js';
 
@@ -47,7 +48,9 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'pair-unprotected': ({ list }) => pairProblem(list),
   'no-leader': ({ list }) => (list.pair?.state === 'waiting' ? [] : withoutLeader(list)),
   'quorum-disk-full': withoutSpace,
-  'program-stopped': withoutProgram,
+  'program-stopped': ({ list, reports }) => withoutProgram(list, reports),
+  'directory-empty': ({ reports }) => emptyDirectory(reports),
+  'database-unreplicated': ({ reports }) => unreplicatedDatabases(reports),
   'no-failover': ({ list }) => withoutEligibleReplica(list),
   'health-check-failed': ({ list }) => failingCheck(list),
   'link-broken': ({ list }) => linkProblems(list),
@@ -128,25 +131,6 @@ function withoutSpace({ list, reports }: ProblemInputs): Problem[] {
   const are = full.length === 1 ? 'is' : 'are';
   const text = `${theDisks(full)} ${are} full and the other voters are no quorum, so requests can block.`;
   return [{ text, advice: 'Free disk space. Blocked requests then resume or can be retried.' }];
-}
-
-/** Reports a managed program that is not running. Nodes with the same reason are listed together. */
-function withoutProgram({ list, reports }: ProblemInputs): Problem[] {
-  const kept = [...reports.values()].flatMap(({ member, kept: one }) => (one ? [{ member, ...one }] : []));
-  if (list.leader === null || kept.length === 0 || kept.some(({ runs_on }) => runs_on !== null)) return [];
-  const members = new Map<string, number[]>();
-  for (const { member, problem } of kept) {
-    if (problem !== null) members.set(problem, [...(members.get(problem) ?? []), member]);
-  }
-  const reasons = [...members].map(
-    ([problem, ids]) =>
-      `${ids.length > 1 ? 'nodes' : 'node'} ${listed(ids.sort((a, b) => a - b))}: ${problem}`,
-  );
-  const advice =
-    reasons.length === 0
-      ? 'Failover takes about a second. If this persists, check the nodes’ logs.'
-      : `Reported reasons: ${reasons.join('; ')}.`;
-  return [{ text: 'The program is not running on any node, so its clients are waiting.', advice }];
 }
 
 /** Unreachable voters, broken links and pairs have their own reports. */

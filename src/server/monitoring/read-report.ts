@@ -1,4 +1,11 @@
-import type { NodeEvent, SelfReport } from './cluster-view.js';
+import type { NodeEvent, Plots, SelfReport } from './cluster-view.js';
+import type {
+  CopyProgress,
+  DirectoryReport,
+  HeldBack,
+  UnreplicatedPaths,
+} from '../../cluster/members/program-status.js';
+import { noRequests } from '../../object-store/object-store.js';
 import { readCondition } from '../../cluster/common/peer-condition.js';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -10,6 +17,7 @@ const textOrNull = (value: unknown): string | null => (typeof value === 'string'
 const fieldsOf = (value: unknown): Fields =>
   typeof value === 'object' && value !== null ? (value as Fields) : {};
 const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? (value as unknown[]) : []);
+const texts = (value: unknown): string[] => listOf(value).filter((one) => typeof one === 'string');
 const figures = (value: unknown): (number | null)[] => listOf(value).map(numberOrNull);
 
 /** Validators for each event kind. Events with missing fields or of an unknown kind are dropped. */
@@ -49,7 +57,6 @@ function keptIn(value: unknown): SelfReport['kept'] {
   const program = textOrNull(kept['program']);
   const file = textOrNull(kept['file']);
   if (program === null || file === null) return null;
-  const { p50_ms, p99_ms } = fieldsOf(kept['held_back']);
   return {
     program,
     file,
@@ -61,11 +68,71 @@ function keptIn(value: unknown): SelfReport['kept'] {
     starts: numberIn(kept, 'starts'),
     runs_on: textOrNull(kept['runs_on']),
     since_ms: numberOrNull(kept['since_ms']),
-    unkept: listOf(kept['unkept']).filter((line) => typeof line === 'string'),
-    ports: listOf(kept['ports']).filter((port) => typeof port === 'string'),
-    held_back: isNumber(p50_ms) && isNumber(p99_ms) ? { p50_ms, p99_ms } : null,
+    unkept: texts(kept['unkept']),
+    unreplicated: unreplicatedIn(kept['unreplicated']),
+    directory: directoryIn(kept['directory']),
+    copy: copyIn(kept['copy']),
+    ports: texts(kept['ports']),
+    held_back: quantilesIn(kept['held_back']) ?? null,
+    response_time: quantilesIn(kept['response_time']),
     problem: textOrNull(kept['problem']),
   };
+}
+
+function quantilesIn(value: unknown): HeldBack | undefined {
+  const { p50_ms, p99_ms } = fieldsOf(value);
+  return isNumber(p50_ms) && isNumber(p99_ms) ? { p50_ms, p99_ms } : undefined;
+}
+
+function unreplicatedIn(value: unknown): UnreplicatedPaths | undefined {
+  const { databases, files } = fieldsOf(value);
+  return value === undefined ? undefined : { databases: texts(databases), files: texts(files) };
+}
+
+function directoryIn(value: unknown): DirectoryReport | undefined {
+  const directory = fieldsOf(value);
+  const path = textOrNull(directory['path']);
+  if (path === null) return undefined;
+  return {
+    path,
+    files: numberIn(directory, 'files'),
+    watches: numberIn(directory, 'watches'),
+    max_watches: numberOrNull(directory['max_watches']),
+    costly: texts(directory['costly']),
+    set_aside: texts(directory['set_aside']),
+  };
+}
+
+function copyIn(value: unknown): CopyProgress | undefined {
+  const copy = fieldsOf(value);
+  const { kind } = copy;
+  if (kind !== 'adoption' && kind !== 'checkout') return undefined;
+  return { kind, done_bytes: numberIn(copy, 'done_bytes'), total_bytes: numberIn(copy, 'total_bytes') };
+}
+
+/** The request counts of another member are not displayed. */
+function backupIn(value: unknown): SelfReport['backup'] {
+  const backup = fieldsOf(value);
+  const { url, placement } = backup;
+  if (typeof url !== 'string') return undefined;
+  return {
+    url,
+    timeline: textOrNull(backup['timeline']),
+    uploaded: numberIn(backup, 'uploaded'),
+    lag_ms: numberIn(backup, 'lag_ms'),
+    restorable_from_at_ms: numberOrNull(backup['restorable_from_at_ms']),
+    verified_at_ms: numberOrNull(backup['verified_at_ms']),
+    placement: placement === 'same-device' || placement === 'same-machine' ? placement : undefined,
+    problems: listOf(backup['problems'])
+      .map(fieldsOf)
+      .map(({ text, advice }) => ({ text: textOrNull(text) ?? '', advice: textOrNull(advice) ?? '' })),
+    requests: noRequests(),
+  };
+}
+
+function plotsIn(value: unknown): Plots {
+  const { answers, median_ms, p99_ms } = fieldsOf(value);
+  return { answers: figures(answers), median_ms: figures(median_ms), p99_ms: figures(p99_ms) };
 }
 
 function settingsIn(value: unknown): SelfReport['settings'] {
@@ -153,12 +220,9 @@ export function readReport(text: string): SelfReport | undefined {
     calls: callsIn(fields['calls']),
     ...('settings' in fields && { settings: settingsIn(fields['settings']) }),
     ...(Array.isArray(fields['fronts']) && { fronts: frontsIn(fields['fronts']) }),
-    seconds: {
-      answers: figures(seconds['answers']),
-      median_ms: figures(seconds['median_ms']),
-      p99_ms: figures(seconds['p99_ms']),
-      chosen: figures(seconds['chosen']),
-    },
+    ...('backup' in fields && { backup: backupIn(fields['backup']) }),
+    seconds: { ...plotsIn(seconds), chosen: figures(seconds['chosen']) },
+    ...('client_seconds' in fields && { client_seconds: plotsIn(fields['client_seconds']) }),
     events: listOf(fields['events']).filter(isEvent),
   };
 }

@@ -6,7 +6,7 @@ import type { PeerState } from '../../cluster/members/peer-state.js';
 import { alarmsText, NO_ALARMS } from '../../app/time/format.js';
 import { versionLines } from '../../cluster/members/version-lines.js';
 import type { ClusterView, KeptView, MemberView, Problem, SelfReport } from './cluster-view.js';
-import { backupText } from '../backup/status.js';
+import { backupText, backupView, type BackupView } from '../backup/status.js';
 import { callsText } from '../../app/calls/format.js';
 import { formatEvents } from './format-events.js';
 import { readReport } from './read-report.js';
@@ -52,6 +52,7 @@ interface Collection {
 export class StatusCollector {
   readonly #options: StatusCollectorOptions;
   readonly #timeline = new Timeline();
+  readonly #client_timeline = new Timeline();
   /** The last report of each member, by ID. */
   readonly #answers = new Map<number, Answer>();
   /** The cancel function of each open request. */
@@ -123,6 +124,7 @@ export class StatusCollector {
     const at_ms = this.#options.now_ms();
     this.#answers.set(report.member, { report, at_ms });
     this.#timeline.add(report.member, report.seconds, at_ms);
+    if (report.client_seconds) this.#client_timeline.add(report.member, report.client_seconds, at_ms);
   }
 
   #view(now_ms: number): ClusterView {
@@ -141,6 +143,8 @@ export class StatusCollector {
       events: report.events.map((event) => ({ ...event, ago_ms: event.ago_ms + now_ms - at_ms })),
     }));
     const backup = reports.get(self)?.backup;
+    const backup_state = backupState(reports, known);
+    const kept = keptView(reports, known);
     return {
       asked: self,
       leader,
@@ -151,13 +155,15 @@ export class StatusCollector {
         ...memberView(member, reports.get(member.id)),
         leads: member.id === leader,
       })),
-      kept: keptView(reports, known),
+      kept,
       plots: this.#timeline.plots(now_ms),
+      ...(kept && { client_plots: this.#client_timeline.plots(now_ms) }),
       events: formatEvents(events),
       versions: versionLines(known),
       alarms: alarmsText(reports.get(leader ?? 0)?.alarms ?? NO_ALARMS, Date.now()),
       calls: callsText(reports.get(leader ?? 0)?.calls ?? []),
       ...(backup && { backup: backupText(backup, Date.now()) }),
+      ...(backup_state && { backup_state }),
       troubles: problemsOf({
         list: known,
         reports,
@@ -191,14 +197,57 @@ function memberView(member: MemberStatus, report: SelfReport | undefined): Omit<
   return { ...place, report: { ready, connections, journal_bytes, disk, flush_ms, uptime_ms } };
 }
 
-/** Combines the primary's statistics with the reporting node's own fields, such as its proxy ports. */
-function keptView(reports: ReadonlyMap<number, SelfReport>, { self, members }: MemberList): KeptView | null {
-  const own_status = reports.get(self)?.kept;
+/** The leader uploads, so its report is preferred. A witness has no backup settings of its own. */
+function backupState(
+  reports: ReadonlyMap<number, SelfReport>,
+  { self, leader }: MemberList,
+): BackupView | undefined {
+  const own = reports.get(self)?.backup;
+  const backup =
+    reports.get(leader ?? self)?.backup ?? own ?? [...reports.values()].find((one) => one.backup)?.backup;
+  if (backup === undefined) return undefined;
+  const problems = [...backup.problems, ...(own?.problems ?? [])];
+  return backupView({ ...backup, problems, placement: backup.placement ?? own?.placement }, Date.now());
+}
+
+/**
+ * Combines the primary's statistics with the reporting node's own fields, such as its proxy ports. A witness has
+ * none, and uses those of the leader.
+ */
+function keptView(
+  reports: ReadonlyMap<number, SelfReport>,
+  { self, leader, members }: MemberList,
+): KeptView | null {
+  const own_status = reports.get(self)?.kept ?? reports.get(leader ?? self)?.kept;
   if (own_status === undefined || own_status === null) return null;
   const primary = members.find(({ id, address }) => reports.get(id)?.kept?.runs_on === address);
   const { runs_on, ...own } = own_status;
   const member = primary?.id ?? members.find(({ address }) => address === runs_on)?.id ?? null;
-  const { since_ms, held_back, starts, epoch, unkept, connections } =
-    reports.get(member ?? self)?.kept ?? own;
-  return { ...own, since_ms, held_back, starts, epoch, unkept, member, connections };
+  const {
+    since_ms,
+    held_back,
+    response_time,
+    starts,
+    epoch,
+    bytes,
+    unkept,
+    unreplicated,
+    connections,
+    directory,
+  } = reports.get(member ?? self)?.kept ?? own;
+  const costly = directory?.costly ?? [];
+  return {
+    ...own,
+    since_ms,
+    held_back,
+    response_time,
+    starts,
+    epoch,
+    bytes,
+    unkept,
+    unreplicated,
+    member,
+    connections,
+    costly,
+  };
 }

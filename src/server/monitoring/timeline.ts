@@ -16,8 +16,12 @@ export class Timeline {
   /** By member, then by second of this node's clock. */
   readonly #members = new Map<number, Map<number, Second>>();
 
-  /** Merges a member's reported history. */
-  add(member: number, { answers, median_ms, p99_ms, chosen }: Seconds, now_ms: number): void {
+  /** Merges a member's reported history. Without `chosen`, the responses of a lost member are not estimated. */
+  add(
+    member: number,
+    { answers, median_ms, p99_ms, chosen = answers }: Plots & Partial<Seconds>,
+    now_ms: number,
+  ): void {
     const now_s = Math.floor(now_ms / 1000);
     const known = this.#members.get(member) ?? new Map<number, Second>();
     this.#members.set(member, known);

@@ -19,7 +19,7 @@ export class Build {
 
   /** Whether `paxosd start` accepts the flag. */
   hasFlag(flag: string): boolean {
-    this.#start_help ??= execFileSync(process.execPath, this.paxosd('start', '--help').slice(1), {
+    this.#start_help ??= execFileSync(process.execPath, this.paxosd('help', 'start').slice(1), {
       encoding: 'utf8',
     });
     return this.#start_help.includes(`${flag} `);

@@ -4,6 +4,7 @@ import { formatAddress } from '../../../src/core/types/address.js';
 import { agentIndex } from '../../../src/core/types/ids.js';
 import { NO_ALARMS } from '../../../src/app/time/format.js';
 import type { MemberList, MemberStatus } from '../../../src/cluster/members/member-list.js';
+import type { KeptStatus } from '../../../src/cluster/members/program-status.js';
 import type { PeerState } from '../../../src/cluster/members/peer-state.js';
 import type { ClusterView, SelfReport } from '../../../src/server/monitoring/cluster-view.js';
 import { readReport } from '../../../src/server/monitoring/read-report.js';
@@ -112,7 +113,7 @@ describe('monitoring: StatusCollector', () => {
     expect(members.map(({ report }) => report !== null)).to.eql([true, true, false]);
     expect(plots.answers.slice(-2)).to.eql([5, 7]);
     expect(plots.p99_ms.slice(-2)).to.eql([3, 4]);
-    expect(events.map(({ text }) => text)).to.eql(['node 2 took over from node 3 after 410 ms']);
+    expect(events.map(({ text }) => text)).to.eql(['node 2 took over as leader from node 3 after 410 ms']);
     expect(troubles).to.eql([]);
   });
 
@@ -351,5 +352,68 @@ describe('monitoring: StatusCollector', () => {
       `paxosd remove ${formatAddress(ADDRESSES[0]!)} --ask 10.0.0.8:7001 --as FILE`,
       `paxosd members --wait ${formatAddress(ADDRESSES[1]!)} --as FILE`,
     ]);
+  });
+});
+
+describe("monitoring: the primary's report on another node", () => {
+  const directory = {
+    path: '/srv/dta',
+    files: 0,
+    watches: 1,
+    max_watches: null,
+    costly: ['slow'],
+    set_aside: [],
+  };
+  const kept: KeptStatus = {
+    ...{
+      program: 'notes.py',
+      file: '/srv/dta',
+      bytes: 0,
+      epoch: 1,
+      starts: 0,
+      unkept: [],
+      ports: [],
+      directory,
+    },
+    ...{ runs_on: formatAddress(ADDRESSES[1]!), since_ms: null, held_back: null, problem: null },
+  };
+  /** The collecting node has no program and no backup, like a witness. */
+  const viewWith = (changes: Partial<KeptStatus>, more: object = {}): Promise<ClusterView> =>
+    collectorWith({
+      2: JSON.stringify({ ...reportOf(2, { kept: { ...kept, ...changes } }), ...more }),
+    }).collect();
+  const codesWith = async (changes: Partial<KeptStatus>): Promise<unknown[]> =>
+    (await viewWith(changes)).troubles.map(({ code }) => code);
+
+  it('is a problem with an outside database, or with any outside file while the directory is empty', async () => {
+    const file = { unreplicated: { databases: [], files: ['/srv/data/a.txt'] } };
+    const database = { unreplicated: { databases: ['/srv/data/a.db'], files: [] } };
+    expect(await codesWith({})).to.eql([]);
+    expect(await codesWith(file)).to.eql(['directory-empty']);
+    expect(await codesWith(database)).to.eql(['directory-empty']);
+    expect(await codesWith({ ...file, bytes: 1 })).to.eql([]);
+    expect(await codesWith({ ...database, bytes: 1 })).to.eql(['database-unreplicated']);
+    expect(await codesWith({ ...database, directory: undefined })).to.eql(['database-unreplicated']);
+  });
+
+  it('shows the progress of the first copy', async () => {
+    const { troubles } = await viewWith({
+      runs_on: null,
+      copy: { kind: 'adoption', done_bytes: 1, total_bytes: 4 },
+    });
+    expect(troubles[0]?.advice).to.include('Node 2 is replicating its files for the first time: 25% done.');
+  });
+
+  it("supplies the clients' plots, the expensive files and the backup", async () => {
+    const client_seconds = { answers: [null, 0, 3], median_ms: [null, null, 500], p99_ms: [null, null, 600] };
+    const view = await viewWith({}, { client_seconds, backup: { url: '/srv/s3', placement: 'same-device' } });
+    expect(view.client_plots?.answers.slice(-3)).to.eql([null, 0, 3]);
+    expect(view.client_plots?.median_ms.at(-1)).to.equal(500);
+    expect(view.kept?.costly).to.eql(['slow']);
+    expect(view.backup_state).to.include({ url: '/srv/s3', placement: 'same-device', is_restorable: false });
+  });
+
+  it("leaves the clients' plots empty if the primary runs 0.5.0", async () => {
+    expect(new Set((await viewWith({})).client_plots?.answers)).to.eql(new Set([null]));
   });
 });

@@ -1,0 +1,21 @@
+import type { KeptView, MemberView } from '../../server/monitoring/cluster-view.js';
+
+/** The primary of a managed program is not always the leader, so a member can have two roles. */
+export function roleOf(
+  { id, role, leads, witness, demoted }: MemberView,
+  kept: KeptView | null | undefined,
+): string {
+  if (demoted) return 'demoted';
+  if (role !== 'voter') return role;
+  if (witness) return 'witness';
+  if (!kept) return leads ? 'leader' : 'follower';
+  return `${kept.member === id ? 'primary' : 'replica'}${leads ? ', leader' : ''}`;
+}
+
+/** The state continues after "; " if the member is leaving, or cannot replace the leader or the primary. */
+export function remarkOf(
+  { id, state, witness, presence }: MemberView,
+  kept: KeptView | null | undefined,
+): string {
+  return presence !== 'here' || witness || kept?.member === id ? '' : state.split('; ').slice(1).join('; ');
+}

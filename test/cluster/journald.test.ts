@@ -1,0 +1,17 @@
+import { fstatSync } from 'node:fs';
+import { expect } from 'chai';
+import { isJournald, journaldLine } from '../../src/cluster/common/journald.js';
+
+describe('logging to journald', () => {
+  it('is chosen only if the descriptor is the stream that systemd names', () => {
+    const { dev, ino } = fstatSync(2, { bigint: true });
+    expect(isJournald(2, { JOURNAL_STREAM: `${dev}:${ino}` })).to.equal(true);
+    expect(isJournald(2, { JOURNAL_STREAM: `${dev}:${ino + 1n}` })).to.equal(false);
+    expect(isJournald(2, {})).to.equal(false);
+  });
+
+  it('writes one line with the priority, the message, the code and the details', () => {
+    const line = { level: 40, time: 1, code: 'keep-ended', pid: 7, msg: 'two\nlines' };
+    expect(journaldLine(JSON.stringify(line))).to.equal('<4>two\\u{a}lines [keep-ended pid=7]\n');
+  });
+});
