@@ -13,8 +13,9 @@ describe('the configuration file of status and key client', () => {
 
   it('is found only if the machine has exactly one', async () => {
     expect(await onlyConfigIn(file('missing'))).to.equal(undefined);
-    for (const name of ['notes.yaml', 'notes.key', 'notes.yaml~', '.#notes.yaml'])
-      {writeFileSync(file(name), '');}
+    for (const name of ['notes.yaml', 'notes.key', 'notes.yaml~', '.#notes.yaml']) {
+      writeFileSync(file(name), '');
+    }
     expect(await onlyConfigIn(directory())).to.equal(file('notes.yaml'));
     writeFileSync(file('wiki.yml'), '');
     await rejects(onlyConfigIn(directory()), /Add --config \S+notes.yaml or --config \S+wiki.yml$/);

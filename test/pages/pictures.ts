@@ -3,10 +3,12 @@ import type { Browser, Page } from 'playwright-core';
 import { laboratoryFile } from '../../src/server/http/laboratory.js';
 import { startBrowser } from '../support/browser.js';
 import { Cluster } from '../support/cluster.js';
+import { NotesMachine } from '../support/notes-machine.js';
+import { byRole } from '../support/program-machine.js';
 import { PROJECT } from '../support/project.js';
 
 /**
- * Generates docs/pictures: the status page during a failover, and the laboratory, each wide and narrow.
+ * Generates docs/pictures: the status page after the failover of an application and of a program, and the laboratory.
  *
  * Usage: npm run build && node --import tsx test/pages/pictures.ts
  */
@@ -21,6 +23,7 @@ const SIZES = {
 const BEFORE_MS = 40_000;
 const AFTER_MS = 8_000;
 const BETWEEN_REQUESTS_MS = 4;
+const BETWEEN_NOTES_MS = 100;
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -66,6 +69,34 @@ async function live(browser: Browser): Promise<void> {
   }
 }
 
+async function program(browser: Browser): Promise<void> {
+  const cluster = await Cluster.create({ nodes: 3, flags: ['--leader-timeout-ms', '3000'] });
+  try {
+    const machines = await NotesMachine.on(cluster);
+    await Promise.all(
+      machines.map((one) => one.node.start(...one.flags(`${one.directory}/`), '--keep-ignore', 'notes.py')),
+    );
+    await Promise.all(machines.map((one) => one.untilReady()));
+    const [primary, replica] = await byRole(machines);
+    const page = await browser.newPage(SIZES.wide);
+    await page.goto(`http://${replica.node.address}:${replica.node.http_port}/`);
+    const writeFor = async (duration_ms: number): Promise<void> => {
+      const until_ms = performance.now() + duration_ms;
+      while (performance.now() < until_ms) {
+        await replica.write('a note');
+        await pause(BETWEEN_NOTES_MS);
+      }
+    };
+    await writeFor(BEFORE_MS);
+    await primary.node.kill();
+    await byRole(machines);
+    await writeFor(2 * AFTER_MS);
+    await save('program', [['wide', page]]);
+  } finally {
+    await cluster.release();
+  }
+}
+
 async function laboratory(browser: Browser): Promise<void> {
   const pages = await opened(browser, `file://${laboratoryFile()}`);
   for (const [, page] of pages) {
@@ -84,6 +115,7 @@ const browser = await startBrowser();
 try {
   await laboratory(browser);
   await live(browser);
+  await program(browser);
 } finally {
   await browser.close();
 }

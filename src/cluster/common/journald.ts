@@ -21,6 +21,8 @@ export function isJournald(fd: number, env = process.env): boolean {
 /** Converts a JSON log line to one line of text. It omits the time, which journald records itself. */
 export function journaldLine(json: string): string {
   const { level, code = '', msg = '', ...details } = JSON.parse(json) as LogLine;
-  const fields = Object.entries(details).filter(([name]) => name !== 'time').map(([name, value]) => ` ${name}=${JSON.stringify(value)}`);
+  const fields = Object.entries(details)
+    .filter(([name]) => name !== 'time')
+    .map(([name, value]) => ` ${name}=${JSON.stringify(value)}`);
   return `<${PRIORITIES[level]}>${printable(`${msg} [${code}${fields.join('')}]`, Infinity)}\n`;
 }

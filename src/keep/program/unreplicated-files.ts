@@ -284,8 +284,13 @@ export class UnreplicatedFiles {
       for (const entry of entries) {
         const path = join(directory, entry.name);
         const subject = join(root, relative(root, path).split('/')[0] ?? '');
-        if (this.#findings.get(subject)?.kind === 'databases' || IGNORED.has(entry.name) || this.#isOwn(path))
-          {continue;}
+        if (
+          this.#findings.get(subject)?.kind === 'databases' ||
+          IGNORED.has(entry.name) ||
+          this.#isOwn(path)
+        ) {
+          continue;
+        }
         count++;
         if (count > MAX_ENTRIES) {
           this.#warn(

@@ -147,7 +147,12 @@ function Plots({ view }: { view: ClusterView }): JSX.Element {
 
 function Backup({ view }: { view: ClusterView }): JSX.Element | null {
   if (view.backup === undefined) return null;
-  return (<section aria-labelledby="backup"><h2 id="backup">Backup</h2><p class="backup">{view.backup}</p></section>);
+  return (
+    <section aria-labelledby="backup">
+      <h2 id="backup">Backup</h2>
+      <p class="backup">{view.backup}</p>
+    </section>
+  );
 }
 
 function Events({ view }: { view: ClusterView }): JSX.Element {
@@ -196,7 +201,7 @@ export function Live(): JSX.Element {
           {latest.kept && <Program kept={latest.kept} />}
           <Members view={latest} />
           <Plots view={latest} />
-<Backup view={latest} />
+          <Backup view={latest} />
           <Events view={latest} />
         </div>
       )}

@@ -20,7 +20,8 @@ function progressText({ leads, behind, keeps_up, presence, last_heard_ms_ago, re
 }
 
 function Member({ member, view }: { member: MemberView; view: ClusterView }): JSX.Element {
-  const { id, address, presence, state, report, release } = member;
+  const { id, address, presence, report, release } = member;
+  const absence = presence === 'refused' ? 'rejected' : 'unreachable';
   const remark = remarkOf(member, view.kept);
   const rows: readonly (readonly [string, string])[] =
     report === null
@@ -37,7 +38,7 @@ function Member({ member, view }: { member: MemberView; view: ClusterView }): JS
         <span class="dot" aria-hidden="true" /> Node {id}
         {id === view.asked && <span class="quiet"> · this node</span>}
       </h3>
-      <p class="state">{presence === 'here' ? roleOf(member, view.kept) : state}</p>
+      <p class="state">{presence === 'here' ? roleOf(member, view.kept) : absence}</p>
       {remark !== '' && <p>{remark}</p>}
       <p>{progressText(member)}</p>
       <p class="address">{address}</p>

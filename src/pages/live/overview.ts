@@ -34,10 +34,10 @@ export function overviewOf(view: OverviewInputs): OverviewItem[] {
   const { kept, members, plots } = view;
   return [
     { label: 'Replicated', question: 'Is the data replicated?', ...assessReplication(view) },
-    { label: 'Failover', question: 'Can a machine fail?', ...assessFailover(view) },
+    { label: 'Failover', question: 'Can you lose a machine?', ...assessFailover(view) },
     { label: 'Backup', question: 'Is there a backup?', ...assessBackup(view) },
     kept
-      ? { label: 'Delay', question: 'How much are clients delayed?', ...assessDelay(kept, members) }
+      ? { label: 'Delay', question: 'How much delay is added?', ...assessDelay(kept, members) }
       : { label: 'Latency', question: 'How long do requests take?', ...assessLatency(plots) },
   ];
 }
@@ -79,8 +79,9 @@ function assessReplication(view: OverviewInputs): Assessment {
 function assessFailover(view: OverviewInputs): Assessment {
   const { may_fail, members } = view;
   if (may_fail < 0) return { severity: 'bad', answer: 'No', detail: 'Too many nodes have already failed.' };
-  if (may_fail === 0)
-    {return { severity: 'fair', answer: 'No', detail: 'The next failure can stop the service.' };}
+  if (may_fail === 0) {
+    return { severity: 'fair', answer: 'No', detail: 'The next failure can stop the service.' };
+  }
   if (hasProblem(view, 'directory-empty', 'database-unreplicated')) {
     return {
       severity: 'bad',
@@ -136,8 +137,9 @@ function assessBackup({ backup_state: backup }: OverviewInputs): Assessment {
 
 function assessDelay(kept: KeptView, members: readonly MemberView[]): Assessment {
   const { member, held_back: delay, response_time, costly = [] } = kept;
-  if (member === null)
-    {return { severity: 'bad', answer: 'Clients are waiting', detail: 'The program is not running.' };}
+  if (member === null) {
+    return { severity: 'bad', answer: 'Clients are waiting', detail: 'The program is not running.' };
+  }
   // Only released responses are timed, so the last figures would hide a primary that withholds them all.
   if (members.find(({ id }) => id === member)?.report?.ready !== true) {
     return {

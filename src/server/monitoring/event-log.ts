@@ -18,6 +18,8 @@ export interface NodeSample {
   readonly reason: string | undefined;
   /** Reachability of the other members, by ID; undefined unless this node leads. */
   readonly others: ReadonlyMap<number, boolean> | undefined;
+  /** The time since the last contact with a member. Its loss is dated then, so that it precedes the failover. */
+  readonly idleOf?: (member: number) => number | undefined;
   /** The slowest flush of this second, and the threshold for a slow flush. */
   readonly flush_ms: number;
   readonly slow_ms: number;
@@ -36,17 +38,18 @@ export class EventLog {
     this.#now_ms = now_ms;
   }
 
-  note(event: NodeEvent): void {
-    this.#events.push({ at_ms: this.#now_ms(), event });
+  note(event: NodeEvent, ago_ms = 0): void {
+    this.#events.push({ at_ms: this.#now_ms() - ago_ms, event });
     if (this.#events.length > MAX_EVENTS) this.#events.shift();
   }
 
   /** Records the changes since the previous sample. */
-  poll({ reason, others, flush_ms, slow_ms }: NodeSample): void {
+  poll({ reason, others, idleOf, flush_ms, slow_ms }: NodeSample): void {
     this.#trackReadiness(reason, others !== undefined);
     for (const [member, is_present] of others ?? []) {
       const was_present = this.#others.get(member) ?? true;
-      if (was_present !== is_present) this.note({ kind: is_present ? 'heard' : 'silent', member });
+      if (is_present && !was_present) this.note({ kind: 'heard', member });
+      if (was_present && !is_present) this.note({ kind: 'silent', member }, idleOf?.(member));
     }
     // Only the leader reports reachability; after a step-down the next leader does.
     this.#others = others ?? new Map();

@@ -180,6 +180,7 @@ export class Monitor {
     this.#event_log.poll({
       reason: whyNotReady()?.text,
       others: proposer.term && new Map(others.map((peer) => [peer + 1, isPresent(peer)] as const)),
+      idleOf: (member) => peers.peerState((member - 1) as AgentIndex).idle_ms,
       flush_ms: this.#history.slowestFlush_ms(1),
       slow_ms: config.leader_timeout_ms * SLOW_FLUSH_SHARE,
     });

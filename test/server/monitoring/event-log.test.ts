@@ -14,6 +14,13 @@ function eventTexts(seconds: readonly Partial<NodeSample>[]): string[] {
 const LEADING: Partial<NodeSample> = { others: new Map([[2, true]]) };
 
 describe('monitoring: EventLog', () => {
+  it('dates the loss of a member at the last contact', () => {
+    const log = new EventLog(() => 9_000);
+    const others = new Map([[3, false]]);
+    log.poll({ reason: undefined, others, idleOf: () => 6_000, flush_ms: 0, slow_ms: 1 });
+    expect(log.events).to.eql([{ kind: 'silent', member: 3, ago_ms: 6_000 }]);
+  });
+
   it('records members that become unreachable and reachable again', () => {
     const without = { others: new Map([[2, false]]) };
     expect(eventTexts([LEADING, without, without, LEADING])).to.eql([
