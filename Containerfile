@@ -1,5 +1,5 @@
-# Builds a node image from a checkout: podman build --format docker --tag paxosd .
-# or: docker build --file Containerfile --tag paxosd .
+# Builds a node image from a checkout: podman build --format docker --tag paxosd-node .
+# or: docker build --file Containerfile --tag paxosd-node .
 
 FROM docker.io/library/node:24-bookworm-slim AS build
 WORKDIR /paxosd

@@ -1,19 +1,18 @@
-# Three nodes with the example program. docs/deploy.md describes the image, the secret and the first start.
+# Three nodes around the unmodified image "notes". docs/containers.md describes the images and the secret.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: notes
 data:
-  notes.yaml: |
-    join: [notes-0.notes-nodes:7001, notes-1.notes-nodes:7001, notes-2.notes-nodes:7001]
-    listen: 0.0.0.0:7001
-    key: /run/secrets/paxosd/cluster.key
-    data-dir: /data/node
-    http: 0.0.0.0:8001
-    run: python3 /srv/notes/notes.py 8000 /data/files/notes.db
-    keep: /data/files/
-    front: 0.0.0.0:8090=8000
-    front-mode: http
+  PAXOSD_KEEP: /data/
+  PAXOSD_FRONT: 0.0.0.0:8090=8000
+  PAXOSD_FRONT_MODE: http
+  PAXOSD_JOIN: notes-0.notes-nodes:7001,notes-1.notes-nodes:7001,notes-2.notes-nodes:7001
+  PAXOSD_AUTO_INIT: 'true'
+  PAXOSD_LISTEN: 0.0.0.0:7001
+  PAXOSD_HTTP: 0.0.0.0:8001
+  PAXOSD_KEY: /run/secrets/paxosd/cluster.key
+  PAXOSD_DATA_DIR: /var/lib/paxosd/node
 ---
 # The address for clients. Every ready pod forwards to the primary.
 apiVersion: v1
@@ -54,7 +53,7 @@ metadata:
 spec:
   serviceName: notes-nodes
   replicas: 3
-  # After a restart of all pods, none is ready until a majority runs.
+  # No pod is ready until a majority runs, and a new cluster needs all three.
   podManagementPolicy: Parallel
   selector: { matchLabels: { app: notes } }
   template:
@@ -63,40 +62,43 @@ spec:
     spec:
       # A stopping primary finishes its requests and switches over first.
       terminationGracePeriodSeconds: 125
-      # The pause container becomes process 1 and reaps the program's orphans.
-      shareProcessNamespace: true
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        # Otherwise every mount changes the modes of the program's files.
-        fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector: { matchLabels: { app: notes } }
+      initContainers:
+        - name: install-paxosd
+          image: paxosd
+          imagePullPolicy: IfNotPresent
+          command: [/paxosd/busybox, cp, -RPf, /paxosd/., /target]
+          volumeMounts:
+            - { name: paxosd, mountPath: /target }
       containers:
         - name: node
           image: notes
           imagePullPolicy: IfNotPresent
-          # --address gives a stable name also to pods that the join list does not contain.
-          args: [start, --config, /etc/paxosd/notes.yaml, --address, '$(POD).notes-nodes:7001']
+          # The image's own entrypoint and command follow the two dashes.
+          command: [/paxosd/paxosd, start, --, /entrypoint.sh, serve]
+          envFrom:
+            - configMapRef: { name: notes }
           env:
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            # This gives a stable name also to pods that PAXOSD_JOIN does not contain.
+            - { name: PAXOSD_ADDRESS, value: '$(POD).notes-nodes:7001' }
           securityContext:
             allowPrivilegeEscalation: false
-            capabilities: { drop: [ALL] }
           volumeMounts:
-            - { name: data, mountPath: /data }
+            - { name: paxosd, mountPath: /paxosd, readOnly: true }
+            - { name: data, mountPath: /data, subPath: files }
+            - { name: data, mountPath: /var/lib/paxosd }
             - { name: key, mountPath: /run/secrets/paxosd, readOnly: true }
-            - { name: config, mountPath: /etc/paxosd, readOnly: true }
           # Kubernetes removes a terminating pod from its services asynchronously, so connections still arrive.
           lifecycle:
-            preStop: { exec: { command: [sleep, '5'] } }
+            preStop: { exec: { command: [/paxosd/busybox, sleep, '5'] } }
           ports:
             - { name: node-udp, containerPort: 7001, protocol: UDP }
             - { name: node, containerPort: 7001, protocol: TCP }
@@ -107,7 +109,7 @@ spec:
             httpGet: { path: /readyz, port: status }
             periodSeconds: 5
             failureThreshold: 6
-          # Allow an hour for the bootstrap, or for the recovery of a long journal.
+          # Allow an hour for the other pods of a new cluster, or for the recovery of a long journal.
           startupProbe:
             httpGet: { path: /healthz, port: status }
             periodSeconds: 5
@@ -120,8 +122,8 @@ spec:
       volumes:
         - name: key
           secret: { secretName: notes, defaultMode: 0440 }
-        - name: config
-          configMap: { name: notes }
+        - name: paxosd
+          emptyDir: {}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,5 +1,4 @@
 import { isOnPath } from '../support/process.js';
-import { rows as containers } from './deployment/containers.js';
 import { rows as haproxy } from './deployment/haproxy.js';
 import { rows as keepalived } from './deployment/keepalived.js';
 import { EVERY } from '../support/depth.js';
@@ -21,5 +20,4 @@ if (EVERY) {
     keepalived,
     missing('keepalived', 'curl') ?? notRoot,
   );
-  describeRows('deployment: containers', url('containers'), containers, missing('mount'));
 }

@@ -1,12 +1,11 @@
 import { expect } from 'chai';
 import { eventually } from '../support/process.js';
 import { guide } from './systems/guide.js';
-import { Notes } from './systems/notes.js';
+import { MIGRATION, Notes } from './systems/notes.js';
 import {
-  CACHE,
+  buildPackages,
   describeSystems,
   prepare,
-  succeed,
   useSite,
   WAIT,
   type Site,
@@ -18,15 +17,6 @@ import {
 const CONFIG = '/etc/paxosd/notes.yaml';
 const RECORDS = ':8090/api/collections/notes/records';
 
-/** Runs at the first start. Without a superuser, PocketBase would open a browser. */
-const MIGRATION = `migrate((app) => {
-  app.save(new Collection({ type: 'base', name: 'notes', createRule: '', listRule: '', fields: [{ type: 'text', name: 'text' }] }));
-  const admin = new Record(app.findCollectionByNameOrId('_superusers'));
-  admin.set('email', 'ann@here.example');
-  admin.setRandomPassword();
-  app.save(admin);
-})`;
-
 const RUN = 'run: ./pocketbase serve --http=127.0.0.1:8000 --dir=data --migrationsDir=migrations';
 
 /** The installation that the guide of 0.4.0 describes. */
@@ -37,14 +27,6 @@ npm install --global --offline /mnt/cache/release-0.4.0/paxosd-0.4.0.tgz
 cp "$(npm root --global)/paxosd/docs/deploy/paxosd@.service" /etc/systemd/system`;
 
 const INSTALL = (): string => guide('apt-get install');
-
-let built: Promise<string> | undefined;
-
-/** Builds the packages once per run. */
-function buildPackages(): Promise<string> {
-  const script = 'rm -rf "$PACKAGE_DIR" && npm run --silent package';
-  return (built ??= succeed(['sh', '-c', script], { PACKAGE_DIR: `${CACHE}/packages` }));
-}
 
 class Deployment {
   private constructor(

@@ -1,8 +1,12 @@
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../../docs/markdown.js';
 
-/** The first code block of the deployment guide that contains `text`. */
-export function guide(text: string, language = 'sh'): string {
-  const blocks = codeBlocks(readText('docs/deploy.md'), language);
+/** The first code block of the deployment pages that contains `text`. */
+export function guide(text: string, language = 'sh', pages = ['deploy', 'deploy-reference']): string {
+  const blocks = pages.flatMap((page) => codeBlocks(readText(`docs/${page}.md`), language));
   return blocks.find((block) => block.includes(text)) ?? expect.fail(`the guide has no block with "${text}"`);
+}
+
+export function containerGuide(text: string, language = 'sh'): string {
+  return guide(text, language, ['containers']);
 }

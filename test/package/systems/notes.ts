@@ -8,6 +8,15 @@ const WRITER = fileURLToPath(import.meta.resolve('./writer.js'));
 /** The writes to wait for before and after an event. */
 const BATCH = 10;
 
+/** Creates the notes at the first start of PocketBase. Without a superuser, it would open a browser. */
+export const MIGRATION = `migrate((app) => {
+  app.save(new Collection({ type: 'base', name: 'notes', createRule: '', listRule: '', fields: [{ type: 'text', name: 'text' }] }));
+  const admin = new Record(app.findCollectionByNameOrId('_superusers'));
+  admin.set('email', 'ann@here.example');
+  admin.setRandomPassword();
+  app.save(admin);
+})`;
+
 /** The notes that a site's cluster has acknowledged. */
 export class Notes {
   readonly acknowledged: string[] = [];

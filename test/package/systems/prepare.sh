@@ -71,13 +71,13 @@ make_node() {
     --prefix "$1" --relocate-prefix /opt/node --file "$project/packaging/runtime-x64.txt"
 }
 
-# Debian's Compose is too old for `content` in `configs`.
+# Debian's Compose is version 1, which is not a plugin of the docker command.
 make_compose() {
   micromamba create --quiet --yes --no-deps --override-channels --channel conda-forge --always-copy \
     --prefix "$1" docker-compose
 }
 
-# A substitute for the base image of the Containerfile: Debian, Node.js, the user "node", and a local apt source for Python.
+# A substitute for the base image of the Containerfile: Debian, Node.js and the user "node".
 make_base_image() {
   need minimal
   need node
@@ -85,12 +85,6 @@ make_base_image() {
   cp -a "$cache/node" "$1/opt/node"
   ln -s /opt/node/bin/{node,npm} "$1/usr/local/bin/"
   chroot "$1" useradd --uid 1000 --create-home node
-  apt_in "$1" --download-only python3
-  mkdir "$1/opt/debs"
-  mv "$1"/var/cache/apt/archives/*.deb "$1/opt/debs"
-  (cd "$1/opt/debs" && dpkg-scanpackages . >Packages)
-  echo 'deb [trusted=yes] file:/opt/debs ./' >"$1/etc/apt/sources.list"
-  rm -rf "$1"/var/lib/apt/lists/* "$1"/var/cache/apt/*.bin
 }
 
 # unpack_debs DIRECTORY PACKAGE...: the files of packages, without their dependencies.
@@ -101,6 +95,14 @@ unpack_debs() (
   for package in *.deb; do dpkg-deb --extract "$package" .; done
   rm ./*.deb
 )
+
+# A root file system like that of a slim Python image.
+make_python() {
+  need minimal
+  cp -a "$cache/minimal" "$1"
+  apt_in "$1" python3
+  rm -rf "$1"/var/{cache,lib}/apt "$1"/usr/share/{doc,locale,man}
+}
 
 # A root file system like Alpine's: musl, BusyBox, and no glibc.
 make_musl() {

@@ -22,7 +22,6 @@ const TOOLS = [
   'systemd-nspawn',
   'debootstrap',
   'micromamba',
-  'dpkg-scanpackages',
   'ssh-keygen',
   'go',
   'python3',
@@ -70,6 +69,16 @@ export async function succeed(command: readonly string[], env: NodeJS.ProcessEnv
 
 export async function prepare(...parts: readonly string[]): Promise<void> {
   await succeed([`${PROJECT}test/package/systems/prepare.sh`, CACHE, ...parts]);
+}
+
+let built: Promise<string> | undefined;
+
+/** Builds the packages, unless they are newer than the build and their other sources. Parallel test files share them. */
+export function buildPackages(): Promise<string> {
+  const script = `stamp=$PACKAGE_DIR/.complete
+    [ -e "$stamp" ] && [ -z "$(find dist/main.js packaging docs/deploy -newer "$stamp")" ] && exit
+    rm -rf "$PACKAGE_DIR" && packaging/build.sh && touch "$stamp"`;
+  return (built ??= succeed(['flock', `${CACHE}/packages.lock`, 'sh', '-c', script], { PACKAGE_DIR: `${CACHE}/packages` }));
 }
 
 /** The command prefix that runs a program in a cgroup. */
