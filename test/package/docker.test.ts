@@ -146,6 +146,14 @@ describeSystems('an existing image under Docker', () => {
       await system.until('docker compose exec notes-2 ls /data', 'migrated');
     });
 
+    for (const flag of ['--tty=false', '--tty']) {
+      it(`gives a command the image's environment, with ${flag}`, async () => {
+        const output = await system.run(`docker exec ${flag} root-notes-1-1 /paxosd/paxosd exec --move -- env`);
+        expect(output).to.include('dotted.name=a=b').and.include('NODE_OPTIONS=--require=/missing.js');
+        expect(output).to.not.match(/PAXOSD_(HIDDEN|JOIN)|\/paxosd\/lib/);
+      });
+    }
+
     it('lets a process open /dev/stdout after it has switched users', async () => {
       const command = `setpriv --reuid 1000 sh -c 'echo hello >/dev/stdout'`;
       expect(await system.run(`${IN_FIRST} /paxosd/paxosd exec --move -- ${command}`)).to.equal('hello\n');

@@ -57,7 +57,7 @@ export interface MemberList {
   readonly slow_members?: readonly number[];
 }
 
-/** The state of two members with a tiebreaker (docs/deploy.md). */
+/** The state of two members with a tiebreaker (docs/small-clusters.md). */
 export interface PairStatus {
   /**
    * `protected`: either member may fail. `unprotected`: both serve, but a failover might be impossible.

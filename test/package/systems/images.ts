@@ -33,7 +33,7 @@ export const DEBIAN: Image = {
       exec setpriv --reuid 1000 --regid 1000 --clear-groups python3 /notes.py 8000 /data/notes.db`,
   },
   setup: 'chmod +x entrypoint.sh',
-  instructions: ['ENV NODE_OPTIONS=--require=/missing.js'],
+  instructions: ['ENV NODE_OPTIONS=--require=/missing.js dotted.name=a=b'],
   command: ['/entrypoint.sh', 'serve'],
   path: '/',
   query: '',
@@ -92,10 +92,11 @@ export async function importImage(system: System, image: Image): Promise<void> {
   await system.run('rm -rf image && mkdir -p image/{etc,migrations}');
   for (const [name, text] of Object.entries(image.files)) await system.write(`image/${name}`, text);
   const changes = [...image.instructions, `ENTRYPOINT ${JSON.stringify(image.command)}`];
-  const base = image.base === undefined ? '' : `--directory /mnt/cache/${image.base} .`;
+  const base = image.base === undefined ? '' : `cp -a /mnt/cache/${image.base}/. .`;
   await system.run(`cd image
     ${image.setup}
-    tar --create ${base} --directory /root/image . | docker import ${changes.map((line) => `--change '${line}'`).join(' ')} - notes`);
+    ${base}
+    tar --create . | docker import ${changes.map((line) => `--change '${line}'`).join(' ')} - notes`);
 }
 
 /** Writes the Containerfile of the guide, with the command of `image`. */
