@@ -2,7 +2,15 @@ import { expect } from 'chai';
 import { parse, stringify } from 'yaml';
 import { readText } from '../docs/markdown.js';
 import { containerGuide } from './systems/guide.js';
-import { bootWithPaxosd, DEBIAN, importImage, MUSL, SCRATCH, writeContainerfile, type Image } from './systems/images.js';
+import {
+  bootWithPaxosd,
+  DEBIAN,
+  importImage,
+  MUSL,
+  SCRATCH,
+  writeContainerfile,
+  type Image,
+} from './systems/images.js';
 import { Notes } from './systems/notes.js';
 import { describeSystems, useSite, type System } from './systems/systems.js';
 
@@ -14,7 +22,9 @@ const IN_FIRST = 'docker compose exec notes-1';
 describe('the container recipe', () => {
   it('shows the files in docs/deploy', () => {
     expect(containerGuide('x-node', 'yaml').trim()).to.equal(readText('docs/deploy/compose.yaml').trim());
-    expect(containerGuide('FROM', 'dockerfile').trim()).to.equal(readText('docs/deploy/notes.Containerfile').trim());
+    expect(containerGuide('FROM', 'dockerfile').trim()).to.equal(
+      readText('docs/deploy/notes.Containerfile').trim(),
+    );
   });
 });
 
@@ -71,7 +81,9 @@ describeSystems('an existing image under Docker', () => {
       process.stderr.write((await system.attempt('docker compose logs --tail 20')).stdout);
     });
 
-    after(() => system.run('docker compose down --volumes --timeout 0 && docker volume rm notes && rm -r backups'));
+    after(() =>
+      system.run('docker compose down --volumes --timeout 0 && docker volume rm notes && rm -r backups'),
+    );
 
     it('replicates the data of the running container', async () => {
       await writeContainerfile(system, image);
@@ -109,12 +121,20 @@ describeSystems('an existing image under Docker', () => {
 
   describeSystems('without a shell, read-only and with its own user', () => {
     followRecipe(SCRATCH, async () => {
-      await override({ read_only: true, volumes: ['./backups:/archive'] }, { PAXOSD_BACKUP_TO: '/archive/continuous' });
-      await system.run(`docker build --tag notes-replicated - < notes.Containerfile\n${containerGuide('chown 1000')}`);
+      await override(
+        { read_only: true, volumes: ['./backups:/archive'] },
+        { PAXOSD_BACKUP_TO: '/archive/continuous' },
+      );
+      await system.run(
+        `docker build --tag notes-replicated - < notes.Containerfile\n${containerGuide('chown 1000')}`,
+      );
     });
 
     it('checks the databases in its continuous backup', async () => {
-      await system.until(`${IN_FIRST} /paxosd/paxosd backup --check /archive/continuous`, '2 of 2 databases passed integrity_check');
+      await system.until(
+        `${IN_FIRST} /paxosd/paxosd backup --check /archive/continuous`,
+        '2 of 2 databases passed integrity_check',
+      );
     });
 
     it('gives a command a terminal, and returns its exit code', async () => {
@@ -130,7 +150,9 @@ describeSystems('an existing image under Docker', () => {
     });
 
     it('logs no missing utility or unknown variable', async () => {
-      expect(await system.run('docker compose logs')).to.not.match(/app-sockets|app-unguarded|unknown-variable/);
+      expect(await system.run('docker compose logs')).to.not.match(
+        /app-sockets|app-unguarded|unknown-variable/,
+      );
     });
   });
 
@@ -148,7 +170,9 @@ describeSystems('an existing image under Docker', () => {
 
     for (const flag of ['--tty=false', '--tty']) {
       it(`gives a command the image's environment, with ${flag}`, async () => {
-        const output = await system.run(`docker exec ${flag} root-notes-1-1 /paxosd/paxosd exec --move -- env`);
+        const output = await system.run(
+          `docker exec ${flag} root-notes-1-1 /paxosd/paxosd exec --move -- env`,
+        );
         expect(output).to.include('dotted.name=a=b').and.include('NODE_OPTIONS=--require=/missing.js');
         expect(output).to.not.match(/PAXOSD_(HIDDEN|JOIN)|\/paxosd\/lib/);
       });

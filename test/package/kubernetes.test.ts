@@ -40,7 +40,10 @@ describeSystems('the manifests under Kubernetes', () => {
 
   async function healthy(name = 'notes'): Promise<void> {
     await system.run(`kubectl rollout status statefulset ${name}`);
-    await system.until(`kubectl exec ${name}-0 -- /paxosd/paxosd members --wait`, 'the cluster tolerates 1 failure');
+    await system.until(
+      `kubectl exec ${name}-0 -- /paxosd/paxosd members --wait`,
+      'the cluster tolerates 1 failure',
+    );
   }
 
   async function makePrimary(pod: string): Promise<void> {
@@ -69,10 +72,14 @@ describeSystems('the manifests under Kubernetes', () => {
 
   it('loses no write in a rolling update to a wrapped image', async () => {
     await notes.writeDuring(async () => {
-      await system.run(`kubectl patch statefulset notes --type json --patch '${JSON.stringify(USE_WRAPPED_IMAGE)}'`);
+      await system.run(
+        `kubectl patch statefulset notes --type json --patch '${JSON.stringify(USE_WRAPPED_IMAGE)}'`,
+      );
       await healthy();
     });
-    const images = await system.run(`kubectl get pods --output 'jsonpath={.items[*].spec.containers[0].image}'`);
+    const images = await system.run(
+      `kubectl get pods --output 'jsonpath={.items[*].spec.containers[0].image}'`,
+    );
     expect(images).to.equal('notes-replicated notes-replicated notes-replicated');
   });
 
@@ -99,7 +106,9 @@ describeSystems('the manifests under Kubernetes', () => {
   it('runs the key-value application through the deletion of all pods', async () => {
     await system.run(`kubectl delete statefulset notes\n${containerGuide('kubernetes.yaml')}`);
     await healthy('paxosd');
-    await system.run('umask 077; paxosd/bin/paxosd key client web --role write --key cluster.key > web.client');
+    await system.run(
+      'umask 077; paxosd/bin/paxosd key client web --role write --key cluster.key > web.client',
+    );
     await system.write('/etc/resolv.conf', `nameserver ${system.address}\nsearch default.svc.cluster.local`);
     const client = 'paxosd/bin/kvclient --as web.client paxosd-0.paxosd:7001';
     await system.run(`${client} put greeting hello && kubectl delete pods --selector app=paxosd`);

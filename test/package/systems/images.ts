@@ -39,7 +39,13 @@ export const DEBIAN: Image = {
   query: '',
 };
 
-const POCKETBASE = ['/pocketbase', 'serve', '--http=0.0.0.0:8000', '--dir=/data', '--migrationsDir=/migrations'];
+const POCKETBASE = [
+  '/pocketbase',
+  'serve',
+  '--http=0.0.0.0:8000',
+  '--dir=/data',
+  '--migrationsDir=/migrations',
+];
 const RECORDS = { path: '/api/collections/notes/records', query: '?perPage=1000&page=[1-9]' };
 const MUSL_LIBRARY = '/lib/ld-musl-x86_64.so.1';
 

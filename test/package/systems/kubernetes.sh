@@ -44,7 +44,7 @@ start_control_plane() {
   local token
   token=$(cat /proc/sys/kernel/random/uuid)
   echo "$token,admin,admin,system:masters" >tokens.csv
-  kubectl config set-cluster test --server https://127.0.0.1:6443 --certificate-authority "$PWD/apiserver.crt"
+  kubectl config set-cluster test --server "https://$address:6443" --certificate-authority "$PWD/apiserver.crt"
   kubectl config set-credentials admin --token "$token"
   kubectl config set-context test --cluster test --user admin
   kubectl config use-context test
@@ -63,7 +63,6 @@ start_node() {
   cat >kubelet.yaml <<END
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
-featureGates: { KubeletInUserNamespace: true }
 authentication: { anonymous: { enabled: true }, webhook: { enabled: false } }
 authorization: { mode: AlwaysAllow }
 cgroupsPerQOS: false
@@ -75,6 +74,13 @@ clusterDNS: [$address]
 clusterDomain: cluster.local
 resolvConf: ''
 END
+  # The kubelet requires a kernel log, and the system has none.
+  ln -s /dev/null /dev/kmsg
+  # It also sets these, which would affect the host and are therefore read-only. It gets ordinary files in their place.
+  for setting in vm/{overcommit_memory,panic_on_oom} kernel/{panic,panic_on_oops,keys/root_maxkeys,keys/root_maxbytes}; do
+    cat "/proc/sys/$setting" >"${setting##*/}"
+    mount --bind "${setting##*/}" "/proc/sys/$setting"
+  done
   start kubelet --kubeconfig "$CONFIG" --config kubelet.yaml --node-ip "$address"
   start kube-proxy --kubeconfig "$CONFIG" --oom-score-adj 0 --conntrack-max-per-core 0 \
     --conntrack-tcp-timeout-established 0 --conntrack-tcp-timeout-close-wait 0

@@ -18,14 +18,7 @@ export const WAIT = { timeout_ms: 300_000, poll_ms: 500 } as const;
 /** The parts that prepare.sh has built. Every system sees them in /mnt/cache, and the files of its test in /mnt/files. */
 export const CACHE = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'paxosd-systems');
 
-const TOOLS = [
-  'systemd-nspawn',
-  'debootstrap',
-  'micromamba',
-  'ssh-keygen',
-  'go',
-  'python3',
-];
+const TOOLS = ['systemd-nspawn', 'debootstrap', 'micromamba', 'ssh-keygen', 'go', 'python3'];
 
 /** The namespaces of a site. The mounts keep systemd-nspawn away from the host's /run and its other cgroups. */
 const SITE_SCRIPT = `mount -t tmpfs tmpfs /run && mount -t cgroup2 cgroup2 /sys/fs/cgroup &&
@@ -78,7 +71,9 @@ export function buildPackages(): Promise<string> {
   const script = `stamp=$PACKAGE_DIR/.complete
     [ -e "$stamp" ] && [ -z "$(find dist/main.js packaging docs/deploy -newer "$stamp")" ] && exit
     rm -rf "$PACKAGE_DIR" && packaging/build.sh && touch "$stamp"`;
-  return (built ??= succeed(['flock', `${CACHE}/packages.lock`, 'sh', '-c', script], { PACKAGE_DIR: `${CACHE}/packages` }));
+  return (built ??= succeed(['flock', `${CACHE}/packages.lock`, 'sh', '-c', script], {
+    PACKAGE_DIR: `${CACHE}/packages`,
+  }));
 }
 
 /** The command prefix that runs a program in a cgroup. */
