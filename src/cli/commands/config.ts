@@ -3,15 +3,17 @@ import { checkPaths } from '../arguments/literal-paths.js';
 import { KEY_VARIABLE } from '../arguments/node-flags.js';
 import { applyFile, nodeOptions } from '../config/config-flag.js';
 import { print } from '../terminal/print.js';
+import { addDerive } from './config-derive.js';
 import { startOptions, type StartFlags } from './start.js';
 
 const EXAMPLES = `
 Examples:
+  paxosd config derive radicale --join 10.0.0.1:7001,10.0.0.2:7001,10.0.0.3:7001 --probe
   paxosd config template > /etc/paxosd/notes.yaml
   paxosd config check /etc/paxosd/notes.yaml
 
 Each setting is a flag of "paxosd start" or "paxosd init" without its dashes. A repeatable flag takes a list.
-Exit codes: 0 success, 2 the file is invalid.`;
+Exit codes: 0 success, 1 cannot inspect the service or create its files, 2 usage error or invalid file.`;
 
 const HEADER = `# Settings of a paxosd node, for "paxosd start --config FILE". Remove the # before those that you need.
 # A repeatable setting takes a list, such as [a, b]. Relative paths start at the node's working directory.
@@ -24,6 +26,7 @@ export function addConfig(program: Command, start: Command): void {
     .summary('generate or check a configuration file')
     .description('Generate or check the YAML file for --config.')
     .addHelpText('after', EXAMPLES);
+  addDerive(config);
   config
     .command('template')
     .description('Print a configuration file with every setting and its description, commented out.')

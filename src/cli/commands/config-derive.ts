@@ -1,0 +1,94 @@
+import type { Command } from 'commander';
+import { formatAddress, OptionError, type Address } from '../../index.js';
+import { targetsOf } from '../arguments/values.js';
+import { findDataDirectory } from '../derive/data-directory.js';
+import { environmentFile, variablesOf } from '../derive/environment.js';
+import { comment, createFiles, pathsFor, type DerivedFile } from '../derive/files.js';
+import { nextSteps } from '../derive/next-steps.js';
+import { nodeConfig } from '../derive/node-config.js';
+import { overrideFile } from '../derive/override.js';
+import { findService, type Service } from '../derive/service.js';
+import { print } from '../terminal/print.js';
+import { ownAddress } from './own-address.js';
+
+interface DeriveFlags {
+  readonly join?: readonly Address[];
+  readonly probe?: true;
+  readonly write?: true;
+}
+
+/** `paxosd config derive`: turns a running service into the files of `paxosd@.service`. */
+export function addDerive(config: Command): void {
+  config
+    .command('derive')
+    .description(
+      'Print the configuration file and the systemd override that replicate a running service, with the evidence ' +
+        'for each setting. Values that could be secrets are not printed.',
+    )
+    .argument('<service>', 'name of a systemd unit, or a pid')
+    .option('--join <host:port,…>', 'node addresses of all machines, including this one', targetsOf('--join'))
+    .option('--probe', 'send one HTTP request to each port of the service, to select the proxy mode')
+    .option('--write', 'also create the files in /etc; replaces no file, and starts or stops no service')
+    .action(derive);
+}
+
+async function derive(target: string, flags: DeriveFlags): Promise<void> {
+  const service = await findService(target);
+  const join = flags.join === undefined ? [] : await withOwnAddressFirst(flags.join, service);
+  const data = findDataDirectory(service);
+  const keep = data.chosen?.path;
+  const config = await nodeConfig(service, data, join, flags.probe === true);
+  const files = [config, ...unitFiles(service, keep)];
+  const steps = await nextSteps(service, keep, join[0]);
+  if (flags.write) await createFiles(files);
+
+  for (const { path, shown } of files) print(`==> ${path} <==\n${shown}\n`);
+  print('==> Next steps <==\n');
+  print(
+    flags.write ? 'The files were created.\n' : 'Nothing was changed. Add --write to create the files.\n',
+  );
+  print(`Check the points at the top of ${config.path}.\n`);
+  if (config.missing.length > 0) {
+    print(`Fill in these settings, which are unknown: ${config.missing.join(', ')}.\n`);
+  }
+  if (keep === undefined) {
+    print(
+      'Add the "keep" directory to ReadWritePaths in the override, and create it on each machine with the same owner.\n',
+    );
+  }
+  print(steps);
+}
+
+function unitFiles(service: Service, keep: string | undefined): DerivedFile[] {
+  const paths = pathsFor(service.name);
+  const text = overrideFile(service, keep);
+  const override = { path: paths.override, mode: 0o644, text, shown: text };
+  const variables = variablesOf(service);
+  if (variables.size === 0) return [override];
+  const names = comment(
+    `The values are not printed; --write stores them: ${[...variables.keys()].join(', ')}.`,
+  );
+  return [
+    override,
+    { path: paths.environment, mode: 0o600, text: environmentFile(variables), shown: `${names}\n` },
+  ];
+}
+
+/** Only the first node of the list may create the cluster, and it must be the one with the data. */
+async function withOwnAddressFirst(join: readonly Address[], { main }: Service): Promise<Address[]> {
+  const own = await ownAddress({ join }).catch((error: unknown) => {
+    if (!(error instanceof OptionError)) throw error;
+    throw new OptionError('--join: several addresses belong to this machine. List each machine once');
+  });
+  if (typeof own === 'string' || !join.includes(own.self)) {
+    throw new OptionError(
+      '--join: no address resolves to this machine. List all machines, including this one',
+    );
+  }
+  if (main.used_ports.includes(Number(own.self.port))) {
+    throw new OptionError(
+      `--join: the port of ${formatAddress(own.self)} is in use. Give the nodes a free port`,
+    );
+  }
+  return [own.self, ...own.others];
+}

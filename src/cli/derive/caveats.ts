@@ -1,0 +1,111 @@
+/** Lists the facts that an inspection cannot establish, and the findings that need the user's action. */
+import { formatAddress } from '../../index.js';
+import { isWithin } from '../../keep/fs/paths.js';
+import { whyUnsupported } from '../../keep/program/keep-paths.js';
+import { writablePaths } from './data-directory.js';
+import { variablesOf } from './environment.js';
+import { omittedSettings } from './override.js';
+import type { Service } from './service.js';
+
+const MAX_LISTED_PATHS = 10;
+
+/** Variables that also affect the node, from which the program inherits them. */
+const SHARED_VARIABLE = /^(LOG_LEVEL|NODE_OPTIONS|LD_\w+|AWS_\w+)$/;
+
+const DURABILITY =
+  'Unknown: whether the program writes to its files before it responds. If it saves later, a failover loses acknowledged writes.';
+
+/** The order matters: Redis starts empty if it is restarted with `appendonly yes` before that file exists. */
+const REDIS_DURABILITY =
+  'Redis saves later by default. On the running server, run CONFIG SET appendonly yes, CONFIG SET appendfsync always and ' +
+  'CONFIG REWRITE. Before you stop it, wait until INFO persistence shows aof_rewrite_in_progress:0, ' +
+  'aof_rewrite_scheduled:0 and aof_last_bgrewrite_status:ok.';
+
+export function caveatsOf(service: Service, keep: string | undefined): string[] {
+  const is_redis = /^(redis|valkey)-/.test(service.main.name);
+  return [
+    is_redis ? `${DURABILITY} ${REDIS_DURABILITY}` : DURABILITY,
+    ...fileCaveats(service, keep),
+    ...networkCaveats(service),
+    ...launchCaveats(service),
+  ];
+}
+
+function fileCaveats({ main, unit }: Service, keep: string | undefined): string[] {
+  const caveats = [
+    'Unknown: whether all data is in the "keep" directory. Closed files and external databases are not visible, so ' +
+      "check the program's own configuration.",
+    "Unknown: the program's configuration files and certificates. Copy them to every machine. With other settings, " +
+      'it may not load the replicated data.',
+  ];
+  const outside = [...main.written_files, ...writablePaths(unit)].filter(
+    (path) => keep === undefined || !isWithin(path, keep),
+  );
+  if (outside.length > 0) {
+    const rest = outside.length > MAX_LISTED_PATHS ? ` and ${outside.length - MAX_LISTED_PATHS} more` : '';
+    caveats.push(`Writable, but not replicated: ${outside.slice(0, MAX_LISTED_PATHS).join(', ')}${rest}.`);
+  }
+  if (keep !== undefined && whyUnsupported(keep, () => false) !== undefined) {
+    caveats.push(
+      `The node will refuse ${keep}. Move all the data to one local file system, without inner mount points.`,
+    );
+  }
+  return caveats;
+}
+
+function networkCaveats({ main }: Service): string[] {
+  const caveats = [
+    'Unknown: the clients. Point them, or your reverse proxy, at the first address in "front". Responses on the ' +
+      "program's own port do not wait for replication.",
+  ];
+  const exposed = main.listeners
+    .filter(({ host }) => host !== '127.0.0.1' && host !== '::1')
+    .map(({ host, port }) => formatAddress({ address: host, port: String(port) }));
+  if (exposed.length > 0) {
+    caveats.push(
+      `The program listens on ${exposed.join(', ')}, where clients bypass the proxy. Bind it to 127.0.0.1.`,
+    );
+  }
+  if (main.other_sockets.length > 0) {
+    caveats.push(`Not proxied, so writes through them are unprotected: ${main.other_sockets.join(', ')}.`);
+  }
+  return caveats;
+}
+
+function launchCaveats(service: Service): string[] {
+  const { unit, launch } = service;
+  const caveats: string[] = [];
+  if (unit === undefined) {
+    caveats.push(
+      `Unknown: how ${launch.source} is started at boot, because it is not the main process of a system unit. ` +
+        'Disable that. If it is only a worker, pass the pid of its parent.',
+    );
+  }
+  if (!launch.is_from_unit) {
+    caveats.push(
+      'Unknown: any preparation by a start script, and whether the program has changed its user or directory since.',
+    );
+  }
+  if (launch.environment === undefined) {
+    caveats.push(
+      'Unknown: the environment, which the process has overwritten. Add its variables to the override.',
+    );
+  }
+  const shared = [...variablesOf(service).keys()].filter((name) => SHARED_VARIABLE.test(name));
+  if (shared.length > 0) {
+    caveats.push(
+      `The node also reads ${shared.join(', ')}. To set one only for the program, start "run" with env NAME=VALUE.`,
+    );
+  }
+  const omitted = unit === undefined ? [] : omittedSettings(unit);
+  if (omitted.length > 0) caveats.push(`Not copied from ${unit?.id}: ${omitted.join(', ')}.`);
+  if (omitted.includes('ExecStartPre')) {
+    caveats.push(
+      'An ExecStartPre command that changes the data belongs in "pre-start", which runs only on the primary.',
+    );
+  }
+  if (omitted.includes('ExecStop') || omitted.includes('KillSignal')) {
+    caveats.push('The node stops the program with SIGTERM, and with SIGKILL after "stop-timeout-ms".');
+  }
+  return caveats;
+}

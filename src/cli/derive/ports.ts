@@ -1,0 +1,72 @@
+/** Chooses a proxy port and a proxy mode for each port of the program. */
+import { connect } from 'node:net';
+import type { Listener, RunningProcess } from './running-process.js';
+
+/** Makes the proxy's port recognizable, as 15432 for 5432. */
+const PROXY_PORT_OFFSET = 10_000;
+
+/** Linux assigns the ports from here on to outgoing connections. */
+const FIRST_EPHEMERAL_PORT = 32_768;
+
+const PROBE_TIMEOUT_MS = 5_000;
+
+/** Without a Host header, which Redis would log as an attack. */
+const PROBE = 'HEAD / HTTP/1.0\r\n\r\n';
+
+/** The loopback address that reaches each bound address. The proxy connects to no other. */
+const LOOPBACK_FOR: Readonly<Record<string, string>> = {
+  '127.0.0.1': '127.0.0.1',
+  '0.0.0.0': '127.0.0.1',
+  '::1': '::1',
+  '::': '::1',
+};
+
+export interface ProxiedPort {
+  readonly port: number;
+  readonly proxy_port: number;
+  /** Undefined without `--probe`. */
+  readonly is_http: boolean | undefined;
+}
+
+/** Returns the first port from `preferred` on that is not in `used`, and adds it. */
+export function allocatePort(preferred: number, used: Set<number>): number {
+  let port =
+    preferred < FIRST_EPHEMERAL_PORT ? preferred : PROXY_PORT_OFFSET + (preferred % PROXY_PORT_OFFSET);
+  while (used.has(port)) port++;
+  used.add(port);
+  return port;
+}
+
+export function proxiedPorts(
+  { listeners }: RunningProcess,
+  used: Set<number>,
+  probes: boolean,
+): Promise<ProxiedPort[]> {
+  const reachable = new Map<number, string>();
+  for (const { host, port } of listeners.toSorted((a, b) => a.port - b.port)) {
+    const loopback = LOOPBACK_FOR[host];
+    if (loopback !== undefined && !reachable.has(port)) reachable.set(port, loopback);
+  }
+  return Promise.all(
+    [...reachable].map(async ([port, host]) => ({
+      port,
+      proxy_port: allocatePort(port + PROXY_PORT_OFFSET, used),
+      is_http: probes ? await servesHttp({ host, port }) : undefined,
+    })),
+  );
+}
+
+/** Many TLS servers reject plain text with status 400. TCP mode suits every protocol, so any doubt yields false. */
+export function servesHttp(listener: Listener): Promise<boolean> {
+  return new Promise((resolve) => {
+    let response = '';
+    const socket = connect({ ...listener, signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) });
+    socket.on('error', () => socket.destroy());
+    socket.on('data', (chunk) => {
+      response += chunk.toString('latin1');
+      if (response.length >= 'HTTP/1.1 200'.length) socket.destroy();
+    });
+    socket.on('close', () => resolve(/^HTTP\/1\.[01] (?!400)\d{3}/.test(response)));
+    socket.write(PROBE);
+  });
+}

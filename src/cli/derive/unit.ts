@@ -1,0 +1,84 @@
+/** Reads a service from systemd, which has already merged its drop-ins and expanded its specifiers. */
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { describeError } from '../../common/errors.js';
+import { readWholeText } from '../../common/file-io.js';
+import { printable } from '../../common/logging.js';
+import { splitWords } from '../../process/shell-words.js';
+import { CommandFailure } from '../terminal/failure.js';
+
+/** Longer than the 25 s after which a D-Bus call fails with a message of its own. */
+const TOOL_TIMEOUT_MS = 30_000;
+
+/** The output of `systemctl show`. A property that occurs several times has one line for each value. */
+export type Properties = Readonly<Record<string, string>>;
+
+export interface Unit {
+  readonly id: string;
+  readonly properties: Properties;
+  /** The words of `ExecStart`, in which variables are not expanded. */
+  readonly command: readonly string[];
+  /** The assignments of `Environment`. */
+  readonly environment: readonly string[];
+  /** The names of the settings in the unit's files. */
+  readonly declared: readonly string[];
+}
+
+export async function outputOf(program: string, ...args: readonly string[]): Promise<string> {
+  return (await promisify(execFile)(program, args, { timeout: TOOL_TIMEOUT_MS })).stdout;
+}
+
+async function askSystemd(unit: string, program: string, ...args: readonly string[]): Promise<string> {
+  try {
+    return await outputOf(program, ...args);
+  } catch (error) {
+    const cause = describeError(error).trim().split('\n').at(-1) ?? '';
+    throw new CommandFailure(
+      `cannot read ${unit} with ${program}: ${printable(cause, Infinity)}. This needs systemd and D-Bus. ` +
+        'If systemd does not manage the program, pass its pid',
+    );
+  }
+}
+
+export async function readProperties(name: string): Promise<Properties> {
+  const properties: Record<string, string> = {};
+  const text = await askSystemd(name, 'systemctl', 'show', '--', name);
+  for (const [, key = '', value = ''] of text.matchAll(/^(\w+)=(.*)$/gm)) {
+    properties[key] = key in properties ? `${properties[key]}\n${value}` : value;
+  }
+  return properties;
+}
+
+export function listIn(properties: Properties | undefined, name: string): string[] {
+  return splitWords(properties?.[name] ?? '');
+}
+
+export async function readUnit(properties: Properties): Promise<Unit> {
+  const id = properties['Id'] ?? '';
+  const [start] = await exactProperty<[path: string, argv: string[]][]>(id, 'ExecStart');
+  const command = start === undefined ? [] : [start[0], ...start[1].slice(1)];
+  const environment = await exactProperty<string[]>(id, 'Environment');
+  const files = await askSystemd(id, 'systemctl', 'cat', '--', id);
+  return { id, properties, command, environment, declared: settingNames(files) };
+}
+
+/** `systemctl show` does not preserve the boundaries between a command's words, and D-Bus does. */
+async function exactProperty<T>(id: string, name: string): Promise<T> {
+  const label = id.replaceAll(/^\d|[^A-Za-z\d]/g, (character) => `_${character.charCodeAt(0).toString(16)}`);
+  const object = ['org.freedesktop.systemd1', `/org/freedesktop/systemd1/unit/${label}`];
+  const property = [...object, 'org.freedesktop.systemd1.Service', name];
+  const text = await askSystemd(id, 'busctl', '--json=short', 'get-property', ...property);
+  return (JSON.parse(text) as { data: T }).data;
+}
+
+/** A continuation line is part of a value, which may be a secret. */
+export function settingNames(text: string): string[] {
+  const lines = text.replaceAll(/^\s*[#;].*\n/gm, '').replaceAll(/\\\r?\n/g, ' ');
+  return [...new Set([...lines.matchAll(/^\s*(\w+)\s*=/gm)].map(([, name = '']) => name))];
+}
+
+/** Returns the system service in whose cgroup the process runs, if any. */
+export async function enclosingUnit(pid: number): Promise<string | undefined> {
+  const cgroups = await readWholeText(`/proc/${pid}/cgroup`);
+  return /^(?:0:|\d+:name=systemd):(?:\/[^/\n]+\.slice)*\/([^/\n]+\.service)$/m.exec(cgroups)?.[1];
+}
