@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import {
+import { execFileSync } from 'node:child_process';
+import fs, {
   closeSync,
   existsSync,
   mkdirSync,
@@ -8,6 +9,7 @@ import {
   renameSync,
   truncateSync,
 } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { dirname, join } from 'node:path';
 import { copyDatabase } from '../../src/cli/commands/copy.js';
 import { NODE_LOCK } from '../../src/keep/fs/state-directory.js';
@@ -27,6 +29,28 @@ const RUNNING: Marker = {
   lock: 'program.lock',
   excluded: [[], []],
 };
+
+const DOTFILE_COMMIT = `import sqlite3, sys
+db = sqlite3.connect('file:%s?vfs=unix-dotfile' % sys.argv[1], uri=True, isolation_level=None)
+db.executescript('pragma locking_mode=exclusive; insert into t values (3)')
+db.close()`;
+
+/** Runs `commit` just before the first write of `copy` to `path`, or afterwards if there is no such write. */
+async function interleave(path: string, copy: () => Promise<unknown>, commit: () => unknown): Promise<void> {
+  const { writeSync } = fs;
+  const { ino } = fs.statSync(path);
+  const pending = [commit];
+  const install = (write: unknown): void => {
+    Object.assign(fs, { writeSync: write });
+    syncBuiltinESMExports();
+  };
+  install((...args: Parameters<typeof writeSync>) => {
+    if (fs.fstatSync(args[0]).ino === ino) pending.pop()?.();
+    return writeSync(...args);
+  });
+  await copy().finally(() => install(writeSync));
+  pending.pop()?.();
+}
 
 describe('paxosd copy of a replicated database', function () {
   this.timeout(120_000);
@@ -117,18 +141,31 @@ describe('paxosd copy of a replicated database', function () {
       await program.kill();
       expect(await sqlite.program.run(path, 'select * from t')).to.deep.equal([[1], [2]]);
     });
+
+    it('overwrites no concurrent commit under dot-file locks, despite a leftover -shm file', async () => {
+      const path = join(dirname((await onPrimary('running')).path), 'dotfile.db');
+      const crashed = sqlite.another();
+      await crashed.runAll(path, 'pragma journal_mode=wal', 'create table t as select 1');
+      // The WAL then has only the page that the concurrent commit also changes.
+      await crashed.runAll(path, 'pragma wal_checkpoint(truncate)', 'insert into t values (2)');
+      await crashed.kill();
+      expect(existsSync(`${path}-shm`)).to.equal(true);
+      await interleave(
+        path,
+        () => copyDatabase(path, sqlite.path(), false),
+        () => execFileSync('python3', ['-c', DOTFILE_COMMIT, path]),
+      );
+      expect(await sqlite.program.run(path, 'select * from t')).to.deep.equal([[1], [2], [3]]);
+    });
   });
 
   describe('as the last connection', () => {
-    /** Leaves the files as if the program had run `sql` and closed the database during a copy. */
-    async function withWal(
-      condition: 'running' | 'crashed',
-      sql = 'insert into t values (2)',
-    ): ReturnType<typeof onPrimary> {
+    /** Leaves the files as if the program had committed and closed the database during a copy. */
+    async function withWal(condition: 'running' | 'crashed'): ReturnType<typeof onPrimary> {
       const database = await onPrimary(condition);
       await sqlite.program.close(database.path);
       const program = sqlite.another();
-      await program.run(database.path, sql);
+      await program.run(database.path, 'insert into t values (2)');
       await program.kill();
       return database;
     }
@@ -140,19 +177,12 @@ describe('paxosd copy of a replicated database', function () {
       expect(read()).to.deep.equal(before);
     }
 
-    it('checkpoints and deletes the WAL, even if the copy fails', async () => {
+    it('leaves the database and its WAL unchanged, whether the copy succeeds or fails', async () => {
       for (const target of [sqlite.path(), join(sqlite.path(), 'missing', 'copy.db')]) {
         const { path } = await withWal('running');
-        await Promise.allSettled([copyDatabase(path, target, false)]);
-        expect(readdirSync(dirname(path))).to.deep.equal(['data.db']);
+        await expectUnchanged(path, () => Promise.allSettled([copyDatabase(path, target, false)]));
         expect(await sqlite.program.run(path, 'select * from t')).to.deep.equal([[1], [2]]);
       }
-    });
-
-    it('deletes the empty WAL of a reader', async () => {
-      const { path } = await withWal('running', 'select * from t');
-      await copyDatabase(path, sqlite.path(), false);
-      expect(readdirSync(dirname(path))).to.deep.equal(['data.db']);
     });
 
     it('does not write a stale database', async () => {

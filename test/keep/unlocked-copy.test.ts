@@ -13,12 +13,13 @@ db.executescript(sys.argv[2])
 os._exit(0)`;
 
 /** Runs `sql` and exits without closing the database, so that a WAL remains. */
-function run(uri: string, sql: string): void {
-  execFileSync('python3', ['-c', PROGRAM, uri, sql]);
-}
-
 function runUnlocked(path: string, sql: string): void {
-  run(`file:${path}?vfs=unix-none`, `pragma locking_mode=exclusive; ${sql}`);
+  execFileSync('python3', [
+    '-c',
+    PROGRAM,
+    `file:${path}?vfs=unix-none`,
+    `pragma locking_mode=exclusive; ${sql}`,
+  ]);
 }
 
 describe("keep, an online backup of a database whose program ignores SQLite's locks", () => {
@@ -41,31 +42,6 @@ describe("keep, an online backup of a database whose program ignores SQLite's lo
       return openSync(...args);
     });
   }
-
-  async function wouldCheckpoint(path: string): Promise<boolean> {
-    let is_called = false;
-    const beforeClose = (): Promise<void> => {
-      is_called = true;
-      return Promise.resolve();
-    };
-    await backUpDatabase(path, sqlite.path(), { beforeClose });
-    return is_called;
-  }
-
-  it('does not checkpoint it, because the program could commit meanwhile', async () => {
-    const path = sqlite.path();
-    runUnlocked(path, 'pragma journal_mode=wal; create table t (n)');
-    expect(await wouldCheckpoint(path)).to.equal(false);
-  });
-
-  it('checkpoints once a connection has used the shared wal-index', async () => {
-    for (const sql of ['insert into t values (1)', 'select * from t']) {
-      const path = sqlite.path();
-      runUnlocked(path, 'pragma journal_mode=wal; create table t (n)');
-      duringBackup(() => run(`file:${path}`, sql));
-      expect(await wouldCheckpoint(path), sql).to.equal(true);
-    }
-  });
 
   for (const mode of ['wal', 'delete']) {
     it(`fails if the program writes the main file meanwhile (journal_mode=${mode})`, async () => {

@@ -1,8 +1,6 @@
 import type { Command } from 'commander';
 import { isDeepStrictEqual } from 'node:util';
-import { describeError } from '../../common/errors.js';
-import { freshnessOf, mayCheckpoint } from '../../keep/program/freshness.js';
-import { checkpointIfLast } from '../../keep/sqlite/checkpoint.js';
+import { freshnessOf } from '../../keep/program/freshness.js';
 import { backUpDatabase } from '../../keep/sqlite/online-backup.js';
 import { standardError } from '../../cluster/common/output.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -34,11 +32,10 @@ export function addCopy(program: Command): void {
     .option('--allow-stale', 'copy a database that is not known to be current, as on a stopped node')
     .addHelpText('after', EXAMPLES)
     .action(async (database: string, file: string, { allowStale }: { readonly allowStale?: true }) => {
-      const warn = (text: string): void => standardError.write(`paxosd: warning: ${text}\n`);
-      const { bytes, doubt } = await copyDatabase(database, file, allowStale === true, warn);
+      const { bytes, doubt } = await copyDatabase(database, file, allowStale === true);
       if (doubt !== undefined) {
-        warn(
-          `${database} may be stale: ${doubt}. The copy lacks any writes that another node has accepted since, and one from a replica may be corrupt`,
+        standardError.write(
+          `paxosd: warning: ${database} may be stale: ${doubt}. The copy lacks any writes that another node has accepted since, and one from a replica may be corrupt\n`,
         );
       }
       print(`copied ${database} to ${file}: ${sizeText(bytes)}\n`);
@@ -50,7 +47,6 @@ export async function copyDatabase(
   database: string,
   file: string,
   allows_stale: boolean,
-  warn?: (text: string) => void,
 ): Promise<{ readonly bytes: number; readonly doubt: string | undefined }> {
   if (isDirectory(database)) {
     throw new CommandFailure(
@@ -74,17 +70,6 @@ export async function copyDatabase(
       `cannot copy ${database}: the role of this node changed during the copy. ${ON_PRIMARY}`,
     );
   };
-  const checkpoint = async (path: string, db: number): Promise<void> => {
-    try {
-      await checkpointIfLast(path, db, () => mayCheckpoint(path, freshness));
-    } catch (error) {
-      // The copy is unaffected, and the WAL still has every commit.
-      warn?.(
-        `cannot checkpoint ${path}: ${describeError(error)}. Do not replace it or delete its -wal file until the program has opened and closed it again`,
-      );
-    }
-  };
-  const hooks = doubt === undefined ? { confirm: requireSameEpoch, beforeClose: checkpoint } : {};
-  const bytes = await backUpDatabase(database, file, hooks);
+  const bytes = await backUpDatabase(database, file, doubt === undefined ? requireSameEpoch : undefined);
   return { bytes, doubt };
 }

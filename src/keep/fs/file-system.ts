@@ -156,17 +156,6 @@ export function hasNoWriter(fd: number): boolean {
   return tryLease(fd) === 'granted';
 }
 
-/** As `hasNoWriter`, for a process that has not called `testFileSystem`. False if the file does not exist. */
-export function hasNoWriterAt(path: string): boolean {
-  ignoreLeaseBreaks();
-  try {
-    return withFile(path, 'r', hasNoWriter);
-  } catch (error) {
-    if (hasCode(error, 'ENOENT')) return false;
-    throw error;
-  }
-}
-
 /** `failed` shows neither that the file has a writer, nor that leases can detect one. */
 export function tryLease(fd: number): 'granted' | 'writer' | 'failed' {
   const probe = (): void => {

@@ -10,7 +10,6 @@ import { dirname, join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isAccessible } from '../../common/path-errors.js';
 import { pathExists } from '../../common/file-io.js';
-import { hasNoWriterAt } from '../fs/file-system.js';
 import { IgnoreRules } from '../fs/ignore.js';
 import { toBytePath } from '../fs/paths.js';
 import { NODE_LOCK, possibleStatePaths } from '../fs/state-directory.js';
@@ -41,20 +40,6 @@ export async function freshnessOf(path: string, settle_ms = SETTLE_MS): Promise<
     if (freshness.type !== 'stale' || performance.now() >= end_ms) return freshness;
     await pause(RETRY_MS);
   }
-}
-
-/**
- * Whether an export that began with `before` may write `database`, whose links are resolved. The node checkpoints
- * the database of `--keep FILE` itself, and takes a write by another process for an overwrite.
- */
-export function mayCheckpoint(database: string, before: Freshness): boolean {
-  // A database without an epoch is not replicated, and is only read.
-  if (before.type !== 'current' || before.epoch === undefined) return false;
-  if (pathExists(markerPath(database))) return false;
-  // A connection may hold no lock: its VFS uses none, or its process has closed another descriptor of the database.
-  if (!hasNoWriterAt(`${database}-wal`)) return false;
-  const now = freshnessNow(database);
-  return now.type === 'current' && now.epoch === before.epoch;
 }
 
 function stale(reason: string): Freshness {

@@ -17,7 +17,7 @@ import {
   unlinkSync,
 } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pathExists, readFullySync, writeFullySync } from '../../common/file-io.js';
+import { pathExists, writeFullySync } from '../../common/file-io.js';
 import { tryLockRange } from '../../journal/native-lock.js';
 import {
   closeBoth,
@@ -30,7 +30,7 @@ import {
 import { KeepError } from '../common/errors.js';
 import { ALL_OF_DATABASE, OPEN } from './locks.js';
 import { recoverIndex } from './wal-index-recovery.js';
-import { resetReadMark, WalIndex } from './wal-index.js';
+import { WalIndex } from './wal-index.js';
 
 /** An open database with the locks of an idle connection in WAL mode. */
 export interface Attached {
@@ -39,8 +39,6 @@ export interface Attached {
   readonly index: WalIndex;
   /** Whether `attach` switched the database to WAL mode. */
   readonly was_switched: boolean;
-  /** The header of the wal-index as `attach` has rebuilt it; undefined if another connection had the file open. */
-  readonly rebuilt_header: Buffer | undefined;
 }
 
 /**
@@ -48,9 +46,6 @@ export interface Attached {
  */
 const TIMEOUT_MS = 10_000;
 const RETRY_MS = 5;
-
-/** The header of the wal-index, including the marks that readers set. */
-const INDEX_HEADER_BYTES = 136;
 
 /** Retries `attempt` while it fails on a conflicting lock, for up to `TIMEOUT_MS`. */
 export async function withRetry<T>(attempt: () => T): Promise<T> {
@@ -77,7 +72,7 @@ export function attach(path: string): Attached {
     if (mode === undefined && !pathExists(`${path}-wal`)) throw foreign(path);
     shm = openIndex(path, db);
     const is_first_connection = tryLockRange(shm, OPEN, 'exclusive');
-    const rebuilt_header = is_first_connection ? makeIndex(path, shm) : undefined;
+    if (is_first_connection) makeIndex(path, shm);
     const index = new WalIndex(shm);
     if (!tryLockRange(shm, OPEN, 'shared') || !index.refresh()) {
       throw new KeepError(
@@ -85,19 +80,11 @@ export function attach(path: string): Attached {
         `cannot lock ${path}: another process is opening it. Try again when the program is less busy.`,
       );
     }
-    return { db, shm, index, was_switched: mode === 'rollback', rebuilt_header };
+    return { db, shm, index, was_switched: mode === 'rollback' };
   } catch (error) {
     closeBoth(shm, db);
     throw error;
   }
-}
-
-/** Whether another connection had the wal-index open at `attach`, or has changed it since. */
-export function isIndexUsed({ shm, rebuilt_header }: Attached): boolean {
-  if (rebuilt_header === undefined) return true;
-  const header = Buffer.alloc(rebuilt_header.length);
-  readFullySync(shm, header, 0);
-  return !header.equals(rebuilt_header);
 }
 
 /**
@@ -141,16 +128,13 @@ function foreign(path: string): KeepError {
   return new KeepError('foreign', `${path} is not a SQLite database. ${advice}.`);
 }
 
-/** Rebuilds the wal-index, whose contents are valid only while a process has it open. Returns its header. */
-function makeIndex(path: string, shm: number): Buffer {
+/** Rebuilds the wal-index, whose contents are valid only while a process has it open. */
+function makeIndex(path: string, shm: number): void {
   const wal = openToUse(`${path}-wal`, constants.O_RDONLY);
   try {
     const index = recoverIndex(wal);
-    // `isIndexUsed` can then detect a connection that only reads.
-    resetReadMark(index);
     ftruncateSync(shm, 0);
     writeFullySync(shm, index, 0);
-    return Buffer.from(index.subarray(0, INDEX_HEADER_BYTES));
   } finally {
     if (wal !== undefined) closeSync(wal);
   }

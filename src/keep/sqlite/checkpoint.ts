@@ -21,19 +21,16 @@ export async function checkpointIfClosed(path: string): Promise<void> {
   const db = openToUse(path, constants.O_RDWR);
   if (db === undefined) return;
   try {
-    await checkpointIfLast(path, db, () => true);
+    await checkpointIfLast(path, db);
   } finally {
     closeSync(db);
   }
 }
 
-/**
- * As `checkpointIfClosed`, for the open database `db`, which stays locked until the caller closes it. It stops when
- * `mayWrite` returns false or another file has replaced the database, and checks both before each slice of work.
- */
-export async function checkpointIfLast(path: string, db: number, mayWrite: () => boolean): Promise<void> {
+/** `db` stays locked until the caller closes it. Stops if another file replaces the database between two slices of work. */
+async function checkpointIfLast(path: string, db: number): Promise<void> {
   // SQLite discards the WAL of an empty file, so copying its frames would create a database that SQLite never had.
-  const mayContinue = (): boolean => mayWrite() && isAt(path, db) && fstatSync(db).size > 0;
+  const mayContinue = (): boolean => isAt(path, db) && fstatSync(db).size > 0;
   if (!mayContinue() || !tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) return;
   const wal = openToUse(`${path}-wal`, constants.O_RDONLY);
   if (wal === undefined) return;

@@ -14,14 +14,15 @@
  * copy ends. A journal that a crash has left causes an error, because the main file may then be partly written.
  *
  * A program can disable these locks or use others, as with the VFS `unix-dotfile`. The copy then fails if it finds that
- * the pages have changed (`unlessChanged`), and leaves the WAL alone, because it could not keep that program out.
+ * the pages have changed (`unlessChanged`). No file shows which locks the next connection will use, so the copy never
+ * checkpoints, even as the last connection: it could overwrite a commit that its locks have not kept out.
  *
  * Invariants:
  *
  * - If the program uses the locks, the copy has exactly the transactions that were committed at one instant.
  * - `TARGET` appears only when it is complete, durable and confirmed. An existing file is not replaced.
  * - Only one backup at a time writes to `TARGET.part`.
- * - The committed state and the journal mode of the source do not change.
+ * - The source's main file and journals are only read. The copy writes only the wal-index, which holds no data.
  */
 import {
   closeSync,
@@ -41,7 +42,7 @@ import { describeError, hasCode } from '../../common/errors.js';
 import { isAccessible, unlessInaccessible } from '../../common/path-errors.js';
 import { pathExists, readFullySync, writeFullySync } from '../../common/file-io.js';
 import { tryClaim, tryLockRange, unlockRange } from '../../journal/native-lock.js';
-import { attach, detach, isIndexUsed, withRetry, type Attached } from './attach.js';
+import { attach, detach, withRetry, type Attached } from './attach.js';
 import { committedBlocks, filesAt, type Overlay } from './committed-state.js';
 import {
   findJournal,
@@ -56,31 +57,18 @@ import { BEFORE_SHARED, READ_FILE, SHARED } from './locks.js';
 import { FRAME, FRAME_HEADER_BYTES, frameOffset } from './wal-frames.js';
 import { isAt, resolveLinks } from './paths.js';
 
-export interface BackupHooks {
-  /** Runs after the last read. If it rejects, the copy is discarded. */
-  readonly confirm?: () => Promise<void>;
-  /**
-   * Runs when a copy that may have kept a WAL in place has released its locks, even after a failure. A connection
-   * that closed meanwhile was not the last one, and has left its checkpoint to the copy. It does not run unless a
-   * connection has used the shared wal-index, which only those with SQLite's standard locks do.
-   */
-  readonly beforeClose?: (path: string, db: number) => Promise<void>;
-}
-
 /**
  * Copies a live database to a new file, with exactly the commits that preceded the start of the copy.
- * Resolves to the size in bytes.
+ * Resolves to the size in bytes. `confirm` runs after the last read; if it rejects, the copy is discarded.
  */
 export async function backUpDatabase(
   named: string,
   target: string,
-  { confirm, beforeClose }: BackupHooks = {},
+  confirm?: () => Promise<void>,
 ): Promise<number> {
   const path = resolveLinks(named);
   const db = openDatabase(path);
   let attached: Attached | undefined;
-  let may_have_wal = false;
-  let is_index_shared = false;
   try {
     const rights = fstatSync(db).mode & 0o777;
     if (isAccessible(target)) throw exists(target);
@@ -91,8 +79,7 @@ export async function backUpDatabase(
       const blocks = unlessChanged(path, db, versionOf(db), committedBlocks({ main: path }));
       return await writeNew(target, rights, blocks, confirm);
     }
-    may_have_wal = true;
-    is_index_shared = pathExists(`${path}-shm`);
+    // `attach` cannot switch the journal mode here: that needs the exclusive lock, which the lock on `db` prevents.
     const connection = await withRetry(() => attach(path));
     attached = connection;
     const overlay = await withRetry(() => holdCommits(path, connection));
@@ -104,16 +91,11 @@ export async function backUpDatabase(
     return await writeNew(target, rights, blocks, confirm);
   } finally {
     try {
-      // In this order, because `detach` deletes the wal-index only if no other descriptor has a lock.
-      if (may_have_wal) unlockRange(db, SHARED);
       if (attached !== undefined) {
-        try {
-          is_index_shared ||= isIndexUsed(attached);
-        } finally {
-          detach(path, attached);
-        }
+        // In this order, because `detach` deletes the wal-index only if no other descriptor has a lock.
+        unlockRange(db, SHARED);
+        detach(path, attached);
       }
-      if (is_index_shared) await beforeClose?.(path, db);
     } finally {
       closeSync(db);
     }

@@ -202,8 +202,3 @@ export function sumsOf(bytes: Buffer, [begin1, begin2]: Sums = [0, 0]): Sums {
   }
   return [sum1, sum2];
 }
-
-/** Sets the first read mark of a rebuilt wal-index to 0, as a reset of the WAL does. The next reader advances it. */
-export function resetReadMark(index: Buffer): void {
-  index.writeUInt32LE(0, MARKS + 4);
-}
