@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { expect } from 'chai';
 import { pollNode, servePolls } from '../../src/cli/commands/auto-init-poll.js';
 import { checkAutoInit, obstacleInStores } from '../../src/cli/commands/auto-init.js';
@@ -12,7 +13,6 @@ import { newKeyLine } from '../../src/keys/cluster-key.js';
 import { ownCredentials } from '../../src/keys/credentials.js';
 import { makeKeyFile } from '../../src/keys/key-file.js';
 import { parseKeyring } from '../../src/keys/keyring.js';
-import { openStore } from '../../src/object-store/open-store.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { itSlow } from '../support/depth.js';
 import { PROJECT, runToEnd, type Program } from '../support/process.js';
@@ -112,8 +112,9 @@ describe('paxosd start --auto-init', function () {
   });
 
   itSlow('waits on all nodes if one finds an earlier cluster in its store', async () => {
-    await mkdir(path('store'));
-    await openStore(path('store')).put(markerKey('ab'), Buffer.from('ab'));
+    const marker = path('store', markerKey('ab'));
+    await mkdir(dirname(marker), { recursive: true });
+    await writeFile(marker, 'ab');
     const nodes = [launch([...argumentsOf(0), '--backup-to', path('store')]), start(1)];
     await waitsWith(nodes[0]!, 'tiebreaker record of an earlier cluster');
     await waitsWith(nodes[1]!, `no confirmation from ${addresses[0]}`);

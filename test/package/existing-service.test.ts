@@ -44,7 +44,7 @@ const EXAMPLES: readonly Example[] = [
       mkdir -p /etc/systemd/system/radicale.service.d
       printf '[Service]\\nEnvironment=SMTP=hunter2\\nEnvironmentFile=-/etc/absent\\n' > /etc/systemd/system/radicale.service.d/local.conf
       systemctl daemon-reload`,
-    start: 'systemctl start radicale',
+    start: 'chown radicale: /var/lib/radicale/collections && systemctl start radicale',
     expected: ['keep: /var/lib/radicale/collections/', '[5232=http]', 'EnvironmentFile=-/etc/absent', 'SMTP'],
     write: (port, id) => `${CURL} --request MKCALENDAR 127.0.0.1:${port}/ann/${id}/`,
     list: (port) => `${CURL} --request PROPFIND --header 'Depth: 1' 127.0.0.1:${port}/ann/`,

@@ -55,7 +55,7 @@ function fileCaveats({ main, unit }: Service, keep: string | undefined): string[
 
 function networkCaveats({ main }: Service): string[] {
   const caveats = [
-    'Unknown: the clients. Point them, or your reverse proxy, at the first address in "front". Responses on the ' +
+    'Unknown: the clients. Point them, or your reverse proxy, at the address before "=" in "front". Responses on the ' +
       "program's own port do not wait for replication.",
   ];
   const exposed = main.listeners
