@@ -69,6 +69,9 @@ const MEMBERS_MS = 50;
 const QUIET_MEMBERS_MS = 500;
 const MACHINE_MS = 1_000;
 
+/** As long as a replica waits for a silent tunnel. */
+const MAX_POLLS_WITHOUT_QUORUM = 12;
+
 /** While the log is idle, an eligible replica skips this many polls of its machine in a row, except for the volumes. */
 const SKIPPED_MACHINE_POLLS = 4;
 
@@ -146,6 +149,7 @@ export class ProgramManager {
   /** Serializes all work on the program's files. */
   #work: Promise<void> = Promise.resolve();
   #is_checking = false;
+  #polls_without_quorum = 0;
   /** The commit index at the last full poll of this machine, and the polls skipped since. */
   #machine_poll = { committed: -1, skipped: 0 };
   #replica_version = '';
@@ -756,10 +760,19 @@ export class ProgramManager {
     return is_eligible && (primary?.node ?? self) !== self && committed === this.#machine_poll.committed;
   }
 
+  /** A primary without a quorum cannot learn that it was replaced, so its clients would wait indefinitely. */
+  #pollQuorum(): void {
+    this.#polls_without_quorum = this.#peers?.lacks_quorum === true ? this.#polls_without_quorum + 1 : 0;
+    if (this.#polls_without_quorum < MAX_POLLS_WITHOUT_QUORUM) return;
+    this.#polls_without_quorum = 0;
+    this.#proxy.resetConnections();
+  }
+
   #pollMachine(): Promise<void> {
     // A rotated key must be in the credentials before a failover needs them.
     void this.#peers?.credentials().catch(() => undefined);
     this.#data.pollVolumes();
+    this.#pollQuorum();
     if (this.#is_idle_replica && this.#machine_poll.skipped < SKIPPED_MACHINE_POLLS) {
       this.#machine_poll.skipped++;
       return Promise.resolve();

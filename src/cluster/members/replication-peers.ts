@@ -247,6 +247,10 @@ export class ReplicationPeers {
     return blocking(this.#options.conditions(), 'promote');
   }
 
+  get lacks_quorum(): boolean {
+    return this.#options.conditions().some(({ code }) => code === 'no-quorum');
+  }
+
   get own(): ReplicationReport | undefined {
     return this.#own;
   }
