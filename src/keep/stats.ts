@@ -18,6 +18,7 @@ export class Stats {
   readonly log: Log;
   /** The last logged reason why the program is not running. */
   problem: string | undefined;
+  #missed_write: string | undefined;
   #starts = 0;
   readonly #held_back = new Durations();
   readonly traffic = new ClientTraffic(() => performance.now());
@@ -25,6 +26,7 @@ export class Stats {
   constructor(log: Log) {
     this.log = (level, code, text, ...more) => {
       if (PROBLEMS.has(code)) this.problem = text;
+      if (code === 'keep-missed') this.#missed_write = text;
       log(level, code, text, ...more);
     };
   }
@@ -53,6 +55,7 @@ export class Stats {
       response_time: this.traffic.recent_total ?? undefined,
       traffic: this.traffic,
       problem: this.problem,
+      ...(this.#missed_write !== undefined && { missed_write: this.#missed_write }),
     };
   }
 }

@@ -111,6 +111,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'journal-torn': 'A torn, unacknowledged write was discarded during recovery.',
   'keep-aside':
     'Files that may have unreplicated writes were moved to `before-N` or `discarded`, or discarded files were deleted for lack of space.',
+  'keep-compares': 'A SQLite database is compared in full, for the given reason.',
   'keep-costly':
     'Responses are delayed, because a large file is compared or many files are checked before each.',
   'keep-damaged':
@@ -121,6 +122,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
     'A `--keep-ignore` pattern matches SQLite journals, which are replicated with their databases.',
   'keep-volume':
     'A test write to a volume failed or took 10 s, or succeeds again. The program fails over if another node is eligible.',
+  'keep-missed': 'Verification has found a change to a SQLite database that no cut had replicated.',
   'keep-unprotected':
     'A link leads out of the directory, a database is on a network file system, or scrubbing has found a change that no cut had noticed.',
   'keep-watches': 'The directory uses most or all of the available inotify watches.',

@@ -74,6 +74,8 @@ export interface ProgramReport {
   readonly not_ready?: string | undefined;
   /** A full or broken volume of this node. Absent otherwise. */
   readonly volume_problem?: string | undefined;
+  /** The last write to a database that only verification has found, since this node started. Absent otherwise. */
+  readonly missed_write?: string | undefined;
   /** There is no primary, and the proxy holds HTTP requests for the next one. Absent otherwise. */
   readonly holds_requests?: true | undefined;
   /** Absent if there are none. */
@@ -276,6 +278,7 @@ export function keptStatus(
     ...(report.directory && { directory: report.directory }),
     ...(report.copy && { copy: report.copy }),
     ...(report.volume_problem !== undefined && { volume_problem: report.volume_problem }),
+    ...(report.missed_write !== undefined && { missed_write: report.missed_write }),
     ...(report.holds_requests && { holds_requests: true }),
     ...(primary?.node === self ? primaryFields(report) : { unkept: [], held_back: null }),
     runs_on: primary === undefined ? null : formatAddress(primary.address),

@@ -13,7 +13,7 @@
  * 2. Take the stamps of the files that may have a writer, and mark those that have changed (open-files.ts).
  * 3. Compare the checkpointed pages of SQLite databases (wal-tracker.ts).
  * 4. Read the program's mappings to find the silent files.
- * 5. Compare the other marked files with the store, in full.
+ * 5. Compare the other marked files with the store: in full, or the pages that their journals list (journals/).
  * 6. Compare the new frames of each WAL.
  * 7. Unless the program is stopped, compare the files with racy stamps a second time.
  *
@@ -34,11 +34,13 @@ import { tryLease, writeProtect, type Abilities } from '../fs/file-system.js';
 import { mayBecomeSharedMemory } from '../fs/ignore.js';
 import { isLarge, type LargeFiles } from './large-files.js';
 import { PauseNeeded, type OpenFiles } from './open-files.js';
+import type { JournalDatabases } from './journals/journal-databases.js';
 import type { Patches } from './patches.js';
 import { accessing, identityOf, openFile } from '../fs/paths.js';
 import type { Mappings } from './program-files.js';
 import type { Scanner } from './scanner.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
+import type { Verifier } from './verifier.js';
 import type { Compare, Extent } from './wal-tracker.js';
 
 /** One comparison of a file with the store. */
@@ -66,6 +68,8 @@ export interface AttemptContext {
   readonly scanner: Scanner;
   readonly open: OpenFiles;
   readonly databases: WalDatabases;
+  readonly journals: JournalDatabases;
+  readonly verifier: Verifier;
   readonly reader: FileReader;
   readonly patches: Patches;
   readonly large: LargeFiles;
@@ -85,6 +89,8 @@ export class CaptureAttempt {
   /** The files that were compared in full, and those with a racy stamp that were equal a second time. */
   readonly #compared = new Set<LocalFile>();
   readonly #confirmed = new Set<LocalFile>();
+  /** The databases that were compared according to their journals. Each write to them causes an event. */
+  readonly #journaled = new Set<LocalFile>();
   /** The last file that was read, if it is a WAL whose checksums were verified. */
   #last_wal: LocalFile | undefined;
   /** The file that is being compared. */
@@ -147,14 +153,16 @@ export class CaptureAttempt {
     }
     for (const database of wals) yield* this.#readWal(database, others.includes(database.wal));
     if (this.is_stopped) return;
-    for (const file of others) if (open.isRacy(file)) yield* this.#confirm(file);
+    for (const file of others) {
+      if (open.isRacy(file) && !this.#journaled.has(file)) yield* this.#confirm(file);
+    }
   }
 
   /** A racy stamp costs a second comparison. For a large file, it is cheaper to wait for the clock to tick. */
   #settleStamps(files: readonly LocalFile[]): void {
-    const { abilities, open } = this.#context;
+    const { abilities, open, journals } = this.#context;
     if (abilities.timestamps !== 'coarse') return;
-    const racy = files.filter((file) => isLarge(file) && open.isRacy(file));
+    const racy = files.filter((file) => isLarge(file) && open.isRacy(file) && !journals.isNarrowing(file));
     if (racy.length === 0) return;
     open.settleStamps(racy);
     // The stamps now count as taken after the tick, and stamps must precede mappings.
@@ -224,16 +232,33 @@ export class CaptureAttempt {
   }
 
   *#compareAll(file: LocalFile, source: Source): Work<BigIntStats> {
-    const { abilities, open, reader, silent, large } = this.#context;
-    large.beginComparison(file, open.mayHaveWriter(file) && open.isRacy(file));
+    const { abilities, open, silent } = this.#context;
     if (file.watch === 0 && !silent.has(file)) this.#coverDirectWrites(file, source);
     // A dirty page can be written without a fault, and so without a new ctime: after `mprotect`, or through a mapping
     // that the list lacks. After writeback, the next write causes a fault.
     if (this.#mappings !== undefined && open.mayHaveWriter(file) && !silent.has(file)) {
       accessing(source.path, () => writeProtect(abilities, source.fd));
     }
-    this.#compared.add(file);
-    return yield* reader.compareFile(source);
+    return yield* this.#compareContents(file, source);
+  }
+
+  /** Compares the whole file, unless it is a database whose journals list the written pages (D16). */
+  *#compareContents(file: LocalFile, source: Source): Work<BigIntStats> {
+    const { journals, large, open, reader, silent, verifier } = this.#context;
+    // A new tracker begins with a full comparison, so the cut that finds the silence ended makes one too.
+    if (silent.has(file)) journals.forget(file);
+    const extent = silent.has(file) ? undefined : yield* journals.changes(file, source);
+    if (extent === undefined) large.beginComparison(file, open.mayHaveWriter(file) && open.isRacy(file));
+    const stats = yield* reader.compareFile(source, extent);
+    journals.compared(file, Number(stats.size));
+    if (extent === undefined) {
+      this.#compared.add(file);
+      verifier.forget(file);
+    } else {
+      this.#journaled.add(file);
+      verifier.noteNarrowed(file, extent);
+    }
+    return stats;
   }
 
   /**
@@ -259,7 +284,7 @@ export class CaptureAttempt {
    * attempt.
    */
   *#readCheckpoint(file: LocalFile): Work<boolean> {
-    const { tree, open, databases, reader, onRead } = this.#context;
+    const { tree, open, databases, reader, verifier, onRead } = this.#context;
     const database = databases.of(file);
     if (database?.main !== file || !open.isTracked(file)) return false;
     let stats: BigIntStats | undefined;
@@ -269,8 +294,10 @@ export class CaptureAttempt {
       const extent = database.tracker.checkpointed();
       const before = reader.bytes;
       stats = extent && (yield* this.#compareAgain(file, extent));
-      if (stats !== undefined) onRead(file, { stats, is_full: false, bytes: reader.bytes - before });
-      return stats !== undefined;
+      if (extent === undefined || stats === undefined) return false;
+      verifier.noteNarrowed(file, extent);
+      onRead(file, { stats, is_full: false, bytes: reader.bytes - before });
+      return true;
     } finally {
       this.#last_wal = undefined;
       if (stats === undefined) tree.dirty_files.add(file);
@@ -328,7 +355,9 @@ export class CaptureAttempt {
   validate(is_fresh: boolean): LocalFile | undefined {
     const is_still_stopped = this.#stop?.isUnbroken() === true;
     const isProven = (file: LocalFile): boolean =>
-      (is_still_stopped && this.#compared.has(file)) || (is_fresh && this.#confirmed.has(file));
+      this.#journaled.has(file) ||
+      (is_still_stopped && this.#compared.has(file)) ||
+      (is_fresh && this.#confirmed.has(file));
     return findChanged(this.#context, is_fresh ? this.#last_wal : undefined, isProven);
   }
 }

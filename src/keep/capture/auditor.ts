@@ -7,6 +7,9 @@
  *   write, which is logged as an error and replicated.
  * - Its stamp is unchanged and it had no writer. The disk has damaged it. Such a difference must never be replicated,
  *   so the epoch ends.
+ *
+ * A narrowed comparison of a database counts like one with a writer. If it has missed a write, which `Verifier` usually
+ * finds first, that database is compared in full for the rest of the epoch (D17).
  */
 import { fstatSync } from 'node:fs';
 import { isDiskError } from '../../common/errors.js';
@@ -31,8 +34,10 @@ interface AuditorOptions {
 export class Auditor {
   readonly #context: AttemptContext;
   readonly #options: AuditorOptions;
-  /** The files that may have been open for writing during their last comparison. */
+  /** The files that may have been open for writing during their last comparison, or were compared in part. */
   readonly #had_writer = new WeakSet<LocalFile>();
+  /** The databases with a missed write that no cut has committed yet. */
+  readonly repairs = new Set<LocalFile>();
 
   constructor(context: AttemptContext, options: AuditorOptions) {
     this.#context = context;
@@ -41,8 +46,8 @@ export class Auditor {
 
   /** An attempt has compared the file, in full or in part. */
   noteReading(file: LocalFile, is_full: boolean): void {
-    if (this.#context.open.mayHaveWriter(file)) this.#had_writer.add(file);
-    else if (is_full) this.#had_writer.delete(file);
+    if (!is_full || this.#context.open.mayHaveWriter(file)) this.#had_writer.add(file);
+    else this.#had_writer.delete(file);
   }
 
   /**
@@ -50,7 +55,7 @@ export class Auditor {
    * if the file is damaged, so that it is restored instead of replicated.
    */
   *audit(id: number): Work {
-    const { tree, open, databases } = this.#context;
+    const { tree, open, databases, verifier } = this.#context;
     const file = tree.byId(id);
     const path = file && tree.pathOf(file);
     if (file === undefined || path === undefined) return;
@@ -78,7 +83,27 @@ export class Auditor {
         throw new KeepError('damaged', text);
       }
       this.#options.log('error', 'keep-unprotected', unnoticed(path));
+      if (verifier.isNarrowed(file)) this.distrust(file);
     }
+    this.#compareInFull(file);
+  }
+
+  /** Replicates a write that a narrowed comparison has missed, and turns the trackers off. Call between cuts. */
+  distrust(file: LocalFile): void {
+    const { tree, databases, verifier } = this.#context;
+    const wal = databases.of(file)?.wal;
+    if (wal !== undefined) tree.dirty_files.add(wal);
+    this.#compareInFull(file);
+    databases.distrusted.add(file);
+    verifier.forget(file);
+    this.repairs.add(file);
+    const text = `${shown(tree.pathOf(file) ?? '')} had a change that SQLite's journals did not list. It is replicated only now, and the file is compared in full until the primary changes`;
+    this.#options.log('error', 'keep-missed', text);
+  }
+
+  #compareInFull(file: LocalFile): void {
+    const { tree, databases, journals } = this.#context;
+    journals.forget(file);
     databases.forget(file);
     tree.dirty_files.add(file);
   }

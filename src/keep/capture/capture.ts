@@ -26,7 +26,7 @@
  * - A change stays marked until it has been read, so reading can be retried after an error. Staging and committing
  *   consume the differences, so their errors must end the epoch.
  *
- * D1 to D15 in this directory are the rules in docs/design/replication.md.
+ * D1 to D17 in this directory are the rules in docs/design/replication.md.
  */
 import { basename } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
@@ -65,11 +65,13 @@ import { DirectoryAccess } from './directory-access.js';
 import { FileReader } from './file-reader.js';
 import { InodeAllocator } from './inode-allocator.js';
 import { LargeFiles, PauseAdvised } from './large-files.js';
+import { JournalDatabases } from './journals/journal-databases.js';
 import { Location } from './location.js';
 import { OpenFiles, PauseNeeded } from './open-files.js';
 import { Patches } from './patches.js';
 import { hasBlockedThread, readMappings, stopStamp } from './program-files.js';
 import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
+import { Verifier } from './verifier.js';
 import { WalDatabases } from './wal-databases.js';
 
 export interface CutRequest {
@@ -203,6 +205,8 @@ export class Capture {
   staged_bytes = 0;
   /** When the last complete cut was requested, in Unix time. A new file that is older was moved in. */
   #complete_ms = Date.now();
+  /** The same by `performance.now`, which is never set back or forward. */
+  #complete_uptime_ms = 0;
   /** Whether this cut has found a file that was moved in from outside the directory. */
   #has_imports = false;
   /**
@@ -214,12 +218,18 @@ export class Capture {
   constructor(options: CaptureOptions) {
     const { tree, store, abilities, processes, filter, log } = options;
     const databases = new WalDatabases(tree, abilities);
+    // A pinned database retains its WAL, so its `WalTracker` suffices.
+    const journals = new JournalDatabases(
+      tree,
+      log,
+      (file) => filter === undefined && !databases.distrusted.has(file),
+    );
     this.#options = options;
     this.#tree = tree;
     this.#check = new CutCheck(store);
     this.#inodes = new InodeAllocator(tree, store, options.databases);
     this.is_replacing = options.is_replacing;
-    this.#open = new OpenFiles(tree, abilities, databases);
+    this.#open = new OpenFiles(tree, abilities, databases, journals);
     this.#location = filter?.newLocation() ?? new Location(tree, options.configured_path);
     this.#access = new DirectoryAccess(tree);
     this.costs = new Costs(log, processes);
@@ -238,6 +248,8 @@ export class Capture {
       tree,
       abilities,
       databases,
+      journals,
+      verifier: new Verifier(tree, store),
       scanner: this.#scanner,
       open: this.#open,
       reader: new FileReader(store, this.#patches, this.#check),
@@ -297,11 +309,13 @@ export class Capture {
   /** If this rejects, differences may be missing from the capture, so the caller must end the epoch. */
   async cut(request: CutRequest): Promise<Cut> {
     const requested_ms = Date.now();
+    const requested_uptime_ms = performance.now();
     this.#window_bytes = (request.format ?? 0) >= ATTACHMENTS_FORMAT ? request.window_bytes : undefined;
     if (this.#cut === undefined) {
       this.#has_imports = false;
       this.has_only_copies = false;
       this.#options.filter?.beginCut();
+      this.#checkShortcuts(request);
     }
     const cut = await this.#serve(request).catch((error: unknown) => {
       // A name that the cut has not examined may be an import too.
@@ -309,9 +323,20 @@ export class Capture {
       this.has_only_copies ||= this.#has_imports || dirty_names.size + unlisted.size > 0;
       throw error;
     });
-    if (cut.outcome === 'complete') this.#complete_ms = requested_ms;
+    if (cut.outcome === 'complete') {
+      this.#complete_ms = requested_ms;
+      this.#complete_uptime_ms = requested_uptime_ms;
+    }
     this.has_only_copies ||= cut.outcome === 'blocked' || (this.#has_imports && cut.needs_pause);
     return { ...cut, recompared_bytes: this.costs.recompared_bytes };
+  }
+
+  /** Call before a cut begins, when the store has applied the last one (D17). */
+  #checkShortcuts({ is_final }: CutRequest): void {
+    const { verifier, journals } = this.#context;
+    for (const file of verifier.findMissed(this.#complete_uptime_ms)) this.#auditor.distrust(file);
+    // No verification follows the last cut, and the local files are then overwritten.
+    if (is_final === true) journals.revokeAll();
   }
 
   /**
@@ -582,7 +607,7 @@ export class Capture {
 
   #commit({ format = 0 }: CutRequest): Cut {
     const { tree, scanner } = this.#context;
-    this.#options.filter?.endCut((file) => this.#isWritten(file));
+    this.#options.filter?.endCut((file) => this.#isWritten(file) && !this.#auditor.repairs.has(file));
     this.#access.revokeUnnoticed(scanner.attributes);
     for (const file of scanner.unlinked) {
       if (tree.relativePath(file) === undefined) tree.forget(file, (gone) => this.#forget(gone));
@@ -631,6 +656,7 @@ export class Capture {
     this.#recompared.clear();
     this.#is_applied = false;
     this.#proofs.committed();
+    this.#auditor.repairs.clear();
     this.#cut = undefined;
     this.staged_bytes = 0;
   }
@@ -657,6 +683,8 @@ export class Capture {
     this.#check.forget(file.id);
     this.#open.forget(file);
     this.#context.silent.delete(file);
+    this.#context.journals.forget(file);
+    this.#context.verifier.forget(file);
   }
 
   /** Whether a file's stamp proves that it has `file.content`. */
@@ -674,6 +702,7 @@ export class Capture {
     }
     this.costs.noteOpenSet(this.#open.lasting_files, tree.watches.has_capacity);
     this.#open.probeAgain();
+    this.#context.journals.poll();
     this.costs.prune();
   }
 
@@ -682,8 +711,15 @@ export class Capture {
     return this.#auditor.audit(id);
   }
 
+  /** See `Verifier.verify`. */
+  verifyDatabases(): Work {
+    return this.#context.verifier.verify();
+  }
+
   close(): void {
     this.#abandon();
+    this.#context.verifier.close();
+    this.#context.journals.close();
     this.#access.revoke(this.#scanner.attributes);
     this.#location.close();
     this.#options.filter?.close();

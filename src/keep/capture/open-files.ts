@@ -29,6 +29,7 @@
 import { chmodSync, closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import type { Work } from '../common/work.js';
+import type { JournalDatabases } from './journals/journal-databases.js';
 import type { WalDatabases } from './wal-databases.js';
 import { awaitTick, coarseClock, hasNoWriter, isTrusted, type Abilities } from '../fs/file-system.js';
 import { accessing, ctimeOf, identityOf, openFile, raw, stampOf } from '../fs/paths.js';
@@ -58,6 +59,7 @@ export class OpenFiles {
   readonly #tree: Tree;
   readonly #abilities: Abilities;
   readonly #databases: WalDatabases;
+  readonly #journals: JournalDatabases;
   readonly #files = new Map<LocalFile, OpenFile>();
   /** See `Tree.opened`. `drain` moves these files into the set. */
   readonly #opened = new Map<LocalFile, boolean>();
@@ -68,10 +70,11 @@ export class OpenFiles {
   /** Called when `check` has taken `ms` to find that many opened files are unchanged. */
   onManyOpened: (files: number, ms: number) => void = () => undefined;
 
-  constructor(tree: Tree, abilities: Abilities, databases: WalDatabases) {
+  constructor(tree: Tree, abilities: Abilities, databases: WalDatabases, journals: JournalDatabases) {
     this.#tree = tree;
     this.#abilities = abilities;
     this.#databases = databases;
+    this.#journals = journals;
     tree.opened = this.#opened;
     tree.watches.isIdle = (file) => !this.#files.has(file) && !tree.dirty_files.has(file);
     for (const file of tree.unwatchedFiles()) this.#enter(file);
@@ -92,6 +95,7 @@ export class OpenFiles {
     const tree = this.#tree;
     const now_ns = this.#now_ns;
     tree.watches.drain();
+    this.#journals.drain();
     // The stamp of a tracked file is not trusted to reveal a write whose event was lost.
     if (tree.has_overflowed) for (const file of this.#files.keys()) tree.dirty_files.add(file);
     tree.has_overflowed = false;

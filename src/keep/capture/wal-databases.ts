@@ -25,6 +25,8 @@ export class WalDatabases {
   readonly #abilities: Abilities;
   /** By their WAL. */
   readonly #known = new Map<LocalFile, Database>();
+  /** The main files in which a narrowed comparison has missed a write. No tracker applies to them again (D17). */
+  readonly distrusted = new WeakSet<LocalFile>();
 
   constructor(tree: Tree, abilities: Abilities) {
     this.#tree = tree;
@@ -40,6 +42,7 @@ export class WalDatabases {
     const main = directory.entries?.get(main_name);
     const wal = directory.entries?.get(main_name + SUFFIX);
     if (!isSingleFile(main) || !isSingleFile(wal) || main_name.endsWith(SUFFIX)) return undefined;
+    if (this.distrusted.has(main)) return undefined;
     let database = this.#known.get(wal);
     if (database?.main !== main) {
       const tracker = new WalTracker(() => `${this.#tree.pathOf(main) ?? ''}-shm`, this.#abilities);

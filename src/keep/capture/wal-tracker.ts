@@ -32,7 +32,13 @@
 import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import type { Work } from '../common/work.js';
 import { FrameChain } from '../sqlite/frame-chain.js';
-import { FRAME, FRAME_HEADER_BYTES, frameOffset, WAL_HEADER_BYTES } from '../sqlite/wal-frames.js';
+import {
+  FRAME,
+  FRAME_HEADER_BYTES,
+  frameOffset,
+  isPageSize,
+  WAL_HEADER_BYTES,
+} from '../sqlite/wal-frames.js';
 import { WalIndex, type Sums } from '../sqlite/wal-index.js';
 import { awaitTick, coarseClock, isTrusted, type Abilities } from '../fs/file-system.js';
 import { openFile, readAt, stampOf } from '../fs/paths.js';
@@ -330,10 +336,6 @@ function isGapless(
   const has_all_commits = rest.commits + commits === countedCommits(before, after);
   const is_overwritten = rest.next_salts === after.salts;
   return is_same_counter && has_all_commits && !is_overwritten;
-}
-
-function isPageSize(bytes: number): boolean {
-  return bytes >= 512 && bytes <= 65_536 && (bytes & (bytes - 1)) === 0;
 }
 
 /** Whether exactly one reset lies between two pairs of salts. */

@@ -25,6 +25,8 @@ export const IN = {
   ignored: 0x8000,
 } as const;
 
+const IN_MOVE_SELF = 0x800;
+const IN_MASK_ADD = 0x2000_0000;
 const IN_DONT_FOLLOW = 0x200_0000;
 const IN_CLOEXEC = 0x8_0000;
 const FIONREAD = 0x541b;
@@ -35,29 +37,46 @@ const EVENT = { watch: 0, mask: 4, name_bytes: 12, name: 16 } as const;
 const buffer = Buffer.allocUnsafeSlow(64 * 1024);
 const queued = new Int32Array(1);
 
-export class Inotify {
-  readonly #fd: number;
-  readonly #onEvent: (watch: number, mask: number, name: string) => void;
-  #poll: Poll | undefined;
+/**
+ * Puts an `IN.ignored` into a queue, from any thread, and returns its watch number. The queue must not need a watch on
+ * the file `fd`, because this ends it.
+ */
+export function queueMarker(queue_fd: number, fd: number): number {
+  const watch = libc.inotifyAddWatch(queue_fd, raw(`/proc/self/fd/${fd}\0`), IN_MOVE_SELF | IN_MASK_ADD);
+  libc.inotifyRemoveWatch(queue_fd, watch);
+  return watch;
+}
 
-  /** `name` is empty if the event concerns the watched inode itself. `onEvent` must not call `drain`. */
-  constructor(onEvent: (watch: number, mask: number, name: string) => void) {
-    this.#fd = libc.inotifyInit(constants.O_NONBLOCK | IN_CLOEXEC);
+export class Inotify {
+  readonly fd: number;
+  readonly #onEvent: (watch: number, mask: number, name: string) => void;
+  readonly #poll: Poll | undefined;
+  #is_closed = false;
+
+  /**
+   * `name` is empty if the event concerns the watched inode itself. `onEvent` must not call `drain`. The event loop
+   * drains a queue that `is_polled`.
+   */
+  constructor(
+    onEvent: (watch: number, mask: number, name: string) => void,
+    { is_polled } = { is_polled: true },
+  ) {
+    this.fd = libc.inotifyInit(constants.O_NONBLOCK | IN_CLOEXEC);
     this.#onEvent = onEvent;
-    this.#poll = onReadable(this.#fd, () => this.drain());
+    this.#poll = is_polled ? onReadable(this.fd, () => this.drain()) : undefined;
   }
 
   /** Watches the inode at a byte path or behind a descriptor. Each inode has one watch number. */
   add(target: string | number, mask: number): number {
-    if (this.#poll === undefined) throw new Error('cannot add a watch: the inotify queue is closed');
+    if (this.#is_closed) throw new Error('cannot add a watch: the inotify queue is closed');
     return typeof target === 'number'
-      ? libc.inotifyAddWatch(this.#fd, raw(`/proc/self/fd/${target}\0`), mask)
-      : libc.inotifyAddWatch(this.#fd, raw(`${target}\0`), mask | IN_DONT_FOLLOW);
+      ? libc.inotifyAddWatch(this.fd, raw(`/proc/self/fd/${target}\0`), mask)
+      : libc.inotifyAddWatch(this.fd, raw(`${target}\0`), mask | IN_DONT_FOLLOW);
   }
 
   remove(watch: number): void {
     try {
-      if (this.#poll !== undefined) libc.inotifyRemoveWatch(this.#fd, watch);
+      if (!this.#is_closed) libc.inotifyRemoveWatch(this.fd, watch);
     } catch (error) {
       // The watch has ended with its inode.
       if (!hasCode(error, 'EINVAL')) throw error;
@@ -66,10 +85,10 @@ export class Inotify {
 
   /** Delivers the events that are queued now, which include those of every system call that has returned. */
   drain(): void {
-    if (this.#poll === undefined) return;
-    libc.ioctl(this.#fd, FIONREAD, queued);
+    if (this.#is_closed) return;
+    libc.ioctl(this.fd, FIONREAD, queued);
     for (let remaining = queued[0] ?? 0; remaining > 0;) {
-      const length = readSync(this.#fd, buffer, 0, buffer.length, null);
+      const length = readSync(this.fd, buffer, 0, buffer.length, null);
       remaining -= length;
       for (let at = 0; at < length;) {
         const start = at + EVENT.name;
@@ -82,9 +101,9 @@ export class Inotify {
   }
 
   close(): void {
-    if (this.#poll === undefined) return;
-    this.#poll.close();
-    this.#poll = undefined;
-    closeSync(this.#fd);
+    if (this.#is_closed) return;
+    this.#poll?.close();
+    this.#is_closed = true;
+    closeSync(this.fd);
   }
 }

@@ -442,6 +442,16 @@ export class DirectoryService implements Methods, ReplicaListener {
     for (const [id] of this.#options.replica.store.contents.all()) yield* this.#scrub(id, onUnverified);
   }
 
+  /** On the primary, checks the databases that were compared only in part (D17). */
+  *verifyDatabases(): Work {
+    try {
+      yield* this.#session?.primary?.capture.verifyDatabases() ?? [];
+    } catch (error) {
+      if (error instanceof DamagedReplicaError) throw error;
+      if (!hasCode(error, 'EACCES')) this.#logUnverified(error);
+    }
+  }
+
   #logUnverified(error: unknown): void {
     this.#log(
       'warn',

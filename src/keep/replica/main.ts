@@ -18,6 +18,8 @@ import { Replica } from './replica.js';
 const SCRUB_REST_MS = 200;
 const SCRUB_INTERVAL_MS = 600_000;
 const FIRST_SCRUB_MS = 10_000;
+/** The interval at which a verification of the databases that were compared only in part may begin. */
+const VERIFY_INTERVAL_MS = 10_000;
 
 /** Buffers for changes leave about 4 MiB of free memory in the allocator. */
 const RELEASE_INTERVAL_MS = 10_000;
@@ -53,14 +55,29 @@ const service: DirectoryService = new DirectoryService({
 });
 const notify = serveControl(replica_dir, service);
 
+const rest = (ms: number): Promise<void> => pause(ms, undefined, { ref: false });
+let last_rest = Promise.resolve();
+
+/** Scrubbing and verification take turns, so that they share one budget. */
+function awaitTurn(): Promise<void> {
+  last_rest = last_rest.then(() => rest(SCRUB_REST_MS));
+  return last_rest;
+}
+
 async function scrub(): Promise<never> {
-  const rest = (ms: number): Promise<void> => pause(ms, undefined, { ref: false });
   for (let delay_ms = FIRST_SCRUB_MS; ; delay_ms = SCRUB_INTERVAL_MS) {
     await rest(delay_ms);
-    await runSliced(service.scrubAll(), undefined, () => rest(SCRUB_REST_MS)).catch(fail);
+    await runSliced(service.scrubAll(), undefined, awaitTurn).catch(fail);
   }
 }
 void scrub();
+
+let verification: Promise<void> | undefined;
+atEveryTick(VERIFY_INTERVAL_MS, () => {
+  verification ??= runSliced(service.verifyDatabases(), undefined, awaitTurn).then(() => {
+    verification = undefined;
+  }, fail);
+});
 
 const handle: AppHandler = (value, { id, entry }) => {
   const answer = guarded(() => replica.answer(value, id, entry));

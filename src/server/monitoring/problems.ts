@@ -58,6 +58,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'member-absent': forEachMember(absence),
   'member-behind': forEachMember(lag),
   'app-diverged': forEachMember(divergence),
+  'write-missed': forEachMember(missedWrite),
   'member-not-ready': forEachMember(notReady),
   alarms: (inputs) => alarmProblems(leaderReport(inputs)?.alarms ?? NO_ALARMS),
   calls: (inputs) => callProblems(leaderReport(inputs)?.calls ?? []),
@@ -219,6 +220,15 @@ function divergence({ id }: MemberStatus, { reports }: ProblemInputs): Problem[]
   const advice =
     'It is a different version or is nondeterministic. Start that node with the previous program.';
   return [{ text, advice }];
+}
+
+function missedWrite({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {
+  const missed_write = reports.get(id)?.kept?.missed_write;
+  if (missed_write === undefined) return [];
+  const advice =
+    'Run PRAGMA integrity_check on the database, check that node’s disk, and change the file only through SQLite. ' +
+    'Restarting the node clears this problem.';
+  return [{ text: `On node ${id}, ${missed_write}.`, advice }];
 }
 
 /** Reports a member that is not ready, unless another problem has the cause. */

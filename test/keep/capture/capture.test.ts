@@ -8,6 +8,7 @@ import { needsPython } from '../../support/python.js';
 import { describeWithReleases, releaseDirectory } from '../../support/releases.js';
 import { FAULT_SCENARIOS } from './fault-scenarios.js';
 import { FILE_SYSTEMS, fileSystemForMutants, whyUnavailable, type FileSystem } from './file-systems.js';
+import { JOURNAL_MUTANTS } from './journal-mutants.js';
 import { CAPTURE_MUTANTS } from './mutants.js';
 import type { ScenarioName } from './scenarios.js';
 
@@ -105,7 +106,16 @@ describe('the capture of a directory, checked at every response', function () {
     }
   }
 
-  it('has its mutants listed in the manual', () => expectInTable(Object.keys(CAPTURE_MUTANTS)));
+  describe('with short-lived SQLite journals', () => {
+    it('passes the scenario of each rule', () => expectExit(0, ['--scenarios', 'journals']));
+    itSlow('passes with a change or a fault at each system call', () => expectExit(0, ['--scenarios', 'journal-sweeps']));
+    itSlow('compares the lock-byte page', () => expectExit(0, ['--scenarios', 'journal_lock_page', '--mistake', 'lock_byte_moved']));
+    for (const [name, { scenario }] of Object.entries(JOURNAL_MUTANTS)) {
+      itSlow(`detects ${name}`, () => expectViolation(scenario, ['--mistake', name]));
+    }
+  });
+
+  it('has its mutants listed in the manual', () => expectInTable(Object.keys({ ...CAPTURE_MUTANTS, ...JOURNAL_MUTANTS })));
 
   describeWithReleases('with release 0.4.0', () => {
     itSlow('detects the known losses', async () => {

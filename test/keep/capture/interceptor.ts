@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
+import threads from 'node:worker_threads';
 
 type Call = (...args: unknown[]) => unknown;
 
@@ -14,6 +15,8 @@ export interface Kernel {
   /** Timestamps are rounded down to this, as kernels before 6.13 round them to a tick; 0 for no rounding. */
   readonly tick_ms: number;
   readonly lacks_leases?: boolean;
+  /** No thread can start, as at a limit on tasks. */
+  readonly lacks_threads?: boolean;
   /** Node.js then reports ctime as the birth time. */
   readonly lacks_statx?: boolean | undefined;
   /** The inotify limit that the capture reads. It is not enforced, so only files lack watches. */
@@ -40,6 +43,8 @@ export class Interceptor {
   has_lease = false;
   /** While this is set, each file retains the timestamps that it first reports. The key is its inode number. */
   frozen_times: Map<bigint, Partial<fs.BigIntStats>> | undefined;
+  /** The total that the capture has read. */
+  read_bytes = 0;
   #is_active = false;
   #depth = 0;
 
@@ -47,6 +52,12 @@ export class Interceptor {
     const names = Object.keys(fs).filter((name) => name.endsWith('Sync') || name === 'watch');
     for (const name of names) this.#wrap(fs, name);
     for (const name of Object.keys(libc)) this.#wrap(libc, name);
+    threads.Worker = new Proxy(threads.Worker, {
+      construct: (Worker, args: ConstructorParameters<typeof threads.Worker>) => {
+        if (this.kernel.lacks_threads === true) throw new Error('EAGAIN');
+        return new Worker(...args);
+      },
+    });
     syncBuiltinESMExports();
   }
 
@@ -101,6 +112,7 @@ export class Interceptor {
       return String(max_watches);
     }
     const result = call(...args);
+    if (name === 'readSync' && this.#is_active) this.read_bytes += result as number;
     if (is_lease) this.has_lease = args[2] !== F_UNLCK;
     if (!STAT_CALLS.has(name) || result === undefined) return result;
     const stats = result as fs.BigIntStats;

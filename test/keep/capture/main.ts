@@ -9,7 +9,8 @@ import { PROJECT } from '../../support/project.js';
 import { parseSeedRange } from '../../support/seed-range.js';
 import { FAULT_SCENARIOS } from './fault-scenarios.js';
 import { FILE_SYSTEMS, mounted, type FileSystem } from './file-systems.js';
-import { CAPTURE_MUTANTS } from './mutants.js';
+import { JOURNAL_SCENARIOS, JOURNAL_SWEEPS, PATCHED_SCENARIOS } from './journal-scenarios.js';
+import { PATCHES } from './mutants.js';
 import { PAIRS } from './pairs.js';
 import { FILE_KINDS, SQLITE_KINDS } from './plan.js';
 import { SCENARIOS } from './scenarios.js';
@@ -45,9 +46,12 @@ const options = new Command('npm run test:capture --')
   )
   .option(
     '--scenarios <names>',
-    'comma-separated deterministic scenarios, "named", "pairs" or "faults"',
+    'comma-separated deterministic scenarios, "named", "journals", "journal-sweeps", "pairs" or "faults"',
     listOf({
       named: Object.keys(SCENARIOS),
+      journals: Object.keys(JOURNAL_SCENARIOS),
+      'journal-sweeps': Object.keys(JOURNAL_SWEEPS),
+      patched: Object.keys(PATCHED_SCENARIOS),
       pairs: Object.keys(PAIRS),
       faults: Object.keys(FAULT_SCENARIOS),
     }),
@@ -67,7 +71,7 @@ const options = new Command('npm run test:capture --')
   )
   .addOption(
     new Option('--mistake <name>', 'source patch to apply')
-      .choices(Object.keys(CAPTURE_MUTANTS))
+      .choices(Object.keys(PATCHES))
       .conflicts('release'),
   )
   .option('--stride <n>', 'fail only every nth system call of a fault scenario', Number)

@@ -1,6 +1,7 @@
 /** The mutants in tools/mutants/README.md, "Directory capture", as source patches. */
 import type { SourcePatch } from '../../support/build-mutant.js';
 import type { FileSystem } from './file-systems.js';
+import { JOURNAL_MUTANTS, LOCK_BYTE_MOVED } from './journal-mutants.js';
 import type { ScenarioName } from './scenarios.js';
 
 interface CaptureMutant {
@@ -97,4 +98,11 @@ export const CAPTURE_MUTANTS: Readonly<Record<string, CaptureMutant>> = {
     patch: [['accessing(source.path, () => writeProtect(abilities, source.fd));', ';']],
     scenario: 'mprotect',
   },
+};
+
+/** The choices of `--mistake`. */
+export const PATCHES: Readonly<Record<string, Pick<CaptureMutant, 'patch'>>> = {
+  ...CAPTURE_MUTANTS,
+  ...JOURNAL_MUTANTS,
+  lock_byte_moved: { patch: [LOCK_BYTE_MOVED] },
 };

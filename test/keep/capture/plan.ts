@@ -64,7 +64,7 @@ export const SQLITE_KINDS = [
 
 export const KINDS: readonly string[] = [...FILE_KINDS, ...SQLITE_KINDS];
 
-/** Half of the databases use the mode that has a fast path. */
+/** Half of the databases use WAL mode, to which both trackers apply. */
 const JOURNAL_MODES = [
   'wal',
   'wal',
@@ -109,6 +109,10 @@ export type ActorPlan = CommonPlan &
         readonly page_size: number;
         readonly auto_vacuum: string;
         readonly rows: number;
+        /** Whether the database exceeds `LARGE_BYTES` from the start. */
+        readonly has_ballast?: boolean;
+        /** Selects program/journal_actor.py. */
+        readonly has_journal_commands?: boolean;
       }
   );
 
@@ -138,7 +142,7 @@ export function planOf(seed: number, kinds?: readonly string[]): Plan {
     ) as [string[], string[]];
     const is_sqlite = for_files.length === 0 || (for_sqlite.length > 0 && random.chance(0.35));
     return is_sqlite
-      ? { ...common, ...sqlitePlan(random), kinds: ['commit', ...subset(random, for_sqlite, 4)] }
+      ? { ...common, ...sqlitePlan(random), has_ballast: common.seed % 2 === 0, kinds: ['commit', ...subset(random, for_sqlite, 4)] }
       : { ...common, ...filesPlan(random), kinds: subset(random, for_files, 3) };
   });
   const kernel = {

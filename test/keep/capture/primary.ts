@@ -1,6 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatPromotion } from '../../../src/keep/common/log-entries.js';
+import { runSliced } from '../../../src/keep/common/work.js';
 import type { DirectoryService } from '../../../src/keep/replica/directory-service.js';
 import type { Replica } from '../../../src/keep/replica/replica.js';
 import { isAttachmentName } from '../../../src/snapshots/attachments.js';
@@ -60,6 +61,7 @@ export class Primary {
   #listing: Listing | undefined;
   /** Whether the capture has requested a pause ahead of the next cut. */
   has_backlog = false;
+  has_missed_write = false;
   responses = 0;
   attachments = 0;
 
@@ -88,7 +90,7 @@ export class Primary {
       await body(primary).finally(() => (environment.interceptor.onCall = undefined));
       await primary.program.kill();
       await primary.cut(true);
-      primary.#compareDatabases();
+      primary.compareDatabases();
     } catch (thrown) {
       error = thrown as Error;
     }
@@ -118,6 +120,7 @@ export class Primary {
       replica: this.#replica,
       node_pid: process.pid,
       notify: (notice) => {
+        this.has_missed_write ||= notice.type === 'log' && notice.code === 'keep-missed';
         if (notice.type === 'log') this.#log(`${notice.code}: ${notice.text}`);
         else if (notice.type === 'busy') this.has_backlog ||= notice.has_backlog;
       },
@@ -267,6 +270,10 @@ export class Primary {
     await this.#request((service) => service.status({ pids, entry: 0 }));
   }
 
+  verifyDatabases(): Promise<void> {
+    return this.#request((service) => runSliced(service.verifyDatabases()));
+  }
+
   #request<T>(request: (service: DirectoryService) => Promise<T>): Promise<T> {
     return this.#environment.interceptor
       .during(() => request(this.#service))
@@ -295,10 +302,10 @@ export class Primary {
   }
 
   /** SQLite's check passes over free pages, and over pages that the WAL supersedes. */
-  #compareDatabases(): void {
+  compareDatabases(): void {
     for (const [path, { bytes }] of listDirectory(this.#top)) {
       if (/\.db(-journal)?$/.test(path) && this.#listing?.get(path)?.bytes.equals(bytes) !== true) {
-        throw new Violation(`${path} differs from the store after the program's exit`);
+        throw new Violation(`${path} differs from the store although the program is idle`);
       }
     }
   }

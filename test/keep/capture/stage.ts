@@ -1,11 +1,13 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { FaultKind } from '../../support/system-faults.js';
 import type { Kernel } from './interceptor.js';
-import type { ActorPlan } from './plan.js';
+import { Violation } from './oracle.js';
+import { LARGE_BYTES, type ActorPlan } from './plan.js';
+import { TIMEOUT_MS } from './program.js';
 import { Primary, type Environment, type Outcome } from './primary.js';
 
 export interface Scenario extends Partial<Kernel> {
-  readonly actor: ActorPlan['type'];
+  readonly actor: keyof typeof ACTORS;
   readonly play: (stage: Stage) => Promise<void>;
 }
 
@@ -21,12 +23,23 @@ const ACTORS = {
     auto_vacuum: 'none',
     rows: 1,
   },
+  journals: {
+    ...COMMON,
+    type: 'sqlite',
+    has_journal_commands: true,
+    journal_mode: 'delete',
+    pragmas: ['synchronous=off', 'secure_delete=off'],
+    page_size: 4096,
+    auto_vacuum: 'none',
+    rows: 0,
+  },
 } satisfies Record<string, ActorPlan>;
 
 /** Longer than a tick of any kernel. */
 const SETTLE_MS = 12;
 /** A command that the capture's lease blocks continues concurrently. */
 const LEASE_WAIT_MS = 2;
+const VERIFY_POLL_MS = 100;
 const ALL_GATES = '1000000';
 
 export function runScenario(
@@ -68,6 +81,14 @@ export class Stage {
     this.#send(ALL_GATES);
   }
 
+  get is_at_gate(): boolean {
+    return this.#primary.program.join(0) === 'gate';
+  }
+
+  passGate(): void {
+    this.#send('1');
+  }
+
   #send(message: string): void {
     const { program } = this.#primary;
     const { has_lease } = this.#environment.interceptor;
@@ -81,6 +102,33 @@ export class Stage {
     this.#primary.program.join(0);
     await this.#primary.releaseIfLatest();
     await this.#primary.cut(true);
+  }
+
+  /** Makes the capture read its events without a cut. */
+  async observe(): Promise<void> {
+    await this.#primary.releaseIfLatest();
+  }
+
+  /** Also compares each database with the store. A full comparison reads `LARGE_BYTES` from both. */
+  async respondExactly(expected?: 'narrowed' | 'full'): Promise<void> {
+    const { interceptor } = this.#environment;
+    const before = interceptor.read_bytes;
+    await this.respond();
+    this.#primary.compareDatabases();
+    const actual = interceptor.read_bytes - before < 2 * LARGE_BYTES ? 'narrowed' : 'full';
+    if (actual !== (expected ?? actual)) throw new Violation(`the comparison was ${actual}`);
+  }
+
+  /** Cuts until verification has reported a missed write, which the store must then have. */
+  async awaitMissedWrite(): Promise<void> {
+    await this.respond();
+    await this.#primary.verifyDatabases();
+    for (const end_ms = performance.now() + TIMEOUT_MS; !this.#primary.has_missed_write; ) {
+      if (performance.now() > end_ms) throw new Violation('verification has not found the write');
+      await pause(VERIFY_POLL_MS);
+      await this.#primary.cut(false);
+    }
+    this.#primary.compareDatabases();
   }
 
   /** Before Linux 6.13, a file with a recent timestamp is compared again, which would hide some mutants. */

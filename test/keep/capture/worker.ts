@@ -5,7 +5,8 @@ import { DatabaseChecker } from './database-checker.js';
 import { FAULT_SCENARIOS } from './fault-scenarios.js';
 import { Interceptor } from './interceptor.js';
 import type { Options } from './main.js';
-import { CAPTURE_MUTANTS } from './mutants.js';
+import { JOURNAL_SCENARIOS, JOURNAL_SWEEPS, PATCHED_SCENARIOS } from './journal-scenarios.js';
+import { PATCHES } from './mutants.js';
 import { Violation } from './oracle.js';
 import { PAIRS } from './pairs.js';
 import { describePlan, KINDS, planOf } from './plan.js';
@@ -15,7 +16,7 @@ import { runSeed } from './seed.js';
 import { runScenario, type Scenario } from './stage.js';
 import { loadSubject } from './subject.js';
 
-const ALL_SCENARIOS: Readonly<Record<string, Scenario>> = { ...SCENARIOS, ...PAIRS, ...FAULT_SCENARIOS };
+const ALL_SCENARIOS: Readonly<Record<string, Scenario>> = { ...SCENARIOS, ...JOURNAL_SCENARIOS, ...JOURNAL_SWEEPS, ...PATCHED_SCENARIOS, ...PAIRS, ...FAULT_SCENARIOS };
 
 const [scratch, json] = process.argv.slice(2) as [string, string];
 const { scenarios = [], seeds, kinds, release, mistake, bail, trace, stride } = JSON.parse(json) as Options;
@@ -23,7 +24,7 @@ const [first, last] = seeds ?? (scenarios.length > 0 ? [1, 0] : [1, 1000]);
 
 const subject = await loadSubject(
   release,
-  mistake === undefined ? undefined : CAPTURE_MUTANTS[mistake]!.patch,
+  mistake === undefined ? undefined : PATCHES[mistake]!.patch,
 );
 const environment: Environment = {
   subject,

@@ -10,6 +10,9 @@ import linux
 
 def create_actor(number, plan, scratch):
     # Each import takes a noticeable part of a seed's time.
+    if plan.get('has_journal_commands'):
+        from journal_actor import JournalActor
+        return JournalActor(number, plan, scratch)
     if plan['type'] == 'sqlite':
         from sqlite_actor import SqliteActor
         return SqliteActor(number, plan, scratch)

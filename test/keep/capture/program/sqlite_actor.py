@@ -42,6 +42,16 @@ class SqliteActor(Actor):
         with self.maintenance():
             self.connection().executescript('create table t(id integer primary key, tag, body); create index by_tag on t(tag)')
         self.transact(self.plan['rows'], 3000)
+        if self.plan.get('has_ballast'):
+            with self.maintenance():
+                self.add_ballast()
+
+    def add_ballast(self):
+        """Makes the database large enough for the journal tracker."""
+        self.connection().executescript('''
+            create table ballast(id integer primary key, body);
+            with recursive n(i) as (select 1 union all select i + 1 from n where i < 300)
+            insert into ballast select i, randomblob(3900) from n''')
 
     def gate_system_calls(self):
         """Puts a gate before each write of SQLite, so that a cut can see half a frame or half a checkpoint."""

@@ -1,0 +1,55 @@
+/**
+ * Opens a journal before SQLite deletes it, so that its list of pages stays readable (J1).
+ *
+ * One name refers to a new journal for each transaction, and an event does not identify the inode. A descriptor is
+ * therefore useless unless its place among the events is known. Adding and removing a watch puts an `IN.ignored` with
+ * a new watch number into the queue: the marker. The file had the name before and after that event, so it is the journal
+ * whose creation precedes the marker and whose deletion follows it. This needs no lock, so any thread can do it.
+ */
+import { closeSync, fstatSync } from 'node:fs';
+import { queueMarker } from '../../fs/inotify.js';
+import { lstat, openFile } from '../../fs/paths.js';
+import type { JournalSuffix } from '../../sqlite/journal-pages.js';
+
+/** A database whose journals are to be held. */
+export interface Target {
+  /** Unique within an epoch. */
+  readonly id: number;
+  /** Its directory, which may be renamed. Once this is closed, the results for `id` are discarded. */
+  readonly directory_fd: number;
+  readonly name: string;
+}
+
+export interface HeldJournal {
+  /** See `Target.id`. */
+  readonly id: number;
+  readonly suffix: JournalSuffix;
+  readonly fd: number;
+  readonly marker: number;
+}
+
+export function pathOfTarget({ directory_fd, name }: Target): string {
+  return `/proc/self/fd/${directory_fd}/${name}`;
+}
+
+/** Returns undefined if the journal is gone or cannot be opened. Otherwise the caller must close the descriptor. */
+export function holdJournal(
+  queue_fd: number,
+  target: Target,
+  suffix: JournalSuffix,
+): HeldJournal | undefined {
+  const path = pathOfTarget(target) + suffix;
+  let fd: number | undefined;
+  try {
+    fd = openFile(path);
+    if (fd === undefined) return undefined;
+    const marker = queueMarker(queue_fd, fd);
+    const named = lstat(path);
+    const has_name = named?.isFile() === true && named.ino === fstatSync(fd, { bigint: true }).ino;
+    if (has_name) return { id: target.id, suffix, fd, marker };
+  } catch {
+    // Without the journal, the database is compared in full, which is correct whatever the cause.
+  }
+  if (fd !== undefined) closeSync(fd);
+  return undefined;
+}
