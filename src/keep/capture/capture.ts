@@ -544,12 +544,15 @@ export class Capture {
 
   #noteReading(file: LocalFile, { stats, is_full, bytes, ms = 0 }: Reading): void {
     const path = this.#tree.pathOf(file) ?? '';
+    const { journals } = this.#context;
     const silent = this.#context.silent.get(file);
     this.#scanner.attributes.set(file, attributesOf('file', stats));
     this.#proofs.noteReading(file, is_full && silent === undefined);
     this.#auditor.noteReading(file, is_full);
     if (this.#open.mayHaveWriter(file)) this.#recompared.set(file, bytes);
-    if (is_full && !mayBecomeSharedMemory(basename(path))) this.costs.note(path, bytes, ms, silent);
+    if (is_full && !mayBecomeSharedMemory(basename(path))) {
+this.costs.note(path, bytes, ms, silent, journals.causeOf(file));
+} else if (journals.isNarrowing(file)) this.costs.noteNarrowed(path);
     else this.costs.clear(path);
   }
 

@@ -10,6 +10,7 @@ import { linkTarget } from '../../process/processes.js';
 import { IGNORED_IS_LOST } from '../common/errors.js';
 import { isDatabase } from '../fs/ignore.js';
 import { headOf, shown } from '../fs/paths.js';
+import { FULL_CAUSES, type FullCause } from './journals/journal-tracker.js';
 
 /** The start of a line in the Common Log Format, which Apache, nginx, Gunicorn and Gitea write. */
 const ACCESS_LOG_LINE = /^\S+ \S+ \S+ \[\d\d\/\w{3}\/\d{4}[: ][^\]\n]+\] "[^"\n]*" \d{3} /;
@@ -25,11 +26,11 @@ export const SILENT_FILE_ADVICE = `Change that if possible. ${DO_NOT_IGNORE}`;
 
 const DATA_FILE_ADVICE = `If the program has a setting that compacts or splits the file, use it. ${DO_NOT_IGNORE}`;
 
-/** `path` is a byte path. `processes` lists the processes of the program. */
-export function adviceFor(path: string, processes: () => readonly number[]): string {
+/** `path` is a byte path. `processes` lists the processes of the program. `cause` comes from the journal tracker. */
+export function adviceFor(path: string, processes: () => readonly number[], cause?: FullCause): string {
   try {
     const database = path.replace(/-(wal|journal)$/, '');
-    if (isDatabase(database)) return `${databaseSettings(database)}. ${DO_NOT_IGNORE}`;
+    if (isDatabase(database)) return `${databaseAdvice(database, cause)}. ${DO_NOT_IGNORE}`;
     const evidence = evidenceOfDiagnostics(path, processes());
     if (evidence === undefined) return DATA_FILE_ADVICE;
     return `${evidence}. If you can do without it, add it to --keep-ignore: ${IGNORED_IS_LOST}`;
@@ -37,6 +38,12 @@ export function adviceFor(path: string, processes: () => readonly number[]): str
     // A file or process that cannot be examined gives no evidence, and a warning is not worth the end of an epoch.
     return DATA_FILE_ADVICE;
   }
+}
+
+function databaseAdvice(path: string, cause: FullCause | undefined): string {
+  if (cause === undefined) return databaseSettings(path);
+  const alternative = cause === 'missed' ? ', or to use synchronous=FULL' : '';
+  return `The cause is that ${FULL_CAUSES[cause]}. ${databaseSettings(path)}${alternative}`;
 }
 
 function databaseSettings(path: string): string {

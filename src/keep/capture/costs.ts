@@ -7,12 +7,15 @@ import type { Log } from '../../common/logging.js';
 import type { Abilities } from '../fs/file-system.js';
 import { lstat, shown } from '../fs/paths.js';
 import { adviceFor, SILENT_FILE_ADVICE } from './cost-advice.js';
+import type { FullCause } from './journals/journal-tracker.js';
 
 const MIB = 2 ** 20;
 
 /** A file of this size is reported after this many full comparisons that have found little. */
 const MIN_COSTLY_BYTES = 16 * MIB;
 const MIN_COMPARISONS = 5;
+/** A reported database is cleared after this many narrowed comparisons in a row. */
+const NARROWED_TO_CLEAR = 50;
 /** A comparison has found little if the file has grown by less than this share. An upload grows by more. */
 const MIN_GROWTH = 1 / 256;
 
@@ -36,6 +39,8 @@ interface CostlyFile {
   durations_ms: readonly number[];
   /** The result of `adviceFor`, which is too slow to repeat at each write. */
   advice?: string;
+  /** The narrowed comparisons since the last full one. */
+  narrowed?: number;
   /** The warning, once the file is reported. */
   text?: string;
 }
@@ -71,20 +76,29 @@ export class Costs {
   }
 
   /** A file has been compared in full. `silent` is why it can change without an event, if it can. */
-  note(path: string, bytes: number, ms: number, silent: string | undefined): void {
+  note(path: string, bytes: number, ms: number, silent: string | undefined, cause?: FullCause): void {
     if (bytes < MIN_COSTLY_BYTES && silent === undefined) return this.clear(path);
     const file: CostlyFile = this.#files.get(path) ?? { count: 0, bytes: 0, durations_ms: [] };
     if (this.#files.size < MAX_TRACKED) this.#files.set(path, file);
     if (bytes - file.bytes < MIN_GROWTH * bytes) file.count++;
     file.bytes = bytes;
+    file.narrowed = 0;
     file.durations_ms = [...file.durations_ms, ms].slice(-MIN_COMPARISONS);
     const is_costly = file.count >= MIN_COMPARISONS || silent !== undefined;
     if (!is_costly || !this.#files.has(path)) return;
     const is_new = file.text === undefined;
-    if (silent === undefined) file.advice ??= adviceFor(path, this.#processes);
+    if (silent === undefined) file.advice ??= adviceFor(path, this.#processes, cause);
     const advice = silent === undefined ? file.advice : SILENT_FILE_ADVICE;
     file.text = `${describeCost(path, file, silent)}. ${advice}`;
     if (is_new) this.#log('warn', 'keep-costly', file.text);
+  }
+
+  /** The journal tracker has narrowed a comparison. One that succeeds only sometimes must not repeat the warning. */
+  noteNarrowed(path: string): void {
+    const file = this.#files.get(path);
+    if (file === undefined) return;
+    file.narrowed = (file.narrowed ?? 0) + 1;
+    if (file.text === undefined || file.narrowed >= NARROWED_TO_CLEAR) this.clear(path);
   }
 
   /** A file is no longer expensive. */

@@ -9,6 +9,7 @@ import { describeWithReleases, releaseDirectory } from '../../support/releases.j
 import { FAULT_SCENARIOS } from './fault-scenarios.js';
 import { FILE_SYSTEMS, fileSystemForMutants, whyUnavailable, type FileSystem } from './file-systems.js';
 import { JOURNAL_MUTANTS } from './journal-mutants.js';
+import type { JournalScenarioName } from './journal-scenarios.js';
 import { CAPTURE_MUTANTS } from './mutants.js';
 import type { ScenarioName } from './scenarios.js';
 
@@ -22,6 +23,8 @@ const MAPPING_SCENARIOS: readonly ScenarioName[] = [
   'mprotect',
   'mapping_ends_during_probe',
 ];
+
+const MAIN_JOURNAL_SCENARIOS: readonly JournalScenarioName[] = ['journal_freelist','journal_absent','journal_reused','journal_abandoned','journal_cut_at_each_write','journal_verified','short_wal_commits','short_wal_reset'];
 
 const FAULTS_OF_0_4_0: Readonly<Partial<Record<ScenarioName, string>>> = {
   frame_completed_during_cut: 'app.db has',
@@ -107,7 +110,8 @@ describe('the capture of a directory, checked at every response', function () {
   }
 
   describe('with short-lived SQLite journals', () => {
-    it('passes the scenario of each rule', () => expectExit(0, ['--scenarios', 'journals']));
+    it('passes the main scenarios', () => expectExit(0, ['--scenarios', MAIN_JOURNAL_SCENARIOS.join(',')]));
+    itSlow('passes the scenario of each rule', () => expectExit(0, ['--scenarios', 'journals']));
     itSlow('passes with a change or a fault at each system call', () => expectExit(0, ['--scenarios', 'journal-sweeps']));
     itSlow('compares the lock-byte page', () => expectExit(0, ['--scenarios', 'journal_lock_page', '--mistake', 'lock_byte_moved']));
     for (const [name, { scenario }] of Object.entries(JOURNAL_MUTANTS)) {

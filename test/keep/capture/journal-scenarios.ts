@@ -100,7 +100,7 @@ export const JOURNAL_SCENARIOS = {
     EXACT,
     stepThrough('sql("rollback")'),
   ),
-  journal_verified: script(ROLLBACK, 'begin(); overwrite()', HOLD, COMMIT, VERIFY, ...TRANSACTION, FULL),
+  journal_verified: script(ROLLBACK, 'sql("pragma cache_size=5"); begin(12)', EXACT, 'overwrite()', COMMIT, VERIFY, ...TRANSACTION, FULL),
   short_wal_commits: script(WAL, ...REQUEST, NARROWED, ...REQUEST, ...REQUEST, NARROWED),
   short_wal_cut_at_each_write: script(WAL, 'update(3)', stepThrough('close_all()')),
   short_wal_reset: script(WAL, 'update()', HOLD, 'checkpoint("restart"); update(); close_all()'),

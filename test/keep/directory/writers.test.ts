@@ -276,9 +276,10 @@ db.executescript('pragma synchronous=off; create table t (id integer primary key
 db.executemany('insert into t values (?, 0, ?)', ((i, os.urandom(3000)) for i in range(4200)))
 db.execute('commit')`;
 
-  it('names a large database with a rollback journal, and replicates it correctly', async () => {
+  it('names a large database with journal_mode=TRUNCATE, and replicates it correctly', async () => {
     const [pair, program] = await started();
     await program.run(SCHEMA);
+    await program.run(`db.execute('pragma journal_mode=truncate')`);
     for (let i = 0; i < 7; i++) {
       await pair.cut();
       await program.run(`db.execute('update t set n = 1 where id = ${i * 500}')`);
@@ -288,6 +289,7 @@ db.execute('commit')`;
     await pair.cut();
     expect(query(await pair.exported(), 'select sum(n) from t')).to.equal('ok 7');
     expect(pair.primary.logged.join()).to.include('Configure the program to use journal_mode=WAL');
+    expect(pair.primary.logged.join()).to.include('The cause is that');
   });
 
   itDetecting(
