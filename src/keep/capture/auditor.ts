@@ -8,8 +8,8 @@
  * - Its stamp is unchanged and it had no writer. The disk has damaged it. Such a difference must never be replicated,
  *   so the epoch ends.
  *
- * A narrowed comparison of a database counts like one with a writer. If it has missed a write, which `Verifier` usually
- * finds first, that database is compared in full for the rest of the epoch (D17).
+ * Until `Verifier` has confirmed it, a narrowed comparison of a database counts like one with a writer. If it has missed
+ * a write, that database is compared in full for the rest of the epoch (D17).
  */
 import { fstatSync } from 'node:fs';
 import { isDiskError } from '../../common/errors.js';
@@ -34,7 +34,7 @@ interface AuditorOptions {
 export class Auditor {
   readonly #context: AttemptContext;
   readonly #options: AuditorOptions;
-  /** The files that may have been open for writing during their last comparison, or were compared in part. */
+  /** The files that may have been open for writing during their last comparison. */
   readonly #had_writer = new WeakSet<LocalFile>();
   /** The databases with a missed write that no cut has committed yet. */
   readonly repairs = new Set<LocalFile>();
@@ -45,8 +45,8 @@ export class Auditor {
   }
 
   /** An attempt has compared the file, in full or in part. */
-  noteReading(file: LocalFile, is_full: boolean): void {
-    if (!is_full || this.#context.open.mayHaveWriter(file)) this.#had_writer.add(file);
+  noteReading(file: LocalFile): void {
+    if (this.#context.open.mayHaveWriter(file)) this.#had_writer.add(file);
     else this.#had_writer.delete(file);
   }
 
@@ -77,7 +77,7 @@ export class Auditor {
     const found = is_stamp_conclusive ? tree.locate(file) : undefined;
     if (found !== undefined && stampOf(found.stats) === file.stamp) {
       // Only a writer that was already there at the last comparison can write without changing the stamp (D11).
-      if (!this.#had_writer.has(file)) {
+      if (!this.#had_writer.has(file) && !verifier.isNarrowed(file)) {
         this.#options.onDamage();
         const text = `${shown(path)} is damaged: it differs from the replica, although it was not written. Check the disk of this node`;
         throw new KeepError('damaged', text);

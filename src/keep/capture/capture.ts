@@ -315,7 +315,6 @@ export class Capture {
       this.#has_imports = false;
       this.has_only_copies = false;
       this.#options.filter?.beginCut();
-      this.#checkShortcuts(request);
     }
     const cut = await this.#serve(request).catch((error: unknown) => {
       // A name that the cut has not examined may be an import too.
@@ -347,6 +346,7 @@ export class Capture {
   async #serve(request: CutRequest): Promise<Cut> {
     this.#proofs.applied();
     this.#is_applied = true;
+    if (this.#cut === undefined) this.#checkShortcuts(request);
     if (request.paused === undefined) this.#access.revoke(this.#scanner.attributes);
     let verdict: Verdict;
     try {
@@ -548,11 +548,11 @@ export class Capture {
     const silent = this.#context.silent.get(file);
     this.#scanner.attributes.set(file, attributesOf('file', stats));
     this.#proofs.noteReading(file, is_full && silent === undefined);
-    this.#auditor.noteReading(file, is_full);
+    this.#auditor.noteReading(file);
     if (this.#open.mayHaveWriter(file)) this.#recompared.set(file, bytes);
     if (is_full && !mayBecomeSharedMemory(basename(path))) {
-this.costs.note(path, bytes, ms, silent, journals.causeOf(file));
-} else if (journals.isNarrowing(file)) this.costs.noteNarrowed(path);
+      this.costs.note(path, bytes, ms, silent, journals.causeOf(file));
+    } else if (journals.isNarrowing(file)) this.costs.noteNarrowed(path, bytes);
     else this.costs.clear(path);
   }
 

@@ -94,9 +94,10 @@ export class Costs {
   }
 
   /** The journal tracker has narrowed a comparison. One that succeeds only sometimes must not repeat the warning. */
-  noteNarrowed(path: string): void {
+  noteNarrowed(path: string, bytes: number): void {
     const file = this.#files.get(path);
-    if (file === undefined) return;
+    // A close without a write compares nothing, even if every write costs a full comparison.
+    if (file === undefined || bytes === 0) return;
     file.narrowed = (file.narrowed ?? 0) + 1;
     if (file.text === undefined || file.narrowed >= NARROWED_TO_CLEAR) this.clear(path);
   }

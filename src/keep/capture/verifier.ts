@@ -9,7 +9,7 @@
  * Invariants:
  *
  * - Nothing here changes the differences of a cut. A false alarm therefore costs only speed.
- * - A database is unverified from a narrowed comparison until a later pass or full comparison.
+ * - A database is unverified from a narrowed comparison until a full one, or a later pass that leaves no suspect.
  */
 import { closeSync, fstatSync } from 'node:fs';
 import { crc32 } from 'node:zlib';
@@ -23,7 +23,7 @@ import type { Extent } from './wal-tracker.js';
 
 /** A write is visible before its event is queued. A cut must begin this much later to count as having missed it. */
 const EVENT_DELAY_MS = 1_000;
-/** Limits the memory per database. A pass that finds more differences is repeated. */
+/** Limits the memory per database. A pass ends at this number, and is repeated. */
 const MAX_SUSPECTS = 4_096;
 
 /** A block of a database as `verify` has seen it. */
@@ -38,7 +38,7 @@ export class Verifier {
   readonly #store: Store;
   /** The databases that need another pass. */
   readonly #unverified = new Set<LocalFile>();
-  /** The suspects by offset, for each database whose last comparison was narrowed. */
+  /** The suspects by offset, for each database that `isNarrowed`. */
   readonly #suspects = new Map<LocalFile, Map<number, Suspect>>();
 
   constructor(tree: Tree, store: Store) {
@@ -46,7 +46,7 @@ export class Verifier {
     this.#store = store;
   }
 
-  /** Whether the last comparison of a file was narrowed. */
+  /** Whether the last comparison of a file was narrowed, and no later pass has found it equal. */
   isNarrowed(file: LocalFile): boolean {
     return this.#suspects.has(file);
   }
@@ -74,17 +74,18 @@ export class Verifier {
   /** Makes one pass over each unverified database. */
   *verify(): Work {
     for (const file of Array.from(this.#unverified)) {
-      let is_complete = false;
+      let is_equal = false;
       this.#unverified.delete(file);
       try {
-        is_complete = yield* this.#findSuspects(file);
+        is_equal = yield* this.#findSuspects(file);
       } finally {
-        if (!is_complete && this.#suspects.has(file)) this.#unverified.add(file);
+        if (!is_equal && this.#suspects.has(file)) this.#unverified.add(file);
       }
+      if (!this.#unverified.has(file)) this.forget(file);
     }
   }
 
-  /** Returns whether it has reached the end of the file. */
+  /** Returns whether it has reached the end of the file without a remaining suspect. */
   *#findSuspects(file: LocalFile): Work<boolean> {
     const suspects = this.#suspects.get(file);
     const path = this.#tree.pathOf(file);
@@ -97,7 +98,7 @@ export class Verifier {
       const stored_piece = Buffer.allocUnsafeSlow(PIECE_BYTES);
       for (let offset = 0; this.#suspects.get(file) === suspects; offset += PIECE_BYTES) {
         const length = Math.min(PIECE_BYTES, this.#storedSize(file) - offset);
-        if (length <= 0) return true;
+        if (length <= 0) return suspects.size === 0;
         if (suspects.size >= MAX_SUSPECTS) return false;
         const local = readAt(fd, local_piece.subarray(0, length), offset);
         const stored = this.#store.contents.read(file.id, stored_piece.subarray(0, length), offset);

@@ -66,12 +66,15 @@ export class Inotify {
     this.#poll = is_polled ? onReadable(this.fd, () => this.drain()) : undefined;
   }
 
-  /** Watches the inode at a byte path or behind a descriptor. Each inode has one watch number. */
+  /**
+   * Watches the inode at a byte path or behind a descriptor. Each inode has one watch number. The mask of an existing
+   * watch is extended, because the kernel can drop events while it replaces one.
+   */
   add(target: string | number, mask: number): number {
     if (this.#is_closed) throw new Error('cannot add a watch: the inotify queue is closed');
     return typeof target === 'number'
-      ? libc.inotifyAddWatch(this.fd, raw(`/proc/self/fd/${target}\0`), mask)
-      : libc.inotifyAddWatch(this.fd, raw(`${target}\0`), mask | IN_DONT_FOLLOW);
+      ? libc.inotifyAddWatch(this.fd, raw(`/proc/self/fd/${target}\0`), mask | IN_MASK_ADD)
+      : libc.inotifyAddWatch(this.fd, raw(`${target}\0`), mask | IN_MASK_ADD | IN_DONT_FOLLOW);
   }
 
   remove(watch: number): void {

@@ -24,7 +24,16 @@ const MAPPING_SCENARIOS: readonly ScenarioName[] = [
   'mapping_ends_during_probe',
 ];
 
-const MAIN_JOURNAL_SCENARIOS: readonly JournalScenarioName[] = ['journal_freelist','journal_absent','journal_reused','journal_abandoned','journal_cut_at_each_write','journal_verified','short_wal_commits','short_wal_reset'];
+const MAIN_JOURNAL_SCENARIOS: readonly JournalScenarioName[] = [
+  'journal_freelist',
+  'journal_absent',
+  'journal_reused',
+  'journal_abandoned',
+  'journal_cut_at_each_write',
+  'journal_verified',
+  'short_wal_commits',
+  'short_wal_reset',
+];
 
 const FAULTS_OF_0_4_0: Readonly<Partial<Record<ScenarioName, string>>> = {
   frame_completed_during_cut: 'app.db has',
@@ -112,14 +121,19 @@ describe('the capture of a directory, checked at every response', function () {
   describe('with short-lived SQLite journals', () => {
     it('passes the main scenarios', () => expectExit(0, ['--scenarios', MAIN_JOURNAL_SCENARIOS.join(',')]));
     itSlow('passes the scenario of each rule', () => expectExit(0, ['--scenarios', 'journals']));
-    itSlow('passes with a change or a fault at each system call', () => expectExit(0, ['--scenarios', 'journal-sweeps']));
-    itSlow('compares the lock-byte page', () => expectExit(0, ['--scenarios', 'journal_lock_page', '--mistake', 'lock_byte_moved']));
+    itSlow('passes with a change or a fault at each system call', () =>
+      expectExit(0, ['--scenarios', 'journal-sweeps']),
+    );
+    itSlow('compares the lock-byte page', () =>
+      expectExit(0, ['--scenarios', 'journal_lock_page', '--mistake', 'lock_byte_moved']),
+    );
     for (const [name, { scenario }] of Object.entries(JOURNAL_MUTANTS)) {
       itSlow(`detects ${name}`, () => expectViolation(scenario, ['--mistake', name]));
     }
   });
 
-  it('has its mutants listed in the manual', () => expectInTable(Object.keys({ ...CAPTURE_MUTANTS, ...JOURNAL_MUTANTS })));
+  it('has its mutants listed in the manual', () =>
+    expectInTable(Object.keys({ ...CAPTURE_MUTANTS, ...JOURNAL_MUTANTS })));
 
   describeWithReleases('with release 0.4.0', () => {
     itSlow('detects the known losses', async () => {

@@ -9,63 +9,132 @@ interface JournalMutant {
 }
 
 /** This is no mistake. It lets a small database have a lock-byte page. */
-export const LOCK_BYTE_MOVED: SourcePatch = ['LOCK_BYTE_OFFSET = 2 ** 30', `LOCK_BYTE_OFFSET = ${MOVED_LOCK_BYTE}`];
+export const LOCK_BYTE_MOVED: SourcePatch = [
+  'LOCK_BYTE_OFFSET = 2 ** 30',
+  `LOCK_BYTE_OFFSET = ${MOVED_LOCK_BYTE}`,
+];
 
 export const JOURNAL_MUTANTS: Readonly<Record<string, JournalMutant>> = {
   journal_marker_ignored: {
- patch: [[" || !this.#markers.has(marker)", ""]], scenario: 'journal_replaced_during_cut' },
+    patch: [[' || !this.#markers.has(marker)', '']],
+    scenario: 'journal_replaced_during_cut',
+  },
   journal_name_unchecked: {
- patch: [["if (has_name) return", "return"]], scenario: 'journal_replaced_during_cut' },
+    patch: [['if (has_name) return', 'return']],
+    scenario: 'journal_replaced_during_cut',
+  },
   missed_journal_skipped: {
- patch: [["return 'missed';", "continue;"]], scenario: 'journal_missed' },
+    patch: [["return 'missed';", 'continue;']],
+    scenario: 'journal_missed',
+  },
   unjournaled_write_ignored: {
- patch: [["this.fail('unjournaled');", ";"]], scenario: 'journal_absent' },
+    patch: [["this.fail('unjournaled');", ';']],
+    scenario: 'journal_absent',
+  },
   journal_overflow_ignored: {
- patch: [["mask === IN.overflow || ", ""]], scenario: 'journal_overflow' },
+    patch: [['mask === IN.overflow || ', '']],
+    scenario: 'journal_overflow',
+  },
   journal_rename_ignored: {
- patch: [["else this.#abort(tracked);", ""]], scenario: 'journal_renamed' },
+    patch: [['else this.#abort(tracked);', '']],
+    scenario: 'journal_renamed',
+  },
   database_stamp_ignored: {
- patch: [["previous.stamp !== current.stamp", "false"]], scenario: 'journal_short_mapping' },
+    patch: [['previous.stamp !== current.stamp', 'false']],
+    scenario: 'journal_short_mapping',
+  },
   change_counter_ignored: {
- patch: [["commits > this.#journals.size", "false"]], scenario: 'journal_mapped_commit' },
+    patch: [['commits > this.#journals.size', 'false']],
+    scenario: 'journal_mapped_commit',
+  },
   silent_database_narrowed: {
- patch: [["if (silent.has(file)) journals.forget(file);", ""]], scenario: 'journal_long_mapping' },
+    patch: [['if (silent.has(file)) journals.forget(file);', '']],
+    scenario: 'journal_long_mapping',
+  },
   reserved_bytes_ignored: {
- patch: [["header[HEADER.reserved_bytes] === 0", "true"]], scenario: 'journal_reserved_bytes' },
+    patch: [['header[HEADER.reserved_bytes] === 0', 'true']],
+    scenario: 'journal_reserved_bytes',
+  },
   freelist_leaves_omitted: {
- patch: [["pages.add(leaf);", ";"]], scenario: 'journal_freelist' },
+    patch: [['pages.add(leaf);', ';']],
+    scenario: 'journal_freelist',
+  },
   unsynced_segment_omitted: {
- patch: [["if (!is_synced) return Infinity;", "if (!is_synced) return 0;"]], scenario: 'journal_unsynced_segment' },
+    patch: [['if (!is_synced) return Infinity;', 'if (!is_synced) return 0;']],
+    scenario: 'journal_unsynced_segment',
+  },
   lock_page_omitted: {
- patch: [["new Set([LOCK_BYTE_OFFSET / page_size + 1])", "new Set()"]], scenario: 'journal_lock_page' },
+    patch: [['new Set([LOCK_BYTE_OFFSET / page_size + 1])', 'new Set()']],
+    scenario: 'journal_lock_page',
+  },
   page_count_ignored: {
- patch: [["if (page === 1) tail_after", "if (false) tail_after"]], scenario: 'journal_long_file' },
+    patch: [['if (page === 1) tail_after', 'if (false) tail_after']],
+    scenario: 'journal_long_file',
+  },
   journal_reuse_ignored: {
- patch: [["first.modifications === this.#modifications", "true"]], scenario: 'journal_reused' },
+    patch: [['first.modifications === this.#modifications', 'true']],
+    scenario: 'journal_reused',
+  },
   wal_reuse_ignored: {
- patch: [["if (first.use === use) return list;", "return list;"]], scenario: 'short_wal_reset' },
+    patch: [['if (first.use === use) return list;', 'return list;']],
+    scenario: 'short_wal_reset',
+  },
   emptied_journal_skipped: {
- patch: [["return 'reused';", "continue;"]], scenario: 'journal_emptied' },
+    patch: [["return 'reused';", 'continue;']],
+    scenario: 'journal_emptied',
+  },
   first_frame_omitted: {
- patch: [["let at = WAL_HEADER_BYTES; at + frame", "let at = 56 + page_size; at + frame"]], scenario: 'short_wal_commits' },
+    patch: [['let at = WAL_HEADER_BYTES; at + frame', 'let at = 56 + page_size; at + frame']],
+    scenario: 'short_wal_commits',
+  },
   wal_tail_omitted: {
- patch: [["committed_pages !== 0", "false"]], scenario: 'short_wal_truncation' },
+    patch: [['committed_pages !== 0', 'false']],
+    scenario: 'short_wal_truncation',
+  },
   closed_journal_trusted: {
- patch: [["if (journal.is_abandoned)", "if (false)"]], scenario: 'journal_abandoned' },
+    patch: [['if (journal.is_abandoned)', 'if (false)']],
+    scenario: 'journal_abandoned',
+  },
   older_journal_trusted: {
- patch: [["[IN.create, IN.close_write]", "[IN.create]"]], scenario: 'journal_abandoned_earlier' },
+    patch: [['[IN.create, IN.close_write]', '[IN.create]']],
+    scenario: 'journal_abandoned_earlier',
+  },
   unclosed_deletion_ignored: {
- patch: [["if (journal.awaits_close)", "if (false)"]], scenario: 'journal_deleted_while_open' },
+    patch: [['if (journal.awaits_close)', 'if (false)']],
+    scenario: 'journal_deleted_while_open',
+  },
   late_failure_unmarked: {
- patch: [["this.is_narrowing && this.#failure === undefined", "false"]], scenario: 'journal_deleted_while_open' },
+    patch: [['this.is_narrowing && this.#failure === undefined', 'false']],
+    scenario: 'journal_deleted_while_open',
+  },
   wal_writer_unchecked: {
- patch: [["journal.lacksWriter(drain)", "false"]], scenario: 'short_wal_abandoned' },
+    patch: [['journal.lacksWriter(drain)', 'false']],
+    scenario: 'short_wal_abandoned',
+  },
   database_close_ignored: {
- patch: [["this.#live.get('-wal')?.awaits_close === true", "false"]], scenario: 'short_wal_recovered' },
+    patch: [["this.#live.get('-wal')?.awaits_close === true", 'false']],
+    scenario: 'short_wal_recovered',
+  },
   only_new_entries_compared: {
- patch: [["this.#unread.add(list);", "this.#unread.add({ ...list, pages: [...list.pages].filter((page) => !journal.old?.has(page)) }); journal.old = list.pages;"]], scenario: 'journal_cut_at_each_write' },
+    patch: [
+      [
+        'this.#unread.add(list);',
+        'this.#unread.add({ ...list, pages: [...list.pages].filter((page) => !journal.old?.has(page)) }); journal.old = list.pages;',
+      ],
+    ],
+    scenario: 'journal_cut_at_each_write',
+  },
   unread_pages_dropped: {
- patch: [["const previous = this.#sample;", "const previous = this.#sample; this.#unread = new ChangedRanges(Infinity);"]], scenario: 'journal_failing_calls' },
+    patch: [
+      [
+        'const previous = this.#sample;',
+        'const previous = this.#sample; this.#unread = new ChangedRanges(Infinity);',
+      ],
+    ],
+    scenario: 'journal_failing_calls',
+  },
   missed_write_trusted_again: {
- patch: [["databases.distrusted.add(file);", ""]], scenario: 'journal_verified' },
+    patch: [['databases.distrusted.add(file);', '']],
+    scenario: 'journal_verified',
+  },
 };

@@ -69,7 +69,12 @@ export const JOURNAL_SCENARIOS = {
   journal_missed: script(ROLLBACK, 'update()'),
   journal_absent: script(ROLLBACK, ...TRANSACTION, 'overwrite()'),
   journal_overflow: script(ROLLBACK, ...TRANSACTION, 'overflow_queue(); overwrite()'),
-  journal_renamed: script(ROLLBACK, 'begin()', HOLD, 'os.rename(f"{path}-journal", f"{path}-old"); overwrite()'),
+  journal_renamed: script(
+    ROLLBACK,
+    'begin()',
+    HOLD,
+    'os.rename(f"{path}-journal", f"{path}-old"); overwrite()',
+  ),
   journal_short_mapping: script(ROLLBACK, 'store(); unmap()'),
   journal_mapped_commit: script(ROLLBACK, ...TRANSACTION, 'store(commits=1); unmap()'),
   journal_long_mapping: script(ROLLBACK, 'store()', EXACT, ...TRANSACTION, 'store(); unmap()'),
@@ -100,7 +105,16 @@ export const JOURNAL_SCENARIOS = {
     EXACT,
     stepThrough('sql("rollback")'),
   ),
-  journal_verified: script(ROLLBACK, 'sql("pragma cache_size=5"); begin(12)', EXACT, 'overwrite()', COMMIT, VERIFY, ...TRANSACTION, FULL),
+  journal_verified: script(
+    ROLLBACK,
+    'sql("pragma cache_size=5"); begin(12)',
+    EXACT,
+    'overwrite()',
+    COMMIT,
+    VERIFY,
+    ...TRANSACTION,
+    FULL,
+  ),
   short_wal_commits: script(WAL, ...REQUEST, NARROWED, ...REQUEST, ...REQUEST, NARROWED),
   short_wal_cut_at_each_write: script(WAL, 'update(3)', stepThrough('close_all()')),
   short_wal_reset: script(WAL, 'update()', HOLD, 'checkpoint("restart"); update(); close_all()'),
@@ -124,11 +138,21 @@ export const JOURNAL_SCENARIOS = {
 
 /** These repeat a cut for each of its system calls. */
 export const JOURNAL_SWEEPS = {
-  journal_replaced_during_cut: script(ROLLBACK, 'begin()', duringCut([COMMIT, EXACT, 'begin()'], `${COMMIT}; begin()`)),
+  journal_replaced_during_cut: script(
+    ROLLBACK,
+    'begin()',
+    duringCut([COMMIT, EXACT, 'begin()'], `${COMMIT}; begin()`),
+  ),
   journal_emptied_during_cut: script(
     ROLLBACK,
     duringCut(
-      ['close_all(); sql("pragma journal_mode=truncate", "pragma cache_size=5"); begin()', EXACT, 'update(9)', EXACT, 'update(9)'],
+      [
+        'close_all(); sql("pragma journal_mode=truncate", "pragma cache_size=5"); begin()',
+        EXACT,
+        'update(9)',
+        EXACT,
+        'update(9)',
+      ],
       COMMIT,
     ),
   ),
@@ -152,4 +176,6 @@ export const PATCHED_SCENARIOS = {
   ),
 } satisfies Record<string, Scenario>;
 
-export type JournalScenarioName = keyof (typeof JOURNAL_SCENARIOS & typeof JOURNAL_SWEEPS & typeof PATCHED_SCENARIOS);
+export type JournalScenarioName = keyof (typeof JOURNAL_SCENARIOS &
+  typeof JOURNAL_SWEEPS &
+  typeof PATCHED_SCENARIOS);

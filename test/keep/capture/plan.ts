@@ -142,7 +142,12 @@ export function planOf(seed: number, kinds?: readonly string[]): Plan {
     ) as [string[], string[]];
     const is_sqlite = for_files.length === 0 || (for_sqlite.length > 0 && random.chance(0.35));
     return is_sqlite
-      ? { ...common, ...sqlitePlan(random), has_ballast: common.seed % 2 === 0, kinds: ['commit', ...subset(random, for_sqlite, 4)] }
+      ? {
+          ...common,
+          ...sqlitePlan(random),
+          has_ballast: common.seed % 2 === 0,
+          kinds: ['commit', ...subset(random, for_sqlite, 4)],
+        }
       : { ...common, ...filesPlan(random), kinds: subset(random, for_files, 3) };
   });
   const kernel = {

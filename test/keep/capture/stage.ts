@@ -123,7 +123,7 @@ export class Stage {
   async awaitMissedWrite(): Promise<void> {
     await this.respond();
     await this.#primary.verifyDatabases();
-    for (const end_ms = performance.now() + TIMEOUT_MS; !this.#primary.has_missed_write; ) {
+    for (const end_ms = performance.now() + TIMEOUT_MS; !this.#primary.has_missed_write;) {
       if (performance.now() > end_ms) throw new Violation('verification has not found the write');
       await pause(VERIFY_POLL_MS);
       await this.#primary.cut(false);

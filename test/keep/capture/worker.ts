@@ -16,16 +16,20 @@ import { runSeed } from './seed.js';
 import { runScenario, type Scenario } from './stage.js';
 import { loadSubject } from './subject.js';
 
-const ALL_SCENARIOS: Readonly<Record<string, Scenario>> = { ...SCENARIOS, ...JOURNAL_SCENARIOS, ...JOURNAL_SWEEPS, ...PATCHED_SCENARIOS, ...PAIRS, ...FAULT_SCENARIOS };
+const ALL_SCENARIOS: Readonly<Record<string, Scenario>> = {
+  ...SCENARIOS,
+  ...JOURNAL_SCENARIOS,
+  ...JOURNAL_SWEEPS,
+  ...PATCHED_SCENARIOS,
+  ...PAIRS,
+  ...FAULT_SCENARIOS,
+};
 
 const [scratch, json] = process.argv.slice(2) as [string, string];
 const { scenarios = [], seeds, kinds, release, mistake, bail, trace, stride } = JSON.parse(json) as Options;
 const [first, last] = seeds ?? (scenarios.length > 0 ? [1, 0] : [1, 1000]);
 
-const subject = await loadSubject(
-  release,
-  mistake === undefined ? undefined : PATCHES[mistake]!.patch,
-);
+const subject = await loadSubject(release, mistake === undefined ? undefined : PATCHES[mistake]!.patch);
 const environment: Environment = {
   subject,
   faults: new SystemFaults(subject.libc),

@@ -2,6 +2,8 @@ import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { runSliced } from '../../../src/keep/common/work.js';
+import { MAGIC } from '../../../src/keep/sqlite/database-file.js';
 import { encodeRecords } from '../../../src/keep/store/records.js';
 import { linkTarget } from '../../../src/process/processes.js';
 import { needsPython } from '../../support/python.js';
@@ -121,6 +123,30 @@ describe('keep, directory: a failing disk', () => {
     expect(fs.readFileSync(primary.at('file'), 'utf8')).to.equal('correct');
     expect(primary.displaced('before-1')).to.deep.equal({ file: 'damaged' });
   });
+
+  for (const is_verified of [false, true]) {
+    const verdict = is_verified ? 'damage once it is verified' : 'a missed write until it is verified';
+    it(`takes a difference in a database that was compared in part for ${verdict}`, async () => {
+      const pair = await withFile(Buffer.alloc(2 ** 20));
+      const { primary } = pair;
+      const fd = fs.openSync(primary.at('file'), 'r+');
+      fs.writeSync(fd, MAGIC);
+      while (Date.now() < fs.fstatSync(fd).ctimeMs + 50) await pair.cut();
+      await pair.cut();
+      // The comparison after the close is narrowed.
+      fs.closeSync(fd);
+      await pair.cut();
+      await pair.cut();
+      if (is_verified) await runSliced(primary.service.verifyDatabases());
+      for (const { store } of pair.machines.map(({ replica }) => replica)) {
+        store.contents.write(store.table.child(1, 'file')!, 5_000, Buffer.from('different'));
+      }
+      await primary.scrub();
+      expect(primary.logged.join().includes('keep-missed')).to.equal(!is_verified);
+      if (is_verified) expect(await pair.step().catch(String)).to.include('file is damaged');
+      else expect(await pair.replicated()).to.deep.equal(describeTree(primary.path));
+    });
+  }
 
   it('deletes the discarded version of a replicated file if space is short, but no other file', async () => {
     const pair = await withFile(Buffer.from('acknowledged'));

@@ -36,7 +36,8 @@ function change(random: SeededRandom): string[] {
 }
 
 function transaction(random: SeededRandom, has_other: boolean): string[] {
-  const rarely = (chance: number, ...statements: string[]): string[] => (random.chance(chance) ? statements : []);
+  const rarely = (chance: number, ...statements: string[]): string[] =>
+    random.chance(chance) ? statements : [];
   return [
     ...rarely(0.04, `pragma main.wal_checkpoint(${random.pick(['passive', 'restart', 'truncate'])})`),
     ...rarely(0.01, `pragma main.page_size=${random.pick(PAGE_SIZES)}`, 'vacuum'),

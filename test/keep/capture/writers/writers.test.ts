@@ -52,7 +52,8 @@ class Run {
 
   async play(): Promise<void> {
     const pair = this.#pair;
-    const create = 'import sqlite3, sys; db = sqlite3.connect(sys.argv[1]); db.executescript(sys.argv[2]); db.close()';
+    const create =
+      'import sqlite3, sys; db = sqlite3.connect(sys.argv[1]); db.executescript(sys.argv[2]); db.close()';
     execFileSync('python3', ['-c', create, this.#path, schemaOf(this.#random, this.#mode)]);
     await pair.promote();
     await pair.cut();
@@ -110,7 +111,11 @@ class Run {
     const pair = this.#pair;
     const { pids } = pair;
     for (const writer of this.#writers) expect(writer.kill('SIGSTOP'), 'the writer runs').to.equal(true);
-    for (let stamp = stopStamp(pids); stamp === undefined || hasBlockedThread(stamp); stamp = stopStamp(pids)) {
+    for (
+      let stamp = stopStamp(pids);
+      stamp === undefined || hasBlockedThread(stamp);
+      stamp = stopStamp(pids)
+    ) {
       await pause(1);
     }
     // Otherwise a cut that pauses the writers would also resume them.
@@ -147,12 +152,17 @@ describe('the capture of a database with several writers', function () {
     });
 
     itWithRecent(`misses no byte with journal_mode=${mode} and a recent SQLite`, function () {
-      return check(this, mode, ['env', [`LD_LIBRARY_PATH=${RECENT_SQLITE}`, ...pythonCommand('sql_writer.py').flat()]]);
+      return check(this, mode, [
+        'env',
+        [`LD_LIBRARY_PATH=${RECENT_SQLITE}`, ...pythonCommand('sql_writer.py').flat()],
+      ]);
     });
 
     itWithGo(`misses no byte with journal_mode=${mode} and the Go port`, function () {
       const writer = join(newPair().top, 'writer');
-      execFileSync('go', ['build', '-buildvcs=false', '-o', writer], { cwd: join(PROJECT, 'test/keep/capture/writers') });
+      execFileSync('go', ['build', '-buildvcs=false', '-o', writer], {
+        cwd: join(PROJECT, 'test/keep/capture/writers'),
+      });
       return check(this, mode, [writer, []]);
     });
   }
