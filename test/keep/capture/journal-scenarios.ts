@@ -120,9 +120,10 @@ export const JOURNAL_SCENARIOS = {
   short_wal_reset: script(WAL, 'update()', HOLD, 'checkpoint("restart"); update(); close_all()'),
   /** The second truncation is that of a chunk-size hint, which Python cannot give. */
   short_wal_truncation: script(
-    `${WAL}; lengthen(); size = os.path.getsize(path)`,
+    `${WAL}; size = os.path.getsize(path)`,
     'update()',
     HOLD,
+    'sql("delete from ballast where id > 280", "vacuum")',
     'checkpoint("passive"); os.truncate(path, size); close_all()',
   ),
   short_wal_abandoned: script(WAL, 'abandon(update)', HOLD, 'overwrite(stays_open=True)'),

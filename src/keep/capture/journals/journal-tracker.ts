@@ -119,7 +119,8 @@ export class JournalTracker {
 
   /** An event of the database's inode. */
   noteDatabaseEvent(mask: number): void {
-    if (mask === IN.modify) this.#noteWrite();
+    // The event of a truncation can have `IN.attrib` too.
+    if ((mask & IN.modify) !== 0) this.#noteWrite();
     // A connection closes its WAL before its database, so this writer was no connection (J6).
     else if (this.#live.get('-wal')?.awaits_close === true) this.revoke('abandoned');
   }
@@ -138,7 +139,7 @@ export class JournalTracker {
 
   /** An event for the name of a journal, other than a rename. */
   noteJournalEvent(suffix: JournalSuffix, mask: number): void {
-    if (mask === IN.modify) this.#live.get(suffix)?.noteModification();
+    if ((mask & IN.modify) !== 0) this.#live.get(suffix)?.noteModification();
     else if (mask === IN.close_write) this.#live.get(suffix)?.noteClose();
     else this.#endLifetime(suffix);
     if (mask !== IN.create) return;
