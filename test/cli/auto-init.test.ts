@@ -3,7 +3,7 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { expect } from 'chai';
 import { pollNode, servePolls } from '../../src/cli/commands/auto-init-poll.js';
-import { checkAutoInit, obstacleInStores } from '../../src/cli/commands/auto-init.js';
+import { checkAutoInit, problemInStores } from '../../src/cli/commands/auto-init.js';
 import { runningNodes } from '../../src/cli/commands/join.js';
 import type { EmptyNode } from '../../src/cluster/members/founding.js';
 import { markerKey } from '../../src/cluster/tiebreaker/claim.js';
@@ -129,13 +129,13 @@ describe('paxosd start --auto-init', function () {
     expect((await run(...argumentsOf(0))).stderr).to.include('is not empty');
   });
 
-  it('treats a backup and an unreadable store as obstacles', async () => {
-    expect(await obstacleInStores([path('store')])).to.include('cannot check');
+  it('treats a backup and an unreadable store as problems', async () => {
+    expect(await problemInStores([path('store')])).to.include('cannot check');
     await mkdir(path('store'));
-    expect(await obstacleInStores([path('store')])).to.equal(undefined);
+    expect(await problemInStores([path('store')])).to.equal(undefined);
     const fixture = `${PROJECT}test/backup/fixtures/0.5.0-database.tar.gz`;
     await runToEnd(['tar', '--extract', '--file', fixture, '--directory', path()]);
-    expect(await obstacleInStores([path('store')])).to.include('has the backup of an earlier cluster');
+    expect(await problemInStores([path('store')])).to.include('has the backup of an earlier cluster');
   });
 
   for (const [join, message] of [

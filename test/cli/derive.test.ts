@@ -11,7 +11,7 @@ import { overrideFile, SANDBOX_FILTERS, SANDBOX_SWITCHES } from '../../src/cli/d
 import { servesHttp } from '../../src/cli/derive/ports.js';
 import { redactCommand } from '../../src/cli/derive/redaction.js';
 import { readProcess, type RunningProcess } from '../../src/cli/derive/running-process.js';
-import { findService, obstacleIn, serviceOf } from '../../src/cli/derive/service.js';
+import { findService, problemIn, serviceOf } from '../../src/cli/derive/service.js';
 import { settingNames, type Properties, type Unit } from '../../src/cli/derive/unit.js';
 import { splitWords } from '../../src/process/shell-words.js';
 import { readText } from '../docs/markdown.js';
@@ -116,9 +116,9 @@ describe('paxosd config derive', function () {
   it('explains why it cannot use a target', async () => {
     expect(await findService('99999999').catch(String)).to.include('no process has the pid');
     expect(await findService('redis*').catch(String)).to.include('one systemd service');
-    expect(obstacleIn({ LoadState: 'not-found' })).to.include('does not exist');
-    expect(obstacleIn({ MainPID: '1', DynamicUser: 'yes' })).to.include('fixed user');
-    expect(obstacleIn({ MainPID: '1', TriggeredBy: 'shop.socket' })).to.include('sockets from systemd');
+    expect(problemIn({ LoadState: 'not-found' })).to.include('does not exist');
+    expect(problemIn({ MainPID: '1', DynamicUser: 'yes' })).to.include('fixed user');
+    expect(problemIn({ MainPID: '1', TriggeredBy: 'shop.socket' })).to.include('sockets from systemd');
   });
 
   for (const [command, shown] of [

@@ -20,7 +20,7 @@ import { ownAddress } from './own-address.js';
 
 const POLL_INTERVAL_MS = 250;
 
-/** Listing a bucket costs money, and an obstacle there usually lasts until an operator acts. */
+/** Listing a bucket costs money, and a problem there usually lasts until an operator acts. */
 const STORE_RETRY_MS = 10_000;
 
 export interface AutoInitFlags extends JoinFlags {
@@ -138,9 +138,9 @@ async function found(context: Context, self: Address, listen: Address): Promise<
           await wait(step.reason);
           break;
         case 'propose': {
-          const obstacle = await obstacleInStores(stores);
-          if (obstacle === undefined) own = { ...own, proposal: step.founders };
-          else await wait(obstacle, STORE_RETRY_MS);
+          const problem = await problemInStores(stores);
+          if (problem === undefined) own = { ...own, proposal: step.founders };
+          else await wait(problem, STORE_RETRY_MS);
           break;
         }
         case 'initialise':
@@ -155,7 +155,7 @@ async function found(context: Context, self: Address, listen: Address): Promise<
 }
 
 /** If all volumes are lost or unmounted, only the stores show that a cluster has existed. */
-export async function obstacleInStores(urls: readonly string[]): Promise<string | undefined> {
+export async function problemInStores(urls: readonly string[]): Promise<string | undefined> {
   for (const url of urls) {
     try {
       const { objects } = await openStore(url).list('');

@@ -54,12 +54,12 @@ async function fromPid(pid: number): Promise<Service> {
 async function fromUnit(properties: Properties): Promise<Service> {
   const { Id: id = '', MainPID: pid = '0' } = properties;
   if (isNodeUnit(id)) throw alreadyReplicated(id);
-  const obstacle = obstacleIn(properties);
-  if (obstacle !== undefined) throw new CommandFailure(`cannot derive a configuration: ${id} ${obstacle}`);
+  const problem = problemIn(properties);
+  if (problem !== undefined) throw new CommandFailure(`cannot derive a configuration: ${id} ${problem}`);
   return serviceOf(await readProcess(Number(pid)), await readUnit(properties));
 }
 
-export function obstacleIn(properties: Properties): string | undefined {
+export function problemIn(properties: Properties): string | undefined {
   const { LoadState, MainPID = '0', DynamicUser, ConsistsOf = '' } = properties;
   if (LoadState === 'not-found') {
     return 'does not exist. "systemctl list-units --type service" lists the services';

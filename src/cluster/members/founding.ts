@@ -49,8 +49,8 @@ export function nextFoundingStep(own: EmptyNode, responses: readonly PollRespons
   if (cofounder !== undefined) return { action: 'initialise', founders: cofounder.founders };
   if (running.length > 0) return { action: 'join' };
 
-  const obstacles = own.members.flatMap((member, i) => obstacleAt(member, responses[i], own) ?? []);
-  if (obstacles.length > 0) return { action: 'wait', reason: obstacles.join('; ') };
+  const problems = own.members.flatMap((member, i) => problemAt(member, responses[i], own) ?? []);
+  if (problems.length > 0) return { action: 'wait', reason: problems.join('; ') };
 
   const nodes = responses.filter((response) => response.state === 'empty');
   const founders = nodes.map(({ volume }) => volume);
@@ -67,7 +67,7 @@ export function nextFoundingStep(own: EmptyNode, responses: readonly PollRespons
 }
 
 /** Returns the reason why the response does not show that `member` is empty and has this node's list. */
-function obstacleAt(member: string, response: PollResponse | undefined, own: EmptyNode): string | undefined {
+function problemAt(member: string, response: PollResponse | undefined, own: EmptyNode): string | undefined {
   if (response?.state === 'unknown') return response.reason;
   if (response?.state !== 'empty') return `${member} has not reported an empty data directory`;
   if (response.self !== member) {

@@ -24,7 +24,7 @@ async function expectNoCluster(machines: readonly Machine[], message: string): P
   });
 }
 
-/** The message of a node for which `absent` is the only obstacle. */
+/** The message of a node for which `absent` is the only problem. */
 function waitsOnlyFor(absent: Machine): string {
   return `cluster: ${absent.address} is unreachable"`;
 }
