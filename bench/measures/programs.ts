@@ -132,6 +132,8 @@ async function measureSetup(context: Context, program: LivedInProgram, { script 
       await mkdir(join(machineDir(i), DATA), { recursive: true });
       await program.install?.(machineDir(i), 0, i === 0);
     }
+    // The writeback of the copied data would otherwise delay the flushes that are measured.
+    execFileSync('find', [directory, '-type', 'f', '-size', '+1M', '-exec', 'sync', '{}', '+']);
     if (script !== undefined) return await measureReplicated(context, program, script, machineDir);
     return await runStandalone(program, machineDir(0), (url) => measureRequests(context, program, url));
   } finally {
@@ -179,8 +181,6 @@ function settledPrimary({ nodes }: BenchCluster): Promise<number> {
 
 async function measureRequests(context: Context, program: LivedInProgram, url: string): Promise<Costs> {
   const { warm_up_ms, measure_ms } = context.scale;
-  // The writeback of the copied data would delay every flush.
-  execFileSync('sync', ['--file-system', context.directory]);
   const connection = await program.connect?.(url);
   let requests = 0;
   const write = async (): Promise<unknown> => {
