@@ -131,7 +131,7 @@ export const JOURNAL_MUTANTS: Readonly<Record<string, JournalMutant>> = {
         'const previous = this.#sample; this.#unread = new ChangedRanges(Infinity);',
       ],
     ],
-    scenario: 'journal_failing_calls',
+    scenario: 'journal_comparison_retried',
   },
   missed_write_trusted_again: {
     patch: [['databases.distrusted.add(file);', '']],

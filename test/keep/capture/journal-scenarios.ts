@@ -105,6 +105,7 @@ export const JOURNAL_SCENARIOS = {
     EXACT,
     stepThrough('sql("rollback")'),
   ),
+  journal_comparison_retried: script(ROLLBACK, ...TRANSACTION, (stage) => stage.failComparison('app.db')),
   journal_verified: script(
     ROLLBACK,
     'sql("pragma cache_size=5"); begin(12)',

@@ -155,7 +155,10 @@ export class Primary {
       const pid = /^\/proc\/(\d+)\/(?:stat|status|environ)$/.exec(path)?.[1];
       return pid !== undefined && !pids.includes(Number(pid));
     };
-    faults.arm({ ...fault, only: (_, path) => interceptor.is_active && !isUnrelated(path) });
+    faults.arm({
+      ...fault,
+      only: (call, path) => interceptor.is_active && !isUnrelated(path) && fault.only?.(call, path) !== false,
+    });
     // The second attempt shows that a capture that has failed releases nothing wrong if it is asked again.
     for (let attempt = 0; attempt < 2; attempt++) {
       try {

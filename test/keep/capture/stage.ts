@@ -156,6 +156,12 @@ export class Stage {
     return this.#primary.snapshot();
   }
 
+  /** Requests a response, and fails the first call of the comparison of `name`, which is then retried. */
+  failComparison(name: string): Promise<void> {
+    const only = (call: string, path: string): boolean => call === 'lseek' && path.endsWith(`/${name}`);
+    return this.#primary.respondDespite({ kind: 'ENOMEM', is_lasting: false, skipped: 0, only });
+  }
+
   /** For each system call of a cut, runs `prepare`, and then a cut in which that call fails. */
   async failEachCall(kind: FaultKind, prepare: () => Promise<void> | void): Promise<void> {
     const { faults, stride } = this.#environment;

@@ -1,4 +1,5 @@
 """python3 sql_writer.py DATABASE SCRIPT: repeats a script of writers/scripts.ts. writers/main.go does the same in Go."""
+import faulthandler
 import itertools
 import json
 import sqlite3
@@ -10,6 +11,7 @@ import linux
 
 def main(path, script):
     linux.exit_with_parent()
+    faulthandler.enable()
     print(sqlite3.sqlite_version, flush=True)
     with open(script) as file:
         requests = json.load(file)
