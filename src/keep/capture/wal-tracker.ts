@@ -42,6 +42,7 @@ import {
 import { WalIndex, type Sums } from '../sqlite/wal-index.js';
 import { awaitTick, coarseClock, isTrusted, type Abilities } from '../fs/file-system.js';
 import { openFile, readAt, stampOf } from '../fs/paths.js';
+import { FrameHeaders } from './frame-headers.js';
 
 /** Offsets in the WAL header. The first salt is incremented at each reset. */
 const HEADER = { magic: 0, page_size: 8, salts: 16 } as const;
@@ -108,7 +109,6 @@ export class WalTracker {
   readonly #index_path: () => string;
   readonly #abilities: Abilities;
   readonly #header = Buffer.alloc(WAL_HEADER_BYTES);
-  readonly #frame = Buffer.alloc(FRAME_HEADER_BYTES);
   /** The wal-index before the last scan. The store will hold its committed frames, with valid checksums. */
   #verified: Sample | undefined;
   /** The last sample, and the last one before the last valid cut. */
@@ -240,10 +240,11 @@ export class WalTracker {
 
   /** Notes the pages of the frames that follow those of a sample and have its salts. */
   *#readHeaders(fd: number, size: number, { salts, frames }: Sample, pages: Pages): Work<Tail> {
+    const headers = new FrameHeaders(fd);
     for (let last = frames, commits = 0; ; last++) {
       const offset = frameOffset(last + 1, this.#page_size);
       if (offset + FRAME_HEADER_BYTES > size) return { last, commits };
-      const frame = readAt(fd, this.#frame, offset);
+      const frame = headers.at(offset);
       const next_salts = frame.readBigUInt64LE(FRAME.salts);
       if (next_salts !== salts) return { last, commits, next_salts };
       pages.add(frame.readUInt32BE(FRAME.page), frame.readUInt32BE(FRAME.size));

@@ -1,10 +1,12 @@
 import { expect } from 'chai';
 import { execFileSync, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { libc } from '../../../src/common/linux.js';
 import { adviceFor } from '../../../src/keep/capture/cost-advice.js';
 import { Costs } from '../../../src/keep/capture/costs.js';
 import { FileReader } from '../../../src/keep/capture/file-reader.js';
+import { FrameHeaders } from '../../../src/keep/capture/frame-headers.js';
 import { awaitTick } from '../../../src/keep/fs/file-system.js';
 import { needsPython } from '../../support/python.js';
 import { describeTree, usePair, type Pair } from './support.js';
@@ -30,6 +32,20 @@ describe('keep, directory: the cost of a cut', () => {
       },
     });
   }
+
+  it('reads the same frame headers in bulk as one by one', () => {
+    const bytes = randomBytes(MIB);
+    const path = newPair().primary.at('wal');
+    fs.writeFileSync(path, bytes);
+    const fd = fs.openSync(path, 'r');
+    cleanUps.push(() => fs.closeSync(fd));
+    for (const page_size of [512, 4_096]) {
+      const headers = new FrameHeaders(fd);
+      for (let offset = 32; offset + 24 <= bytes.length; offset += 24 + page_size) {
+        expect(headers.at(offset).compare(bytes, offset, offset + 24)).to.equal(0);
+      }
+    }
+  });
 
   describe('a large file', () => {
     /** Returns a function that appends to a large file and takes a cut, during which a busy program keeps writing. */
