@@ -76,7 +76,7 @@ describePages(browserTitle('pages: live'), () => {
     // A disk that is busy with other work is reported as a problem.
     await page.getByRole('heading', { level: 1, name: /^(Healthy|Serving, with)/ }).waitFor();
     await page.getByText('Every acknowledged write is on at least 2 of 3 nodes.').waitFor();
-    const cards = page.getByRole('list').first().getByRole('listitem');
+    const cards = page.getByRole('region', { name: 'Nodes' }).getByRole('listitem');
     expect(await cards.count()).to.equal(3);
     await cards
       .filter({ hasText: `Node ${idOf(leader)}` })
