@@ -95,7 +95,8 @@ function stringsIn(path: string): string[] {
 
 function isSameFile(one: string, other: string): boolean {
   return unlessInaccessible(() => {
-    const [first, second] = [statSync(one), statSync(other)];
+    const first = statSync(one);
+    const second = statSync(other);
     return first.dev === second.dev && first.ino === second.ino;
   }, false);
 }
