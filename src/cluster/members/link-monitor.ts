@@ -5,8 +5,8 @@
  * UDP needs no further message: each greeting echoes the counter of the last greeting that its sender received, so a
  * changing echo shows a round trip. TCP is tested with a short connection (`link-probe.ts`).
  *
- * A crash or a pause must not look like a faulty link. The time without a success is therefore counted only while
- * both nodes are running: the peer's greetings must be arriving, and a long gap between two ticks is not counted.
+ * A crash, a pause or an overload must not look like a faulty link. The time without a success is therefore counted only
+ * while both nodes are running: each tick of this node and each greeting of the peer vouches for one interval.
  */
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { Greeting } from '../../core/types/message.js';
@@ -46,6 +46,7 @@ export interface LinkMonitorOptions {
   readonly self: AgentIndex;
   readonly voters: () => readonly AgentIndex[];
   readonly leader_timeout_ms: number;
+  readonly heartbeat_ms: number;
   /** See `probeLink`. */
   readonly probe: (peer: AgentIndex, is_padded: boolean, onSuccess: () => void) => () => void;
   /** This node's pace. */
@@ -75,6 +76,8 @@ interface Link {
   since_echo_ms: number;
   since_connection_ms: number;
   since_probe_ms: number;
+  /** The time for which the peer's greetings vouch, and which has not been counted yet. */
+  vouched_ms: number;
   /** The functions that cancel the latest probes. */
   readonly probes: (() => void)[];
 }
@@ -129,6 +132,7 @@ export class LinkMonitor {
         since_echo_ms: 0,
         since_connection_ms: 0,
         since_probe_ms: 0,
+        vouched_ms: 0,
         probes: [],
       });
       return;
@@ -137,6 +141,13 @@ export class LinkMonitor {
     link.echo = echo;
     link.reported = reported;
     link.since_greeting_ms = 0;
+    // A greeting may arrive just before or just after a tick, so two of them can share an interval.
+    link.vouched_ms = Math.min(link.vouched_ms, this.#interval_ms) + this.#interval_ms;
+  }
+
+  /** The greeting interval, with a margin for late timers. */
+  get #interval_ms(): number {
+    return 1.25 * Math.min(this.#options.heartbeat_ms, MAX_TICK_MS);
   }
 
   /** Call once per greeting interval. */
@@ -183,9 +194,11 @@ export class LinkMonitor {
   /** Counts time for a peer that is running, starts a probe if one is due, and returns the link's fault. */
   #advance(peer: AgentIndex, link: Link, elapsed_ms: number): LinkFault | undefined {
     link.since_greeting_ms += elapsed_ms;
-    link.since_echo_ms += elapsed_ms;
-    link.since_connection_ms += elapsed_ms;
-    link.since_probe_ms += elapsed_ms;
+    const running_ms = Math.min(elapsed_ms, this.#interval_ms, link.vouched_ms);
+    link.vouched_ms -= running_ms;
+    link.since_echo_ms += running_ms;
+    link.since_connection_ms += running_ms;
+    link.since_probe_ms += running_ms;
     if (link.since_probe_ms >= PROBE_INTERVAL_MS) {
       link.since_probe_ms = 0;
       if (link.probes.length === MAX_PROBES) link.probes.shift()?.();

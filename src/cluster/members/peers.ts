@@ -211,10 +211,11 @@ export class Peers {
 
   #newLinkMonitor(): LinkMonitor {
     const { state, here, clock, log } = this.#options;
-    const { self, leader_timeout_ms } = state.config;
+    const { self, leader_timeout_ms, heartbeat_ms } = state.config;
     return new LinkMonitor({
       self,
       leader_timeout_ms,
+      heartbeat_ms,
       voters: () => state.learner.membership.voters,
       probe: (peer, is_padded, onSuccess) => {
         const route = this.routes.find(({ index }) => index === peer);

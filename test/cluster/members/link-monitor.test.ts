@@ -33,6 +33,7 @@ class Nodes {
           self,
           voters: () => indices(count),
           leader_timeout_ms: 400,
+ heartbeat_ms: TICK_MS,
           probe: (peer, _is_padded, onConnected) => {
             if (!this.drops(self, peer, 'tcp')) onConnected();
             return () => undefined;
@@ -143,6 +144,18 @@ describe('link checks', () => {
       nodes.run(3_200);
       for (const node of indices(3)) expect(nodes.excludedBy(node), paces.join()).to.deep.equal(excluded);
     }
+  });
+
+  it('exclude no voter that is so busy that it greets once a second and needs 12 s for a probe', () => {
+    const nodes = new Nodes(3);
+    nodes.drops = (from, to, transport) => transport === 'tcp' && (from === 0 || to === 0);
+    for (let second = 0; second < 12; second++) {
+      nodes.paused.add(0);
+      nodes.run(1_000 - TICK_MS);
+      nodes.paused.delete(0);
+      nodes.run(TICK_MS);
+    }
+    expect(nodes.exclusions).to.equal(0);
   });
 
   it('only report a single broken link, also on the node that it does not affect', () => {
