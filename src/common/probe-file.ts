@@ -3,6 +3,7 @@ import { constants } from 'node:fs';
 import { open, rm, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hasCode } from './errors.js';
+import { writeFully } from './file-io.js';
 
 /** `O_DIRECTORY` differs between architectures. */
 const O_TMPFILE = 0o20_000_000 | constants.O_DIRECTORY;
@@ -27,7 +28,7 @@ export async function flushRepeatedly(directory: string, flushes: number): Promi
   const file = await createUnnamed(directory);
   try {
     for (let i = 0; i < flushes; i++) {
-      await file.write(PROBE_DATA, 0, PROBE_DATA.length, 0);
+      await writeFully(file.fd, PROBE_DATA, 0);
       await file.datasync();
     }
   } finally {

@@ -28,7 +28,11 @@ import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import { OptionError } from '../cluster/common/options.js';
 import { afterTimeout } from '../cluster/common/platform.js';
-import type { ProgramCondition, ProgramReport } from '../cluster/members/program-status.js';
+import type {
+  ProgramCondition,
+  ProgramReport,
+  ReplicationReport,
+} from '../cluster/members/program-status.js';
 import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
 import { KeepError } from './common/errors.js';
 import { contentsOf, entryFormatOf, formatChunk, isTree, type LogContents } from './common/log-entries.js';
@@ -857,18 +861,24 @@ export class ProgramManager {
     if (hasFailed(this.#state) && !this.#is_serving && this.#lost.warning === undefined) {
       this.#failure ??= this.#stats.problem;
     }
-    const ineligible = this.#ineligible ?? this.#epoch?.capture.fault;
     this.#peers?.publish({
       session: clientId(session),
       runs: this.#is_serving && this.#state.program === 'running' ? (primary?.epoch ?? 0) : 0,
       fronts: this.#proxy_ports.join(),
       ...this.#data.report,
-      is_failing: ineligible !== undefined || this.#declines_promotion,
-      problem: ineligible?.text ?? this.#warning,
+      ...this.#eligibility_report,
       tunnel: true,
       pid: this.#epoch?.health?.listener ?? this.#program.pid,
       health: this.#condition,
     });
+  }
+
+  get #eligibility_report(): Pick<ReplicationReport, 'is_failing' | 'problem' | 'is_warning'> {
+    const ineligible = this.#ineligible ?? this.#epoch?.capture.fault;
+    if (ineligible !== undefined) return { is_failing: true, problem: ineligible.text };
+    const problem = this.#warning;
+    const is_warning = problem !== undefined && this.#failure === undefined;
+    return { is_failing: this.#declines_promotion, problem, ...(is_warning && { is_warning }) };
   }
 
   /** Whether the proxy queues requests until there is a new primary. The node then stays ready for its load balancer. */

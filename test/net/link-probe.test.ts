@@ -23,6 +23,21 @@ describe('the TCP probe of a link', () => {
     expect(bytes).to.be.above(1_500);
   });
 
+  it('does not succeed on a reset', async () => {
+    server = createServer().listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const address = { address: '127.0.0.1', port: `${(server.address() as AddressInfo).port}` };
+    let has_succeeded = false;
+    probeLink(address, address, true, () => (has_succeeded = true));
+    const [socket] = (await once(server, 'connection')) as [Socket];
+    await once(socket, 'data');
+    socket.resetAndDestroy();
+    server.close();
+    // The reset is handled before a later probe is complete.
+    await probe((next) => next.resume().end());
+    expect(has_succeeded).to.equal(false);
+  });
+
   it('is not mistaken for a client by a node with a key', async () => {
     const callers: unknown[] = [];
     await probe((socket) =>

@@ -55,8 +55,9 @@ function rowOf(member: MemberView, view: ShownView): string[] {
   return [String(id), address, roleOf(member, view.kept), stateOf(member), lag, release ?? '-'];
 }
 
-function stateOf({ presence, last_heard_ms_ago, behind, keeps_up, report }: MemberView): string {
+function stateOf({ presence, exclusion, last_heard_ms_ago, behind, keeps_up, report }: MemberView): string {
   if (presence === 'refused') return 'rejected';
+  if (exclusion !== undefined) return `excluded (${exclusion})`;
   if (presence !== 'here') {
     return last_heard_ms_ago === null ? 'never seen' : `unreachable for ${span(last_heard_ms_ago)}`;
   }

@@ -8,7 +8,7 @@
  * 1. A voter is *isolated* if it lacks working links to a majority.
  * 2. The isolated voters are *excluded* if another voter could serve with a majority that contains none of them.
  *
- * A voter that reports itself as slow (`pace-monitor.ts`) is excluded likewise, if that majority is fast.
+ * A voter that reports itself as slow (`pace-monitor.ts`) is excluded likewise, if that other voter is fast.
  *
  * The others ignore an excluded voter as a leader or candidate, and the usual failover follows. Its votes still
  * count, because another voter may fail in a way that these checks do not detect. Without the second
@@ -51,6 +51,9 @@ export const EXCLUSION_TEXTS: Readonly<Record<Exclusion, string>> = {
  */
 export const SETTLE_MS = 2_500;
 
+/** A machine that was too slow is distrusted for this long, which prevents roles from circulating. */
+export const PROBATION_MS = 60 * 60_000;
+
 export interface VoterReport {
   readonly faults: LinkFaults;
   /** Undefined if its release reports none. */
@@ -65,10 +68,12 @@ export interface ExclusionInputs {
   /** Whether a voter could lead and run the program. */
   readonly canServe: (voter: AgentIndex) => boolean;
   readonly isExcluded: (voter: AgentIndex) => boolean;
+  /** Whether a voter was excluded as too slow within `PROBATION_MS`. */
+  readonly wasTooSlow?: (voter: AgentIndex) => boolean;
 }
 
 export function excludedVoters(inputs: ExclusionInputs): Map<AgentIndex, Exclusion> {
-  const { reports, isExcluded } = inputs;
+  const { reports } = inputs;
   const all = [...reports.keys()];
   const excluded = new Map<AgentIndex, Exclusion>();
   // The leader timeout already handles `down`, and that report is briefly outdated whenever a node returns.
@@ -79,15 +84,25 @@ export function excludedVoters(inputs: ExclusionInputs): Map<AgentIndex, Exclusi
   if (isolated.length > 0 && hasSuccessor(inputs, linked)) {
     for (const voter of isolated) excluded.set(voter, 'isolated');
   }
-  const paceOf = (voter: AgentIndex): Pace | undefined => reports.get(voter)?.pace;
-  for (const voter of linked.filter((one) => paceOf(one) === 'slow')) {
-    // A failover slows the successor briefly, which must not end the exclusion.
-    const better = linked.filter((one) =>
-      isExcluded(voter) ? paceOf(one) !== 'slow' : paceOf(one) === 'fast',
-    );
-    if (hasSuccessor(inputs, better)) excluded.set(voter, 'too-slow');
+  for (const voter of linked.filter((one) => reports.get(one)?.pace === 'slow')) {
+    if (hasFasterSuccessor(inputs, voter, linked)) excluded.set(voter, 'too-slow');
   }
   return excluded;
+}
+
+function hasFasterSuccessor(
+  inputs: ExclusionInputs,
+  slow: AgentIndex,
+  linked: readonly AgentIndex[],
+): boolean {
+  const { reports, isExcluded, wasTooSlow, canServe } = inputs;
+  const fast = linked.filter((voter) => reports.get(voter)?.pace === 'fast');
+  const not_slow = linked.filter((voter) => reports.get(voter)?.pace !== 'slow');
+  // A failover slows the successor briefly, which must not end the exclusion.
+  if (isExcluded(slow)) return hasSuccessor(inputs, not_slow);
+  // The fast voter need not win the election, so two moderate ones could otherwise replace each other indefinitely.
+  if (wasTooSlow?.(slow) === true) return hasSuccessor(inputs, fast);
+  return hasSuccessor({ ...inputs, canServe: (voter) => fast.includes(voter) && canServe(voter) }, not_slow);
 }
 
 /** Whether one of `among` could serve with a majority that consists only of them. */

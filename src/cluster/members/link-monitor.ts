@@ -15,6 +15,7 @@ import {
   formatLinkFaults,
   PACES,
   parseLinkFaults,
+  PROBATION_MS,
   SETTLE_MS,
   type Exclusion,
   type LinkFault,
@@ -87,6 +88,8 @@ export class LinkMonitor {
   readonly #links = new Map<AgentIndex, Link>();
   readonly #settling_links = new Settling<BrokenLink>(({ member, peer }) => `${member} ${peer}`);
   readonly #settling_exclusions = new Settling<[AgentIndex, Exclusion]>(([voter]) => `${voter}`);
+  /** When each voter was last excluded as too slow. */
+  readonly #too_slow_ms = new Map<AgentIndex, number>();
   #ticked_ms: number;
   #own_faults: LinkFaults = new Map();
   #excluded: ReadonlyMap<AgentIndex, Exclusion> = new Map();
@@ -187,6 +190,7 @@ export class LinkMonitor {
       voters: voters.length,
       canServe,
       isExcluded: (voter) => this.isExcluded(voter),
+      wasTooSlow: (voter) => now_ms() - (this.#too_slow_ms.get(voter) ?? -Infinity) < PROBATION_MS,
     });
     this.#setExcluded(new Map(this.#settling_exclusions.update([...excluded], elapsed_ms)));
   }
@@ -215,7 +219,10 @@ export class LinkMonitor {
     const { onExclusion } = this.#options;
     const before = this.#excluded;
     this.#excluded = excluded;
-    for (const [voter, exclusion] of excluded) if (!before.has(voter)) onExclusion(voter, exclusion);
+    for (const [voter, exclusion] of excluded) {
+      if (exclusion === 'too-slow') this.#too_slow_ms.set(voter, this.#ticked_ms);
+      if (!before.has(voter)) onExclusion(voter, exclusion);
+    }
     for (const voter of before.keys()) if (!excluded.has(voter)) onExclusion(voter, undefined);
   }
 

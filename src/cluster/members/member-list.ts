@@ -95,6 +95,8 @@ export interface MemberStatus {
   /** Present if it reports that it is a witness. */
   readonly witness?: true;
   readonly presence: Presence;
+  /** Why the cluster continues without this running member: `isolated` or `too-slow`. */
+  readonly exclusion?: string;
   /** A description of its activity, for display. */
   readonly state: string;
   /** Its lag in entries at its last report; null if it has not reported. */
@@ -156,7 +158,7 @@ export function memberList(
   const leader = knownLeader(state);
   const present = members.filter(({ role }) => role !== 'gone');
 
-  const reachable = reachableVoters(state, stateOf, { ineligible, keeps, version, standby });
+  const reachable = reachableVoters(state, stateOf, { ineligible, keeps, version, standby }, slow_members);
   return {
     self: config.self + 1,
     leader: leader === undefined ? null : leader + 1,
@@ -187,6 +189,7 @@ export function memberList(
       return {
         ...place,
         presence,
+        ...(peerState.exclusion && { exclusion: peerState.exclusion }),
         state:
           (presence === 'here'
             ? activityOf(peerState, index === leader, role)
@@ -283,16 +286,20 @@ function versionFields({
 
 type ReachableVoter = Pick<PeerState, 'ineligible' | 'keeps' | 'version' | 'standby'> & {
   readonly id: number;
+  readonly is_slow: boolean;
 };
 
 function reachableVoters(
   { config, learner }: AgentState,
   stateOf: PeerStateLookup,
-  local: Omit<ReachableVoter, 'id'>,
+  local: Omit<ReachableVoter, 'id' | 'is_slow'>,
+  slow_members: readonly number[],
 ): ReachableVoter[] {
   return learner.membership.voters.flatMap((voter) => {
     const reported = voter === config.self ? { ...local, is_present: true } : stateOf(voter);
-    return reported.is_present ? [{ ...reported, id: voter + 1 }] : [];
+    return reported.is_present
+      ? [{ ...reported, id: voter + 1, is_slow: slow_members.includes(voter + 1) }]
+      : [];
   });
 }
 
@@ -315,7 +322,7 @@ function tolerance(
   broken_links: readonly BrokenLink[],
 ): number {
   const lasting = fullyLinked(reachable, broken_links).filter(
-    ({ ineligible }) => ineligible?.code !== 'disk-full' && !isExclusion(ineligible),
+    ({ ineligible, is_slow }) => !is_slow && ineligible?.code !== 'disk-full' && !isExclusion(ineligible),
   );
   const spare = Math.min(lasting.length - quorum, failuresToOutage(lasting, quorum) - 1);
   return Math.min(reachable.length - quorum, Math.max(0, spare));

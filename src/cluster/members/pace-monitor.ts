@@ -10,7 +10,7 @@
  * does much work is therefore not counted. That is an estimate, so a machine that was slow also does not count as
  * `fast` for an hour, which prevents roles from circulating.
  */
-import { SETTLE_MS, type Pace } from './isolation.js';
+import { PROBATION_MS, SETTLE_MS, type Pace } from './isolation.js';
 
 /** The flushes of one test. A disk that allows a few writes per second would complete a single one at once. */
 export const FLUSHES_PER_TEST = 4;
@@ -28,7 +28,8 @@ const MIN_SLOW_MS = 2_500;
 /** After another `SETTLE_MS` it may have lost its roles, and must pass this many tests in a row. */
 const RECOVERY_TESTS = 10;
 
-const PROBATION_MS = 60 * 60_000;
+/** The work may be another process's, which would not follow the roles. This allows for a long migration. */
+const MAX_BUSY_MS = 5 * 60_000;
 
 /** A longer gap between two ticks is a pause of this process. */
 const MAX_TICK_MS = 1_000;
@@ -45,6 +46,7 @@ export interface PaceMonitorOptions {
 /** The tests of one volume, from a slow flush until the recovery. */
 interface Check {
   readonly isBusy: () => boolean;
+  busy_ms: number;
   failed_ms: number;
   passed_tests: number;
   is_testing: boolean;
@@ -93,7 +95,8 @@ export class PaceMonitor {
     this.#ticked_ms = now_ms;
     let failed_ms = 0;
     for (const [directory, check] of this.#checks) {
-      if (!check.isBusy()) check.failed_ms += elapsed_ms;
+      if (check.busy_ms < MAX_BUSY_MS && check.isBusy()) check.busy_ms += elapsed_ms;
+      else check.failed_ms += elapsed_ms;
       failed_ms = Math.max(failed_ms, check.failed_ms);
       // A test behind a hung flush would only occupy another thread.
       const is_hung = now_ms - (this.#flushes.get(directory) ?? now_ms) > this.#slow_flush_ms;
@@ -133,7 +136,7 @@ export class PaceMonitor {
   #startCheck(directory: string): void {
     if (this.#checks.has(directory)) return;
     const isBusy = this.#options.watchWork(directory);
-    this.#checks.set(directory, { isBusy, failed_ms: 0, passed_tests: 0, is_testing: false });
+    this.#checks.set(directory, { isBusy, busy_ms: 0, failed_ms: 0, passed_tests: 0, is_testing: false });
   }
 
   async #test(directory: string, check: Check): Promise<void> {

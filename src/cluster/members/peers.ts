@@ -228,8 +228,8 @@ export class Peers {
             ? { ineligible: this.#options.ineligible(), keeps: this.keeps }
             : this.peerState(voter);
         // A failure of the program stays in `problem` after `is_failing` has expired.
-        const has_problem = keeps !== undefined && (keeps.is_failing || keeps.problem !== undefined);
-        return ineligible === undefined && !has_problem;
+        const has_failed = keeps?.problem !== undefined && keeps.is_warning !== true;
+        return ineligible === undefined && keeps?.is_failing !== true && !has_failed;
       },
       onExclusion: (voter, exclusion) => {
         // For this node, `#checkReadiness` logs the condition.

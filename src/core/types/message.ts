@@ -148,6 +148,8 @@ const KEEPS = {
   /** On the primary: the program's main process, and its condition, such as `starting` or `healthy`. */
   pid: optional(counter()),
   health: optional(TEXT),
+  /** `problem` is only a warning: the program has not failed on the member. */
+  is_warning: optional(FLAG),
 };
 
 /** The sender's access to the tiebreaker (spec.md, "Tiebreaker"). */

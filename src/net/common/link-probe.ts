@@ -26,9 +26,12 @@ export function probeLink(
   const socket = connect({ host: peer.address, port: Number(peer.port), ...connectFrom(self) });
   socket.on('error', () => undefined);
   socket.once('connect', () => {
-    socket.once('close', onSuccess);
-    if (is_padded) socket.resume().end(PADDING);
-    else socket.destroy();
+    // A reset proves nothing, because a firewall may have sent it.
+    if (is_padded) socket.once('end', onSuccess).resume().end(PADDING);
+    else {
+      socket.destroy();
+      onSuccess();
+    }
   });
-  return () => socket.off('close', onSuccess).destroy();
+  return () => socket.destroy();
 }

@@ -55,6 +55,8 @@ export interface MemberView {
   /** A description of its activity, for display. */
   readonly state: string;
   readonly presence: Presence;
+  /** Why the cluster continues without this running member: `isolated` or `too-slow`. */
+  readonly exclusion?: string;
   /** Whether it is known to be caught up. */
   readonly keeps_up: boolean;
   readonly leads: boolean;

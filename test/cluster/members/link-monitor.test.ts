@@ -33,7 +33,7 @@ class Nodes {
           self,
           voters: () => indices(count),
           leader_timeout_ms: 400,
- heartbeat_ms: TICK_MS,
+          heartbeat_ms: TICK_MS,
           probe: (peer, _is_padded, onConnected) => {
             if (!this.drops(self, peer, 'tcp')) onConnected();
             return () => undefined;
@@ -128,10 +128,13 @@ describe('link checks', () => {
     }
   });
 
-  it('exclude a slow voter only for a fast majority, and then until it recovers or that majority is slow', () => {
+  it('exclude a slow voter for a fast one, again only for a fast majority, and until it recovers or that majority is slow', () => {
     const nodes = new Nodes(3);
     const steps: [Pace[], number[]][] = [
       [['slow', 'slow', 'slow'], []],
+      [['slow', 'moderate', 'moderate'], []],
+      [['slow', 'fast', 'moderate'], [0]],
+      [['moderate', 'fast', 'slow'], [2]],
       [['slow', 'fast', 'moderate'], []],
       [['slow', 'fast', 'fast'], [0]],
       [['slow', 'moderate', 'moderate'], [0]],

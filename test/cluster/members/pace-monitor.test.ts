@@ -76,7 +76,7 @@ describe('the pace of a machine', () => {
     expect(await machine.run(600)).to.equal('fast');
   });
 
-  it('is not slow after a pause of the process, or while the machine is busy', async () => {
+  it('is not slow after a pause of the process, or in the first five minutes of much work', async () => {
     const machine = new Machine();
     await machine.run(1_000);
     machine.now_ms += 60_000;
@@ -84,5 +84,6 @@ describe('the pace of a machine', () => {
     machine.is_busy = true;
     await machine.run(60_000, 1_000);
     expect([...machine.seen]).to.deep.equal(['fast', 'moderate']);
+    expect(await machine.run(250_000, 1_000)).to.equal('slow');
   });
 });

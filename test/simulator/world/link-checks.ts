@@ -85,7 +85,7 @@ export class LinkChecks {
       self: agentIndex(node),
       voters: () => this.#voters,
       leader_timeout_ms: LEADER_TIMEOUT_MS,
- heartbeat_ms: GREETING_INTERVAL_MS,
+      heartbeat_ms: GREETING_INTERVAL_MS,
       probe: (peer, _is_padded, onSuccess) => {
         if (processOf(peer) && !drops(node, peer, 'tcp') && !drops(peer, node, 'tcp')) onSuccess();
         return () => undefined;
