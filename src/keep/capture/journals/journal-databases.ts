@@ -23,7 +23,7 @@ import { JOURNAL_SUFFIXES } from '../../sqlite/journal-pages.js';
 import type { Source } from '../file-reader.js';
 import type { Extent } from '../wal-tracker.js';
 import { holdJournal, pathOfTarget, type HeldJournal, type Target } from './hold.js';
-import { JournalHolder } from './holder.js';
+import { JournalOpener } from './opener.js';
 import { FULL_CAUSES, hasSqliteMagic, JournalTracker, type FullCause } from './journal-tracker.js';
 
 /** A smaller database is compared about as fast as its journal is read. */
@@ -58,8 +58,8 @@ export class JournalDatabases {
   readonly #tracked = new Map<LocalFile, Tracked>();
   readonly #causes = new WeakMap<LocalFile, FullCause>();
   #queue: Inotify | undefined;
-  #holder: JournalHolder | undefined;
-  #has_started_holder = false;
+  #opener: JournalOpener | undefined;
+  #has_started_opener = false;
   #last_id = 0;
 
   constructor(tree: Tree, log: Log, mayTrack: (file: LocalFile) => boolean) {
@@ -134,7 +134,7 @@ export class JournalDatabases {
       // The creator of a journal that is older than the watch may have closed it.
       for (const mask of [IN.create, IN.close_write]) tracker.noteJournalEvent(suffix, mask);
     }
-    this.#updateHolder();
+    this.#updateOpener();
     return tracked;
   }
 
@@ -179,7 +179,7 @@ export class JournalDatabases {
     try {
       queue.drain();
       for (let round = 0; round < MAX_HOLD_ROUNDS; round++) {
-        const taken = this.#holder?.take() ?? [];
+        const taken = this.#opener?.take() ?? [];
         const journals = taken.length > 0 ? taken : this.#holdLive(queue);
         if (journals.length === 0) break;
         this.#deliver(queue, journals);
@@ -187,7 +187,7 @@ export class JournalDatabases {
     } catch {
       for (const tracked of this.#tracked.values()) this.#abort(tracked);
     }
-    if (!this.#has_started_holder) this.#startHolderIfNeeded(queue);
+    if (!this.#has_started_opener) this.#startOpenerIfNeeded(queue);
   }
 
   #holdLive(queue: Inotify): HeldJournal[] {
@@ -209,23 +209,23 @@ export class JournalDatabases {
     }
   }
 
-  #startHolderIfNeeded(queue: Inotify): void {
+  #startOpenerIfNeeded(queue: Inotify): void {
     if (![...this.#tracked.values()].some(({ tracker }) => tracker.has_short_journals)) return;
-    this.#has_started_holder = true;
+    this.#has_started_opener = true;
     const onError = (error: unknown): void => {
       const text = `cannot run the thread that opens SQLite's journals, so databases are compared in full: ${describeError(error)}. Check the limits on tasks, open files and fs.inotify.max_user_instances, and restart the node`;
       this.#log('warn', 'keep-costly', text);
     };
     try {
-      this.#holder = new JournalHolder(queue.fd, onError);
-      this.#updateHolder();
+      this.#opener = new JournalOpener(queue.fd, onError);
+      this.#updateOpener();
     } catch (error) {
       onError(error);
     }
   }
 
-  #updateHolder(): void {
-    this.#holder?.setTargets([...this.#tracked.values()].map(({ target }) => target));
+  #updateOpener(): void {
+    this.#opener?.setTargets([...this.#tracked.values()].map(({ target }) => target));
   }
 
   /** Marks the databases whose last comparison was narrowed for a full one. */
@@ -251,7 +251,7 @@ export class JournalDatabases {
     const { tracker, target, file_watch, directory_watch } = tracked;
     this.#tracked.delete(file);
     tracker.close();
-    this.#updateHolder();
+    this.#updateOpener();
     closeSync(target.directory_fd);
     const is_shared = [...this.#tracked.values()].some((other) => other.directory_watch === directory_watch);
     this.#queue?.remove(file_watch);
@@ -262,8 +262,8 @@ export class JournalDatabases {
     const queue = this.#queue;
     this.#queue = undefined;
     for (const file of this.#tracked.keys()) this.forget(file);
-    if (this.#holder === undefined) queue?.close();
-    else void this.#holder.stop().then(() => queue?.close());
-    this.#holder = undefined;
+    if (this.#opener === undefined) queue?.close();
+    else void this.#opener.stop().then(() => queue?.close());
+    this.#opener = undefined;
   }
 }

@@ -1,14 +1,14 @@
 /**
- * The thread of a `JournalHolder`. It has an inotify queue of its own that reports only new names, so it sleeps while
+ * The thread of a `JournalOpener`. It has an inotify queue of its own that reports only new names, so it sleeps while
  * the program writes. It decides nothing: a journal that it misses only causes a full comparison.
  */
 import { workerData } from 'node:worker_threads';
 import { IN, Inotify } from '../../fs/inotify.js';
 import { JOURNAL_SUFFIXES } from '../../sqlite/journal-pages.js';
 import { holdJournal, type Target } from './hold.js';
-import type { HolderData } from './holder.js';
+import type { OpenerData } from './opener.js';
 
-const { queue_fd, port, credit } = workerData as HolderData;
+const { queue_fd, port, credit } = workerData as OpenerData;
 
 /** The databases, by the watch of their directory. */
 let watched = new Map<number, Target[]>();

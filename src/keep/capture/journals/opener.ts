@@ -1,5 +1,5 @@
 /**
- * Runs a thread (holder-thread.ts) that holds each new journal. A journal exists for about a millisecond, and the
+ * Runs a thread (opener-thread.ts) that holds each new journal. A journal exists for about a millisecond, and the
  * replica process's own thread is often busy for longer. The thread takes about 10 MiB, so it starts only on demand.
  *
  * Descriptors belong to the process. Each one that the thread opens is either returned by `take` or closed here.
@@ -9,7 +9,7 @@ import { createRequire } from 'node:module';
 import { MessageChannel, receiveMessageOnPort, Worker, type MessagePort } from 'node:worker_threads';
 import type { HeldJournal, Target } from './hold.js';
 
-export interface HolderData {
+export interface OpenerData {
   /** The queue that receives the markers. */
   readonly queue_fd: number;
   readonly port: MessagePort;
@@ -20,15 +20,15 @@ export interface HolderData {
 /** Limits the descriptors that wait for `take`. */
 const MAX_UNTAKEN = 128;
 
-export class JournalHolder {
+export class JournalOpener {
   readonly #port: MessagePort;
   readonly #credit = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)).fill(MAX_UNTAKEN);
   readonly #exited: Promise<unknown>;
 
   constructor(queue_fd: number, onError: (error: unknown) => void) {
     const { port1, port2 } = new MessageChannel();
-    const data: HolderData = { queue_fd, port: port2, credit: this.#credit };
-    const worker = new Worker(createRequire(import.meta.url).resolve('#journal-holder'), {
+    const data: OpenerData = { queue_fd, port: port2, credit: this.#credit };
+    const worker = new Worker(createRequire(import.meta.url).resolve('#journal-opener'), {
       workerData: data,
       transferList: [port2],
       execArgv: [],
