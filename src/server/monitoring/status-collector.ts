@@ -185,6 +185,7 @@ function memberView(member: MemberStatus, report: SelfReport | undefined): Omit<
     demoted,
     witness,
     presence,
+    exclusion: member.exclusion,
     state,
     behind,
     keeps_up,

@@ -110,8 +110,9 @@ class Run {
   async #cutWhileStopped(): Promise<Buffer> {
     const pair = this.#pair;
     const { pids } = pair;
-    for (const writer of this.#writers)
+    for (const writer of this.#writers) {
       expect(writer.kill('SIGSTOP'), `the writer runs (signal ${writer.signalCode})`).to.equal(true);
+    }
     for (
       let stamp = stopStamp(pids);
       stamp === undefined || hasBlockedThread(stamp);
