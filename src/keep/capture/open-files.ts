@@ -134,11 +134,15 @@ export class OpenFiles {
   /**
    * Waits for a clock tick, after which a write changes the racy stamps of these files. Call before their comparison,
    * which sees the earlier writes. This equals taking the stamps again, because `findChanged` requires the same ones.
+   *
+   * A file that was closed at its probe is left out, because the attempt does not look for its mappings, and one may
+   * have begun before the tick. If it is still closed, `read` takes its stamp again.
    */
   settleStamps(files: readonly LocalFile[]): void {
     awaitTick();
     const now_ns = this.#now_ns;
     for (const file of files) {
+      if (!this.mayHaveWriter(file)) continue;
       this.#enter(file).is_trusted = isTrusted(this.#abilities, ctimeOf(file.stamp), now_ns);
     }
   }
