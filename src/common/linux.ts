@@ -63,6 +63,8 @@ export const libc = {
   /** Returns the number of unread bytes in `count`, for FIONREAD. */
   ioctl: bind<[fd: number, request: number, count: Int32Array]>('int ioctl(int, unsigned long, void *)'),
   fcntl: bind<[fd: number, command: number, argument: number]>('int fcntl(int, int, long)'),
+  /** For the commands that take a `struct flock`. */
+  fcntlLock: bind<[fd: number, command: number, lock: BigInt64Array]>('int fcntl(int, int, void *)'),
   poll: bind<[fds: Int32Array, count: number, timeout_ms: number]>('int poll(void *, unsigned long, int)'),
   lseek: bind<[fd: number, offset: number, whence: number]>('int64_t lseek(int, int64_t, int)'),
   syncFileRange: bind<[fd: number, offset: number, bytes: number, flags: number]>(

@@ -33,7 +33,7 @@ const ALLOCATING = words(`
   mkdir mkdtemp rename link symlink inotifyAddWatch syncFileRange`);
 const OTHERS = words(`
   read readBuffers stat lstat fstat statfs access existsSync readlink realpath unlink rmdir close
-  chmod fchmod chown fchown lchown utimes futimes lseek fcntl ioctl poll mmap`);
+  chmod fchmod chown fchown lchown utimes futimes lseek fcntl fcntlLock ioctl poll mmap`);
 const ALL_CALLS = new Set([...OPENING, ...ALLOCATING, ...OTHERS]);
 
 /** The calls that can fail in each way. */

@@ -199,8 +199,12 @@ export class CaptureAttempt {
    * mapping is gone may have been written until then, so this attempt still compares it (D12).
    */
   #findSilent(changed: readonly LocalFile[], others: readonly LocalFile[]): void {
-    const { open, silent } = this.#context;
-    for (const file of changed) silent.delete(file);
+    const { journals, open, silent } = this.#context;
+    for (const file of changed) {
+      // No journal lists silent writes. A new tracker begins with a full comparison, even if the silence has ended (J2).
+      if (silent.has(file)) journals.forget(file);
+      silent.delete(file);
+    }
     for (const file of others) {
       if (!open.mayHaveWriter(file)) continue;
       const unseen = open.isTracked(file) ? undefined : this.#readMappings().unseen_writes;
@@ -245,8 +249,6 @@ export class CaptureAttempt {
   /** Compares the whole file, unless it is a database whose journals list the written pages (D16). */
   *#compareContents(file: LocalFile, source: Source): Work<BigIntStats> {
     const { journals, large, open, reader, silent, verifier } = this.#context;
-    // A new tracker begins with a full comparison, so the cut that finds the silence ended makes one too.
-    if (silent.has(file)) journals.forget(file);
     const extent = silent.has(file) ? undefined : yield* journals.changes(file, source);
     if (extent === undefined) large.beginComparison(file, open.mayHaveWriter(file) && open.isRacy(file));
     const stats = yield* reader.compareFile(source, extent);

@@ -26,6 +26,7 @@ export const IN = {
 } as const;
 
 const IN_MOVE_SELF = 0x800;
+const IN_MASK_CREATE = 0x1000_0000;
 const IN_MASK_ADD = 0x2000_0000;
 const IN_DONT_FOLLOW = 0x200_0000;
 const IN_CLOEXEC = 0x8_0000;
@@ -38,11 +39,13 @@ const buffer = Buffer.allocUnsafeSlow(64 * 1024);
 const queued = new Int32Array(1);
 
 /**
- * Puts an `IN.ignored` into a queue, from any thread, and returns its watch number. The queue must not need a watch on
- * the file `fd`, because this ends it.
+ * Puts an `IN.ignored` into a queue, from any thread, and returns its watch number.
+ *
+ * Throws EEXIST if the queue already watches the file `fd`. If two threads removed the same watch, one could return
+ * before the other has queued the event. Before Linux 4.18, this always throws.
  */
 export function queueMarker(queue_fd: number, fd: number): number {
-  const watch = libc.inotifyAddWatch(queue_fd, raw(`/proc/self/fd/${fd}\0`), IN_MOVE_SELF | IN_MASK_ADD);
+  const watch = libc.inotifyAddWatch(queue_fd, raw(`/proc/self/fd/${fd}\0`), IN_MOVE_SELF | IN_MASK_CREATE);
   libc.inotifyRemoveWatch(queue_fd, watch);
   return watch;
 }

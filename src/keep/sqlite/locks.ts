@@ -2,6 +2,7 @@
  * The byte ranges that SQLite locks on Unix. paxosd coordinates with the program's connections by locking the same
  * ranges, so these numbers must equal SQLite's.
  */
+import { libc } from '../../common/linux.js';
 import { tryLockRange, unlockRange, type ByteRange } from '../../journal/native-lock.js';
 
 /**
@@ -21,6 +22,10 @@ export const READ_FILE = byte(123);
 /** Held by every process that has the file open (`os_unix.c`, "UNIX_SHM_DMS"). */
 export const OPEN = byte(128);
 
+const F_GETLK = 5;
+const F_WRLCK = 1n;
+const F_UNLCK = 2n;
+
 function byte(offset: number): ByteRange {
   return { offset, length: 1 };
 }
@@ -29,4 +34,12 @@ export function isCheckpointRunning(shm: number): boolean {
   if (!tryLockRange(shm, CHECKPOINT, 'exclusive')) return true;
   unlockRange(shm, CHECKPOINT);
   return false;
+}
+
+/** Whether another process has the database `fd` in a transaction, or open in WAL mode. This takes no lock. */
+export function isDatabaseLocked(fd: number): boolean {
+  // `struct flock`: the type together with SEEK_SET, the range, and a process id.
+  const lock = BigInt64Array.of(F_WRLCK, BigInt(SHARED.offset), BigInt(SHARED.length), 0n);
+  libc.fcntlLock(fd, F_GETLK, lock);
+  return lock[0] !== F_UNLCK;
 }

@@ -29,6 +29,8 @@ const MAIN_JOURNAL_SCENARIOS: readonly JournalScenarioName[] = [
   'journal_absent',
   'journal_reused',
   'journal_abandoned',
+  'journal_mapping_ends_before_pause',
+  'journal_restored_with_database',
   'journal_cut_at_each_write',
   'journal_verified',
   'short_wal_commits',

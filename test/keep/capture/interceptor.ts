@@ -8,6 +8,9 @@ const STAT_CALLS = new Set(['statSync', 'lstatSync', 'fstatSync']);
 const TIMES = ['atime', 'mtime', 'ctime', 'birthtime'];
 const [F_SETLEASE, F_UNLCK] = [1024, 2];
 
+/** Only a wait for a tick reads the clock this often without another call. */
+const WAITING_CLOCK_READS = 10;
+
 const WATCH_LIMIT = '/proc/sys/fs/inotify/max_user_watches';
 
 /** The deficiencies of another kernel, which the interceptor emulates. */
@@ -43,10 +46,13 @@ export class Interceptor {
   has_lease = false;
   /** While this is set, each file retains the timestamps that it first reports. The key is its inode number. */
   frozen_times: Map<bigint, Partial<fs.BigIntStats>> | undefined;
+  /** While this is set, the clock has passed no timestamp. It runs once, when the capture waits for a tick. */
+  beforeTick: (() => void) | undefined;
   /** The total that the capture has read. */
   read_bytes = 0;
   #is_active = false;
   #depth = 0;
+  #clock_reads = 0;
 
   constructor(libc: object = {}) {
     const names = Object.keys(fs).filter((name) => name.endsWith('Sync') || name === 'watch');
@@ -113,6 +119,8 @@ export class Interceptor {
     }
     const result = call(...args);
     if (name === 'readSync' && this.#is_active) this.read_bytes += result as number;
+    if (name === 'clockGettime') this.#holdClock(args[1] as BigInt64Array);
+    else this.#clock_reads = 0;
     if (is_lease) this.has_lease = args[2] !== F_UNLCK;
     if (!STAT_CALLS.has(name) || result === undefined) return result;
     const stats = result as fs.BigIntStats;
@@ -122,6 +130,16 @@ export class Interceptor {
     }
     this.#freezeTimes(stats);
     return stats;
+  }
+
+  #holdClock(time: BigInt64Array): void {
+    const { beforeTick } = this;
+    if (beforeTick === undefined) return;
+    time.fill(0n);
+    this.#clock_reads++;
+    if (this.#clock_reads < WAITING_CLOCK_READS) return;
+    this.beforeTick = undefined;
+    beforeTick();
   }
 
   #freezeTimes(stats: fs.BigIntStats): void {

@@ -20,8 +20,12 @@ export const JOURNAL_MUTANTS: Readonly<Record<string, JournalMutant>> = {
     scenario: 'journal_replaced_during_cut',
   },
   journal_name_unchecked: {
-    patch: [['if (has_name) return', 'return']],
+    patch: [['is_in_use && has_name', 'is_in_use']],
     scenario: 'journal_replaced_during_cut',
+  },
+  unlocked_journal_held: {
+    patch: [['lock[0] !== F_UNLCK', 'true']],
+    scenario: 'short_wal_restored_with_database',
   },
   missed_journal_skipped: {
     patch: [["return 'missed';", 'continue;']],

@@ -17,6 +17,7 @@ const COMMIT = 'sql("commit")';
 const TRANSACTION = ['begin()', HOLD, COMMIT];
 const REQUEST = ['update()', HOLD, 'close_all()'];
 const FREE_PAGES = ['sql("delete from ballast where id between 100 and 160")', EXACT];
+const RESTORE = ['update(5); close_all()', EXACT, 'restore_journal()', HOLD, 'restore_database()'];
 
 const ROLLBACK = 'add_ballast()';
 const WAL = 'actor.mode = "wal"; add_ballast(); close_all()';
@@ -78,6 +79,11 @@ export const JOURNAL_SCENARIOS = {
   journal_short_mapping: script(ROLLBACK, 'store(); unmap()'),
   journal_mapped_commit: script(ROLLBACK, ...TRANSACTION, 'store(commits=1); unmap()'),
   journal_long_mapping: script(ROLLBACK, 'store()', EXACT, ...TRANSACTION, 'store(); unmap()'),
+  journal_mapping_ends_before_pause: script(ROLLBACK, ...TRANSACTION, 'store()', (stage) =>
+    stage.respondAcrossPause('unmap()'),
+  ),
+  journal_restored_with_database: script(ROLLBACK, 'begin(); back_up("-journal")', COMMIT, ...RESTORE),
+  short_wal_restored_with_database: script(WAL, 'update(); back_up("-wal")', ...RESTORE),
   journal_reserved_bytes: script(`reserve_bytes(); ${ROLLBACK}`, ...TRANSACTION, FULL),
   journal_freelist: script(ROLLBACK, ...FREE_PAGES, 'begin(); insert(10)', HOLD, COMMIT, NARROWED),
   journal_unsynced_segment: script(
@@ -94,7 +100,9 @@ export const JOURNAL_SCENARIOS = {
   journal_abandoned_earlier: script(`${ROLLBACK}; abandon(begin)`, 'overwrite()'),
   journal_deleted_while_open: script(
     ROLLBACK,
-    'begin(); overwrite()',
+    'begin()',
+    HOLD,
+    'overwrite()',
     (stage) => stage.respond(),
     'os.unlink(f"{path}-journal")',
   ),
@@ -170,7 +178,7 @@ export const JOURNAL_SWEEPS = {
 /** This passes only with the patch `lock_byte_moved`. */
 export const PATCHED_SCENARIOS = {
   journal_lock_page: script(
-    `move_lock_byte(${MOVED_LOCK_BYTE}); plan["page_size"] = 16384; ${ROLLBACK}`,
+    `move_lock_byte(${MOVED_LOCK_BYTE}); plan["page_size"] = 16384; ${ROLLBACK}; lock_usual_range()`,
     'sql("pragma temp_store=memory", "pragma cache_size=-20000", "pragma page_size=4096")',
     (stage) => stage.start('sql("vacuum")', 1),
     HOLD,

@@ -222,7 +222,7 @@ export class Primary {
    * Completes a cut and checks the store. With output, the cut releases a response that the program might have sent
    * just before the last request. Without, the store must still be one instant, because a failover would restore it.
    */
-  async cut(has_output: boolean): Promise<void> {
+  async cut(has_output: boolean, beforePause?: () => void): Promise<void> {
     const { program } = this;
     const end_ms = performance.now() + TIMEOUT_MS;
     if (this.has_backlog) program.setPaused(true);
@@ -246,6 +246,7 @@ export class Primary {
         this.#submit(content, outcome === 'complete' && i === chunks.length - 1);
       }
       if (outcome === 'blocked') this.#environment.faults.disarm();
+      if (needs_pause) beforePause?.();
       program.setPaused(needs_pause && outcome !== 'complete');
       if (outcome === 'complete') {
         this.has_backlog = false;

@@ -83,6 +83,23 @@ export const SCENARIOS = {
     },
   },
 
+  /** The first store is in the same tick as the write, and the second causes no page fault. Neither changes ctime. */
+  large_file_mapped_before_tick: {
+    actor: 'files',
+    tick_ms: 4,
+    async play(stage) {
+      stage.run('f = create(); truncate(f, 8 * 2 ** 20, f.path); close(f)');
+      await stage.settle();
+      await stage.runAndAge('write(f, 0, 16)');
+      await stage.runAndAge('close(f)');
+      await stage.withFrozenTimes(async () => {
+        await stage.respondAcrossTick('store(f, 0)');
+        stage.run('store(f, 0)');
+        await stage.respond();
+      });
+    },
+  },
+
   mapping_ends_during_cut: {
     actor: 'files',
     async play(stage) {

@@ -152,6 +152,20 @@ export class Stage {
     await body().finally(() => (interceptor.frozen_times = undefined));
   }
 
+  /** Releases a response, and runs `command` while its cut waits for a clock tick. */
+  async respondAcrossTick(command: string): Promise<void> {
+    const { interceptor } = this.#environment;
+    interceptor.beforeTick = () => this.run(command);
+    await this.respond().finally(() => (interceptor.beforeTick = undefined));
+  }
+
+  /** Releases a response, and runs `command` after its cut has asked for a pause, before the program stops. */
+  async respondAcrossPause(command: string): Promise<void> {
+    const commands = [command];
+    await this.#primary.cut(true, () => commands.splice(0).forEach((one) => this.run(one)));
+    if (commands.length > 0) throw new Violation('the cut has not paused the program');
+  }
+
   snapshot(): Promise<void> {
     return this.#primary.snapshot();
   }

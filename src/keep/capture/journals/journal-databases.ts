@@ -11,18 +11,17 @@
  *   full one. It is closed when that is in doubt: after an overflow, an error, a lost watch or a rename (J2).
  * - No error of the tracking fails a cut. The database is compared in full instead.
  */
-import { closeSync, constants } from 'node:fs';
-import { basename, dirname } from 'node:path';
+import { closeSync, fstatSync } from 'node:fs';
 import { describeError } from '../../../common/errors.js';
 import type { Log } from '../../../common/logging.js';
 import type { Work } from '../../common/work.js';
 import { IN, Inotify } from '../../fs/inotify.js';
-import { lstat, openFile, shown, sizeOfStamp } from '../../fs/paths.js';
+import { lstat, shown, sizeOfStamp } from '../../fs/paths.js';
 import type { LocalFile, Tree } from '../../fs/tree.js';
 import { JOURNAL_SUFFIXES } from '../../sqlite/journal-pages.js';
 import type { Source } from '../file-reader.js';
 import type { Extent } from '../wal-tracker.js';
-import { holdJournal, pathOfTarget, type HeldJournal, type Target } from './hold.js';
+import { closeTarget, holdJournal, openTarget, pathOfTarget, type HeldJournal, type Target } from './hold.js';
 import { JournalOpener } from './opener.js';
 import { FULL_CAUSES, hasSqliteMagic, JournalTracker, type FullCause } from './journal-tracker.js';
 
@@ -113,19 +112,18 @@ export class JournalDatabases {
     if (this.#tracked.size >= MAX_DATABASES) this.#forgetIdle();
     if (this.#tracked.size >= MAX_DATABASES) return undefined;
     this.#queue ??= new Inotify((watch, mask, name) => this.#note(watch, mask, name), { is_polled: false });
-    const directory_fd = openFile(dirname(path), constants.O_RDONLY | constants.O_DIRECTORY);
-    if (directory_fd === undefined) return undefined;
     this.#last_id++;
-    const target = { id: this.#last_id, directory_fd, name: basename(path) };
+    const target = openTarget(this.#last_id, path);
+    if (target === undefined) return undefined;
     const tracker = new JournalTracker({
       drain: () => this.drain(),
       mark: () => this.#tree.dirty_files.add(file),
     });
     const tracked = { file, target, tracker, directory_watch: 0, file_watch: 0, narrowed_ms: -Infinity };
     this.#tracked.set(file, tracked);
-    tracked.directory_watch = this.#queue.add(directory_fd, DIRECTORY_EVENTS);
+    tracked.directory_watch = this.#queue.add(target.directory_fd, DIRECTORY_EVENTS);
     tracked.file_watch = this.#queue.add(fd, WRITES);
-    if (!file.is(lstat(pathOfTarget(target)))) {
+    if (!file.is(lstat(pathOfTarget(target))) || !file.is(fstatSync(target.database_fd, { bigint: true }))) {
       this.forget(file);
       return undefined;
     }
@@ -252,7 +250,7 @@ export class JournalDatabases {
     this.#tracked.delete(file);
     tracker.close();
     this.#updateOpener();
-    closeSync(target.directory_fd);
+    closeTarget(target);
     const is_shared = [...this.#tracked.values()].some((other) => other.directory_watch === directory_watch);
     this.#queue?.remove(file_watch);
     if (!is_shared) this.#queue?.remove(directory_watch);

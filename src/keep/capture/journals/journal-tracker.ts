@@ -32,7 +32,7 @@ import { Journal, type FirstWrite } from './journal.js';
 export const FULL_CAUSES = {
   first: 'its earlier writes were not tracked',
   unjournaled: 'it was written or truncated without a journal on disk',
-  missed: 'its journal was deleted before it could be opened',
+  missed: 'its journal was deleted before it could be opened, or was used without a lock',
   reused: 'its journal was emptied or reused',
   abandoned: 'it was written while its journal was not in use, or had been used before',
   unreported: 'it may have changed without a write event',

@@ -1,8 +1,11 @@
 """A scripted actor for journal-scenarios.ts. It changes only the ballast, which the scenarios compare byte for byte."""
 import _sqlite3
 import ctypes
+import fcntl
 import mmap
 import os
+import struct
+from pathlib import Path
 
 from sqlite_actor import SqliteActor
 
@@ -38,6 +41,8 @@ class JournalActor(SqliteActor):
         """Runs `body` in a process that exits without closing the database."""
         self.close_all()
         os.waitpid(self.fork(body), 0)
+        # This lets the capture hold the journal, as if it had opened it before the exit. The next close ends the lock.
+        fcntl.lockf(os.open(self.path, os.O_RDONLY), fcntl.LOCK_SH)
 
     def overwrite(self, data=None, offset=280 * PAGE + 2000, stays_open=False):
         """Writes without SQLite, by default within a row that `update` never changes."""
@@ -45,6 +50,20 @@ class JournalActor(SqliteActor):
         os.pwrite(fd, data or os.urandom(8), offset)
         if not stays_open:
             os.close(fd)
+
+    def back_up(self, suffix):
+        self.backup = {path: Path(path).read_bytes() for path in (self.path, self.path + suffix)}
+
+    def restore_journal(self):
+        """Begins a restore that has both files open at once."""
+        path, data = self.backup.popitem()
+        self.restored_fd = os.open(path, os.O_WRONLY | os.O_CREAT, 0o644)
+        os.write(self.restored_fd, data)
+
+    def restore_database(self):
+        with open(self.path, 'wb', buffering=0) as file:
+            file.write(self.backup[self.path])
+            os.close(self.restored_fd)
 
     def lengthen(self):
         """Makes the file longer than the database, as an interrupted shrink does."""
@@ -81,3 +100,8 @@ class JournalActor(SqliteActor):
         """No other SQLite can read such a database, so it gets a name that the oracle does not open."""
         ctypes.CDLL(getattr(_sqlite3, '__file__', None)).sqlite3_test_control(TESTCTRL_PENDING_BYTE, offset)
         self.path = f'{self.home}/other.db'
+
+    def lock_usual_range(self):
+        """SQLite's locks move with the lock byte, and the capture looks for them only at 1 GiB."""
+        lock = struct.pack('4q', fcntl.F_RDLCK, 2 ** 30, 0, 0)
+        fcntl.fcntl(os.open(self.path, os.O_RDONLY), fcntl.F_OFD_SETLK, lock)
