@@ -61,6 +61,11 @@ describe('the files with the backup key and the S3 credentials', () => {
     }
   });
 
+  it('are not named in an error if the name may be the backup key itself', async () => {
+    const error = await readBackupKey(join(directory(), SECRET)).catch(describeError);
+    expect(error).to.include('ENOENT').and.not.include(SECRET);
+  });
+
   it('cause the advice to create a key only if the store has no backup', async () => {
     const store = join(directory(), 'backup');
     const errorOf = async (...words: string[]): Promise<string> =>

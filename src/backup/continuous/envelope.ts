@@ -43,7 +43,9 @@ export class WrongKey extends DamagedObject {}
 export async function readBackupKey(path: string | undefined): Promise<BackupKey | undefined> {
   if (path === undefined) return undefined;
   const bytes = await readWholeFile(path).catch((error: unknown) => {
-    throw new Error(`cannot read the backup key: ${describeError(error)}`);
+    // A user may pass the key in place of its file, and a backup key has no prefix by which to recognize it.
+    const cause = describeError(error).replaceAll(` '${path}'`, '');
+    throw new Error(`cannot read the backup key: ${cause}. The setting must name a file, not the key itself`);
   });
   if (isUtf16(bytes)) throw new Error(`the backup key ${path} ${UTF16_ERROR}`);
   const text = decodeTextFile(bytes).trim();
