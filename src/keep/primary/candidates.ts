@@ -154,7 +154,9 @@ export class Candidates {
   #firstPrimaries(voters: readonly ReplicationMember[], mode: Mode): Sources {
     const missing = this.#peers.voters - voters.length;
     if (missing > 0) {
-      return waitFor(`the first start waits until all members run with --keep; still missing: ${missing}`);
+      return waitFor(
+        `the first start waits until all members run with --keep; number of missing members: ${missing}`,
+      );
     }
     const sources = mode === 'directory' ? directorySources(voters) : databaseSources(voters);
     if (sources.wait !== undefined) return sources;
