@@ -75,19 +75,32 @@ front: [8090=8000, 8091=8001]
     it('are overridden by the file and the command line', async () => {
       Object.assign(process.env, {
         PAXOSD_DATA_DIR: 'env',
+        PAXOSD_KEY: 'env',
         PAXOSD_APP: 'env',
         PAXOSD_APP_VERSION: 'env',
         PAXOSD_CONFIG: path('c.yaml'),
       });
       await writeFile(path('c.yaml'), 'app: file');
-      expect(await flagsOf(['start', '--data-dir', 'line'])).to.include({
-        dataDir: 'line',
+      expect(await flagsOf(['start', '--key', 'line'])).to.include({
+        key: 'line',
         app: 'file',
         appVersion: 'env',
       });
     });
 
+    it('do not affect a command line that was complete in 0.5.0', async () => {
+      Object.assign(process.env, { PAXOSD_ADDRESS: 'no port', PAXOSD_KEY: 'missing' });
+      expect(await flagsOf(['remove', '1'])).to.not.have.property('ask');
+      Object.assign(process.env, { PAXOSD_DATA_DIR: 'env', PAXOSD_CONFIG: 'missing' });
+      for (const name of ['start', 'init']) {
+        expect(await flagsOf([name, '--data-dir', 'a'])).to.not.have.property('key');
+        expect(await read('data-dir: a', [name])).to.not.have.property('key');
+      }
+      expect(await flagsOf(['remove', '1', '--as', 'a'])).to.not.have.property('ask');
+    });
+
     it('are named in errors', async () => {
+      process.env['PAXOSD_DATA_DIR'] = 'a';
       process.env['PAXOSD_INSECURE'] = 'maybe';
       expect(await errorOf(flagsOf(['start']))).to.equal('PAXOSD_INSECURE: insecure: expected true or false');
       process.env['PAXOSD_KEEP'] = '[a, b]';

@@ -63,7 +63,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'compaction-failed': 'The log could not be compacted. The node retries every second.',
   'compaction-forced':
     'Entries that a transfer, the application or the backup needs were compacted. Free disk space.',
-  'unknown-variable': 'An environment variable starts with `PAXOSD_`, but is not a setting.',
+  'unknown-variable':
+    'An environment variable starts with `PAXOSD_`, but is not a setting, or the command line disables it.',
   'path-literal':
     'A path such as `~/backup` exists under that literal name and is used. Move the data, and correct the setting.',
   'pending-limit': 'Pending alarms and calls have reached `--max-pending-bytes`, so new writes are refused.',

@@ -184,6 +184,14 @@ function moved(member: number, address: Address): string {
 
 /** Returns the instructions for starting the new member. */
 function joining(id: number, address: Address, { node: model, start, has_key }: Changed): string {
+  // A leader without these flags has its settings in variables, which a suggested --data-dir would disable.
+  if (start?.some((flag) => /^--(data-dir|config)=/.test(flag)) === false) {
+    return (
+      `member ${id} is expected at ${formatAddress(address)}. Start it with an empty data directory, and with the ` +
+      'command, key and PAXOSD_ variables of the other nodes. Adapt any variable that has the address of one node, ' +
+      `and include ${formatAddress(model)} in PAXOSD_JOIN.\n`
+    );
+  }
   const flags = start ?? (has_key ? ['--key=cluster.key'] : []);
   const command = commandLine([...ownCommand(), 'start', ...startArguments(flags, { id, address, model })]);
   const preparation =

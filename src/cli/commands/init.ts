@@ -12,6 +12,7 @@ import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { addDirectoryFlags } from '../arguments/node-flags.js';
 import { addressesOf, addressOf, reachableMembers, targetsOf } from '../arguments/values.js';
 import type { AsFlag } from '../arguments/as.js';
+import { environmentOf } from '../config/environment.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { acceptInvitation, JOIN_TIMEOUT_MS, runningNodes } from './join.js';
 import { requestMembers } from './members-request.js';
@@ -24,6 +25,8 @@ interface InitFlags extends AsFlag, AddressFlags {
   readonly key?: string;
   readonly insecure?: true;
   readonly config?: string;
+  /** Not a flag: the settings come from variables, which `start --data-dir` or `--config` would disable. */
+  readonly uses_environment: boolean;
 }
 
 const EXAMPLES = `
@@ -76,7 +79,8 @@ export function addInit(program: Command): void {
   addDirectoryFlags(init)
     .option('--as <file>', 'credentials file for --join, if the cluster key is not on this machine')
     .addHelpText('after', EXAMPLES)
-    .action(async (flags: InitFlags) => {
+    .action(async (parsed: Omit<InitFlags, 'uses_environment'>) => {
+      const flags = { ...parsed, uses_environment: environmentOf(init) === process.env };
       if (flags.bootstrap) return bootstrap(flags);
       if (flags.join !== undefined) return join(flags);
       if (flags.listen !== undefined) return found(flags, flags.listen);
@@ -168,14 +172,14 @@ const TWO_MEMBERS =
   'A two-node cluster tolerates no failure: every request needs both nodes. Use three nodes to tolerate one failure.';
 
 function nextSteps(
-  { dataDir, key, insecure, config }: InitFlags,
+  { dataDir, key, insecure, config, uses_environment }: InitFlags,
   { self: address, listen }: Pick<OwnAddress, 'self' | 'listen'>,
   cluster: string,
   note: string,
 ): string {
   const secured = key === undefined ? [] : ['--key', key];
   const settings = config === undefined ? ['--data-dir', dataDir, ...secured] : ['--config', config];
-  const start = [...ownCommand(), 'start', ...settings];
+  const start = [...ownCommand(), 'start', ...(uses_environment ? secured : settings)];
   if (key === undefined && insecure === undefined && !isLoopback(listen)) {
     standardError.write(`paxosd: ${noKeyWarning(address)}\n`);
   }

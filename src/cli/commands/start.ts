@@ -48,7 +48,7 @@ import { prepareBackup, protectCredentials } from './start-backup.js';
 import { sharedStartFlags } from './start-line.js';
 import { addPairFlags, pairOptionsFrom, type PairFlags } from '../arguments/pair-flags.js';
 import { nodeOptions } from '../config/config-flag.js';
-import { consumeSettings } from '../config/environment.js';
+import { consumeVariables } from '../config/environment.js';
 import { takeProgramCommand } from './start-command.js';
 
 export interface StartFlags extends BackupFlags, PairFlags, NodeFlags, KeepFlags, AutoInitFlags {
@@ -69,7 +69,7 @@ Examples:
   paxosd start --config /etc/paxosd/notes.yaml
   LOG_LEVEL=debug paxosd start --data-dir data/7001      trace every entry from request to response
 
-Each flag can also be an environment variable, such as PAXOSD_DATA_DIR for --data-dir.
+With PAXOSD_DATA_DIR in place of --data-dir, every flag can be an environment variable.
 LOG_LEVEL is one of trace, debug, info (default), warn, error, fatal, silent; the log goes to standard error.
 SIGINT or SIGTERM stops the node gracefully; a second signal stops it immediately.
 Exit codes: 0 stopped, 1 failed (a restart may help), 2 usage error, 3 cannot start until the reported problem is fixed.`;
@@ -110,18 +110,18 @@ export function addStart(program: Command): Command {
     .option('--http-requests', 'accept client requests over HTTP; without a key they are not authenticated');
   return addBackupFlags(addKeepFlags(addPairFlags(addNodeFlags(command))))
     .addOption(
-      new Option(
-        '--log-format <format>',
-        'log format (default: pretty on a terminal or under systemd, else json)',
-      ).choices(['pretty', 'json']),
+      new Option('--log-format <format>', 'log format (default: pretty on a terminal, else json)').choices([
+        'pretty',
+        'json',
+      ]),
     )
     .addOption(new Option('--supervised').hideHelp())
     .addOption(new Option('--report-progress').hideHelp())
     .addHelpText('after', EXAMPLES)
     .action(async (_: readonly string[], flags: StartFlags) => {
       const start_flags = sharedStartFlags(command, takeProgramCommand(command));
-      const unknown_variables = consumeSettings(nodeOptions(program));
-      process.exit(await start(flags, start_flags, checkPaths(command), unknown_variables));
+      const variable_warnings = consumeVariables(command, nodeOptions(program));
+      process.exit(await start(flags, start_flags, checkPaths(command), variable_warnings));
     });
 }
 
@@ -171,7 +171,7 @@ async function start(
   flags: StartFlags,
   start_flags: readonly string[] | undefined,
   path_warnings: readonly string[],
-  unknown_variables: readonly string[],
+  variable_warnings: readonly string[],
 ): Promise<Exit> {
   const options = await startOptions(flags);
   const { data_dir, backup } = options;
@@ -184,7 +184,7 @@ async function start(
   ignoreFileSizeSignal();
   const log = logThrough(logger);
   for (const text of path_warnings) log('warn', 'path-literal', text);
-  warnAboutVariables(unknown_variables, log);
+  for (const text of variable_warnings) log('warn', 'unknown-variable', text);
   const manager = flags.supervised ? undefined : serviceManager(log);
   const progress = new ProgressWatch(displayFor(flags, log));
   protectCredentials([backup?.url, flags.tiebreaker], log);
@@ -233,16 +233,6 @@ async function start(
   progress.follow(() => taskOf(agent.catch_up));
   if (flags.supervised) reportToCluster({ report: 'started' });
   return ended;
-}
-
-function warnAboutVariables(names: readonly string[], log: Log): void {
-  for (const name of names) {
-    log(
-      'warn',
-      'unknown-variable',
-      `ignoring the variable ${name}, which is not a setting; "paxosd config template" lists all`,
-    );
-  }
 }
 
 /** Selects the progress display: a terminal bar, log lines, or reports to the parent. */

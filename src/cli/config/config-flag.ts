@@ -5,7 +5,7 @@ import { addressNode, useKey } from './admin-config.js';
 import { readSettings } from './config-file.js';
 import { defaultToOnlyConfig } from './default-config.js';
 import { configurable, flagsOf, parseValues, type ParsedSetting } from './settings.js';
-import { CONFIG_VARIABLE, environmentSettings } from './environment.js';
+import { CONFIG_VARIABLE, environmentOf, environmentSettings } from './environment.js';
 
 /** The settings that each parsed command has taken from its file. */
 const APPLIED = new WeakMap<Command, readonly ParsedSetting[]>();
@@ -28,11 +28,11 @@ export function addConfigFlags(program: Command): void {
       onConfig(
         command,
         'YAML file with values for any of these flags; the command line overrides it',
-        (path) => applyFile(program, command, path, usesEnvironment(command) ? process.env : {}),
+        (path) => applyFile(program, command, path, environmentOf(command)),
       );
     } else if (name === 'restore') {
       onConfig(command, "the node's configuration file, for its data directory and keys", async (path) => {
-        const settings = await nodeSettings(program, path);
+        const settings = await nodeSettings(program, command, path);
         const is_extracting = ['database', 'directory'].some(
           (flag) => command.getOptionValue(flag) !== undefined,
         );
@@ -49,7 +49,7 @@ export function addConfigFlags(program: Command): void {
         command,
         "the node's configuration file, for its data directory and cluster key",
         async (path) => {
-          const settings = await nodeSettings(program, path);
+          const settings = await nodeSettings(program, command, path);
           apply(
             command,
             settings.filter(({ option }) => option.long === '--data-dir'),
@@ -63,7 +63,7 @@ export function addConfigFlags(program: Command): void {
       command.options.some(({ long }) => long === '--ask')
     ) {
       onConfig(command, "a node's configuration file, for its address and cluster key", async (path) => {
-        await addressNode(command, path, flagsOf(await nodeSettings(program, path)));
+        await addressNode(command, path, flagsOf(await nodeSettings(program, command, path)));
       });
     }
   }
@@ -75,7 +75,7 @@ function addKeyConfig(program: Command, key: Command): void {
   defaultToOnlyConfig(client, 'PAXOSD_KEY', () => client.getOptionValue('key') === undefined);
   const help = "a node's configuration file, in place of --key (default: the only file in /etc/paxosd)";
   onConfig(client, help, async (path) => {
-    const settings = await nodeSettings(program, path);
+    const settings = await nodeSettings(program, client, path);
     apply(
       client,
       settings.filter(({ option }) => option.long === '--key'),
@@ -100,13 +100,12 @@ export async function applyFile(
   if (command.getOptionValueSource('key') === 'config') suggestConfig(path, path === undefined);
 }
 
-/** The variables describe one node, so they do not apply to `paxosd cluster` and the nodes that it starts. */
-function usesEnvironment(command: Command): boolean {
-  return command.name() !== 'cluster' && command.getOptionValue('supervised') !== true;
-}
-
-function nodeSettings(program: Command, path: string | undefined): Promise<ParsedSetting[]> {
-  return loadSettings(path, nodeOptions(program), process.env);
+function nodeSettings(
+  program: Command,
+  command: Command,
+  path: string | undefined,
+): Promise<ParsedSetting[]> {
+  return loadSettings(path, nodeOptions(program), environmentOf(command));
 }
 
 /** Returns the settings of the file, if there is one, and those of the environment that the file lacks. */
@@ -122,7 +121,7 @@ async function loadSettings(
 
 function onConfig(command: Command, help: string, use: (path: string | undefined) => Promise<void>): void {
   command.option('--config <file>', help).hook('preAction', async () => {
-    const inherited = usesEnvironment(command) ? process.env[CONFIG_VARIABLE] : undefined;
+    const inherited = environmentOf(command)[CONFIG_VARIABLE];
     if (inherited && command.getOptionValue('config') === undefined) {
       command.setOptionValueWithSource('config', inherited, 'env');
     }

@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeError, hasCode } from '../../common/errors.js';
 import { OptionError } from '../../index.js';
-import { CONFIG_VARIABLE } from './environment.js';
+import { CONFIG_VARIABLE, environmentOf } from './environment.js';
 
 /** Where the systemd units expect their configuration files. */
 const CONFIG_DIRECTORY = '/etc/paxosd';
@@ -16,7 +16,8 @@ const CONFIG_DIRECTORY = '/etc/paxosd';
 export function defaultToOnlyConfig(command: Command, variable: string, isNeeded: () => boolean): void {
   command.hook('preAction', async () => {
     if (command.getOptionValue('config') !== undefined || !isNeeded()) return;
-    if (process.env[CONFIG_VARIABLE] || process.env[variable]) return;
+    const env = environmentOf(command);
+    if (env[CONFIG_VARIABLE] || env[variable]) return;
     command.setOptionValueWithSource('config', await onlyConfigIn(CONFIG_DIRECTORY), 'default');
   });
 }

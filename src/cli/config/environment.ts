@@ -1,6 +1,7 @@
 /** Settings from environment variables, which configure a container without a file: `--data-dir` is `PAXOSD_DATA_DIR`. */
-import type { Option } from 'commander';
+import type { Command, Option } from 'commander';
 import { OptionError } from '../../index.js';
+import { CLIENT_VARIABLE } from '../../keys/credentials.js';
 import type { Setting } from './config-file.js';
 
 const PREFIX = 'PAXOSD_';
@@ -15,6 +16,21 @@ const SERVICE_LINKS = /_(SERVICE_HOST|PORT)(_|$)/;
 
 function variableOf(option: Option): string {
   return PREFIX + option.name().toUpperCase().replaceAll('-', '_');
+}
+
+/**
+ * Returns the variables that configure a parsed command. Scripts for releases up to 0.5.0 may use the same names for
+ * their own purposes, so the variables apply only if they locate a node, and the command line does not.
+ */
+export function environmentOf(command: Command, env = process.env): NodeJS.ProcessEnv {
+  const isTyped = (name: string): boolean => command.getOptionValueSource(name) === 'cli';
+  const name = command.name();
+  if (!env['PAXOSD_DATA_DIR'] && !env[CONFIG_VARIABLE]) return {};
+  if (name === 'cluster' || isTyped('config')) return {};
+  if (name === 'start' || name === 'init') return isTyped('dataDir') ? {} : env;
+  // A client with its own credentials must neither need the cluster key nor gain its rights.
+  const is_client = command.options.some(({ long }) => long === '--as');
+  return is_client && (isTyped('as') || env[CLIENT_VARIABLE]) ? {} : env;
 }
 
 /** Returns the settings that `env` has for `options`. An empty variable counts as unset, so that it can cancel an image's `ENV`. */
@@ -49,4 +65,23 @@ export function consumeSettings(options: readonly Option[], env = process.env): 
   return Object.keys(env).filter(
     (name) => name.startsWith(PREFIX) && !OTHER_VARIABLES.test(name) && !SERVICE_LINKS.test(name),
   );
+}
+
+/** Consumes the variables that configure `start`, and returns a warning for each one that has no effect. */
+export function consumeVariables(start: Command, options: readonly Option[]): string[] {
+  if (environmentOf(start) === process.env) {
+    return consumeSettings(options).map(
+      (name) => `ignoring the variable ${name}, which is not a setting; "paxosd config template" lists all`,
+    );
+  }
+  return options
+    .filter(
+      (option) =>
+        process.env[variableOf(option)] && start.getOptionValueSource(option.attributeName()) !== 'cli',
+    )
+    .map(
+      (option) =>
+        `ignoring the variable ${variableOf(option)}, because the command line has --data-dir or --config. ` +
+        `To apply it, replace those flags with PAXOSD_DATA_DIR or ${CONFIG_VARIABLE}`,
+    );
 }

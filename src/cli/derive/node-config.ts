@@ -50,6 +50,7 @@ export async function nodeConfig(
     },
     { name: 'key', value: paths.key, evidence: '"paxosd init --bootstrap" creates the cluster key.' },
     { name: 'data-dir', value: paths.data, evidence: `The StateDirectory of paxosd@${name}.` },
+    { name: 'log-format', value: 'pretty', evidence: 'Text for journalctl. A log collector may need json.' },
   ];
   const header = [
     comment(

@@ -23,8 +23,8 @@ export function levelFrom(env: Readonly<Record<string, string | undefined>>): Lo
   return level;
 }
 
-/** Creates a non-blocking logger on standard error: by default text on a terminal or for journald, else JSON lines. */
-export function createLogger(level: LogLevelName, is_text = isatty(2) || isJournald(2)): Logger {
+/** Creates a non-blocking logger on standard error: by default text on a terminal, else JSON lines. */
+export function createLogger(level: LogLevelName, is_text = isatty(2)): Logger {
   const asShown = is_text ? prettifier() : (line: string) => line;
   standardError.describeGap = (lines, reason) => asShown(gapLine(lines, reason));
   return pino({ level, base: null }, { write: (line: string) => standardError.write(asShown(line)) });
