@@ -22,7 +22,7 @@ WARM_UP_WRITES = 100
 TIMEOUT_S = 600
 
 
-def serve(path, port, synchronous):
+def serve(path: str, port: str, synchronous: str) -> None:
     listener = socket.create_server(('127.0.0.1', int(port)))
     for _ in range(WORKERS - 1):
         if os.fork() == 0:
@@ -39,7 +39,7 @@ def serve(path, port, synchronous):
             client.sendall(b'ok')
 
 
-def create(path, options):
+def create(path: Path, options: argparse.Namespace) -> None:
     path.parent.mkdir()
     with closing(sqlite3.connect(path)) as db:
         db.executescript(f"""
@@ -48,7 +48,7 @@ def create(path, options):
             insert into items select i, 2, randomblob(3900) from n; pragma journal_mode={options.mode}""")
 
 
-def write(options):
+def write(options: argparse.Namespace) -> float:
     """Returns the latency in milliseconds."""
     start = time.monotonic()
     with socket.create_connection(('127.0.0.1', options.port + 10), TIMEOUT_S) as server:
@@ -58,23 +58,24 @@ def write(options):
     return (time.monotonic() - start) * 1000
 
 
-def await_program(cluster, log, options):
+def await_program(cluster: subprocess.Popen[bytes], log: Path, options: argparse.Namespace) -> None:
     end = time.monotonic() + TIMEOUT_S
     while cluster.poll() is None and time.monotonic() < end:
         with suppress(ConnectionError):
-            return write(options)
+            write(options)
+            return
         time.sleep(1)
     sys.exit(f'the cluster has not started:\n{log.read_text()[-2000:]}')
 
 
-def cpu_ms(pid):
+def cpu_ms(pid: int) -> float:
     """The CPU time of a process and its descendants."""
     ticks = Path(f'/proc/{pid}/stat').read_text().rpartition(')')[2].split()[11:13]
     children = subprocess.run(['pgrep', '-P', str(pid)], capture_output=True, text=True, check=False).stdout.split()
-    return sum(map(int, ticks)) * 1000 / os.sysconf('SC_CLK_TCK') + sum(map(cpu_ms, children))
+    return sum(map(int, ticks)) * 1000 / os.sysconf('SC_CLK_TCK') + sum(cpu_ms(int(child)) for child in children)
 
 
-def measure(cluster, log, options, clients):
+def measure(cluster: subprocess.Popen[bytes], log: Path, options: argparse.Namespace, clients: int) -> None:
     logged, cpu_before, start = log.stat().st_size, cpu_ms(cluster.pid), time.monotonic()
     with ThreadPoolExecutor(clients) as pool:
         latencies = list(pool.map(write, [options] * options.writes))
@@ -88,7 +89,7 @@ def measure(cluster, log, options, clients):
         sys.exit('verification has found a missed write')
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--mb', type=int, default=30)
     parser.add_argument('--mode', choices=['delete', 'wal'], default='delete')

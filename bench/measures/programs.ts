@@ -188,7 +188,8 @@ async function measureRequests(context: Context, program: LivedInProgram, url: s
     return connection ? connection.write([[text, valueOf(text)]]) : program.write?.(url, text, undefined);
   };
   const read = async (): Promise<unknown> => {
-    const n = 1 + (requests++ % READABLE_ROWS);
+    requests++;
+    const n = 1 + (requests % READABLE_ROWS);
     return connection ? connection.readOld?.(n) : program.readOld?.(url, n);
   };
   try {
