@@ -3,7 +3,7 @@ import { useClusters } from '../support/cluster-hooks.js';
 import { preloadEnvironment } from './support/preload-environment.js';
 import { expectLinearizable } from './support/history.js';
 import { checkedTitle, porcupineMissing } from './support/porcupine.js';
-import { expectDurableFirst, expectInLog, load, sameLog } from './support/load.js';
+import { expectDurableFirst, expectInLog, load, mixedTimeouts, sameLog } from './support/load.js';
 import { FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 import { STRACE, tamper, tracedTitle } from './support/strace.js';
 
@@ -53,7 +53,8 @@ describe(tracedTitle(checkedTitle('faults: mutants on real nodes')), function ()
       default_times: true,
       env: preloadEnvironment({ FAULT_MUTANTS: 'acceptance_not_durable' }),
     });
-    const work = load(all, { echo: true });
+    // A response can need two slow flushes, so clients with short timeouts might only reconnect.
+    const work = load(all, { echo: true, ...mixedTimeouts(all) });
     await work.more(BETWEEN);
     await all.leader();
     const how = `delay_enter=${FLUSH_MS * 1000}`;

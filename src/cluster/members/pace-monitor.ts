@@ -28,6 +28,9 @@ const MIN_SLOW_MS = 2_500;
 /** After another `SETTLE_MS` it may have lost its roles, and must pass this many tests in a row. */
 const RECOVERY_TESTS = 10;
 
+/** By then a failed test is followed by this pause, because the tests compete with the journal for a slow disk. */
+const RETEST_MS = 10_000;
+
 /** The work may be another process's, which would not follow the roles. This allows for a long migration. */
 const MAX_BUSY_MS = 5 * 60_000;
 
@@ -49,7 +52,8 @@ interface Check {
   busy_ms: number;
   failed_ms: number;
   passed_tests: number;
-  is_testing: boolean;
+  /** When the next test may start; Infinity while one runs. */
+  due_ms: number;
 }
 
 export type FlushTimer = Pick<PaceMonitor, 'onFlushStart' | 'onFlushEnd'>;
@@ -100,7 +104,7 @@ export class PaceMonitor {
       failed_ms = Math.max(failed_ms, check.failed_ms);
       // A test behind a hung flush would only occupy another thread.
       const is_hung = now_ms - (this.#flushes.get(directory) ?? now_ms) > this.#slow_flush_ms;
-      if (!check.is_testing && !is_hung) void this.#test(directory, check);
+      if (now_ms >= check.due_ms && !is_hung) void this.#test(directory, check);
     }
     for (const [directory, started_ms] of this.#flushes) {
       if (now_ms - started_ms > this.#slow_flush_ms) this.#startCheck(directory);
@@ -136,20 +140,21 @@ export class PaceMonitor {
   #startCheck(directory: string): void {
     if (this.#checks.has(directory)) return;
     const isBusy = this.#options.watchWork(directory);
-    this.#checks.set(directory, { isBusy, busy_ms: 0, failed_ms: 0, passed_tests: 0, is_testing: false });
+    this.#checks.set(directory, { isBusy, busy_ms: 0, failed_ms: 0, passed_tests: 0, due_ms: 0 });
   }
 
   async #test(directory: string, check: Check): Promise<void> {
     const { test, now_ms } = this.#options;
     const started_ms = now_ms();
-    check.is_testing = true;
+    check.due_ms = Infinity;
     // Only the duration matters here. The journal and the volume monitor report failed writes.
     await test(directory).catch(() => undefined);
-    check.is_testing = false;
     const flush_ms = (now_ms() - started_ms) / FLUSHES_PER_TEST;
     this.#addToAverage(flush_ms);
     check.passed_tests = flush_ms > this.#slow_flush_ms ? 0 : check.passed_tests + 1;
-    const needed = check.failed_ms >= this.#lasting_ms ? RECOVERY_TESTS : 1;
+    const is_lasting = check.failed_ms >= this.#lasting_ms;
+    check.due_ms = is_lasting && check.passed_tests === 0 ? now_ms() + RETEST_MS : 0;
+    const needed = is_lasting ? RECOVERY_TESTS : 1;
     if (check.passed_tests >= needed) this.#checks.delete(directory);
   }
 }

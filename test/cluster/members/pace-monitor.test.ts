@@ -63,12 +63,18 @@ describe('the pace of a machine', () => {
       machine.is_writing = false;
       expect(await machine.run(20_000, flush_ms)).to.equal('slow');
       expect(await machine.run(1_000)).to.equal('slow');
-      expect(await machine.run(3_000)).to.equal('moderate');
+      expect(await machine.run(13_000)).to.equal('moderate');
       machine.is_writing = true;
       machine.now_ms += 3_600_000;
       expect(await machine.run(1_000)).to.equal('fast');
     });
   }
+
+  it('leaves most of the time of a slow disk to the journal', async () => {
+    const machine = new Machine();
+    await machine.run(120_000, 300);
+    expect(machine.tests * FLUSHES_PER_TEST * 300).to.be.below(20_000);
+  });
 
   it('is fast again at once after a short stall', async () => {
     const machine = new Machine();
