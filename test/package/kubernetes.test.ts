@@ -104,14 +104,20 @@ describeSystems('the manifests under Kubernetes', () => {
   });
 
   it('runs the key-value application through the deletion of all pods', async () => {
-    await system.run(`kubectl delete statefulset notes\n${containerGuide('kubernetes.yaml')}`);
+    await system.run(
+      `kubectl delete statefulset notes --ignore-not-found\n${containerGuide('kubernetes.yaml')}`,
+    );
     await healthy('paxosd');
     await system.run(
       'umask 077; paxosd/bin/paxosd key client web --role write --key cluster.key > web.client',
     );
     await system.write('/etc/resolv.conf', `nameserver ${system.address}\nsearch default.svc.cluster.local`);
     const client = 'paxosd/bin/kvclient --as web.client paxosd-0.paxosd:7001';
-    await system.run(`${client} put greeting hello && kubectl delete pods --selector app=paxosd`);
+    await system.run(`${client} put greeting hello`);
+    // kubectl's own wait can miss a deletion, because the StatefulSet creates a pod of the same name at once.
+    const uids = `kubectl get pods --selector app=paxosd --no-headers --output custom-columns=:metadata.uid`;
+    await system.run(`${uids} > old-pods && kubectl delete pods --selector app=paxosd --wait=false`);
+    await system.run(`while ${uids} | grep --file old-pods; do sleep 1; done`);
     await healthy('paxosd');
     expect(await system.run(`${client} get greeting`)).to.equal('hello\n');
   });
