@@ -24,6 +24,18 @@ describe('a node with settings in its environment', function () {
     expect(stdout).to.include('PAXOSD_').and.not.include('--data-dir');
   });
 
+  it('is not given such a command after a restore or recovery', async () => {
+    const node = launch(['start'], env);
+    await node.logged('leading');
+    await runWith(env, 'backup', path('backup'));
+    for (const command of ['restore', 'recover']) {
+      const target = ['--listen', free_address, '--data-dir', path(command)];
+      const loss = command === 'recover' ? ['--accept-loss', '0'] : [];
+      const { stdout, stderr } = await runWith(env, command, path('backup'), ...target, ...loss);
+      expect(stdout, stderr).to.include('PAXOSD_DATA_DIR').and.not.include('--data-dir');
+    }
+  });
+
   itSlow('warns if --data-dir disables them', async () => {
     const node = launch(['start', '--data-dir', path('node')], env);
     await node.logged('started');

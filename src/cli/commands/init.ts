@@ -12,7 +12,7 @@ import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { addDirectoryFlags } from '../arguments/node-flags.js';
 import { addressesOf, addressOf, reachableMembers, targetsOf } from '../arguments/values.js';
 import type { AsFlag } from '../arguments/as.js';
-import { environmentOf } from '../config/environment.js';
+import { usesEnvironment } from '../config/environment.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { acceptInvitation, JOIN_TIMEOUT_MS, runningNodes } from './join.js';
 import { requestMembers } from './members-request.js';
@@ -80,7 +80,7 @@ export function addInit(program: Command): void {
     .option('--as <file>', 'credentials file for --join, if the cluster key is not on this machine')
     .addHelpText('after', EXAMPLES)
     .action(async (parsed: Omit<InitFlags, 'uses_environment'>) => {
-      const flags = { ...parsed, uses_environment: environmentOf(init) === process.env };
+      const flags = { ...parsed, uses_environment: usesEnvironment(init) };
       if (flags.bootstrap) return bootstrap(flags);
       if (flags.join !== undefined) return join(flags);
       if (flags.listen !== undefined) return found(flags, flags.listen);

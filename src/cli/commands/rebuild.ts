@@ -16,6 +16,7 @@ import { needsKey, noKeyWarning } from '../../cluster/common/security.js';
 import { backupKeyOption } from '../arguments/backup-flags.js';
 import { addDirectoryFlags } from '../arguments/node-flags.js';
 import { addressOf, wholeNumber } from '../arguments/values.js';
+import { usesEnvironment } from '../config/environment.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
@@ -96,7 +97,7 @@ export function addRebuilding(program: Command): void {
       if (!recovered.is_all && flags.acceptLoss !== recovered.known) {
         throw new CommandFailure(lossWarning(recovered));
       }
-      return make(sources, flags, progress);
+      return make(recover, sources, flags, progress);
     });
     print(next_steps);
   });
@@ -153,7 +154,7 @@ function addRestore(program: Command): void {
       scratchParent(dataDir),
       report,
       ({ source, point, progress }) =>
-        make([source], { ...flags, listen, dataDir }, progress, point && noteOfRestore(point)),
+        make(restore, [source], { ...flags, listen, dataDir }, progress, point && noteOfRestore(point)),
     );
     // The progress display has ended, so the command to run is the last line.
     print(next_steps);
@@ -225,6 +226,7 @@ function withSources<T>(
 
 /** Creates the data directory, and returns the instructions for starting it. */
 async function make(
+  command: Command,
   sources: readonly RecoverySource[],
   flags: RebuildFlags,
   progress: ProgressSink,
@@ -240,16 +242,22 @@ async function make(
   if (secured.length === 0 && insecure === undefined && !isLoopback(listen)) {
     standardError.write(`paxosd: ${noKeyWarning(listen)}\n`);
   }
+  const created =
+    `${dataDir} is now the data directory of member ${member}, a single-member cluster, with all entries below ` +
+    `${entries.toLocaleString('en')}.\n`;
+  // With --data-dir, the node would ignore the variables, and so run without its program and its backup.
+  if (usesEnvironment(command)) {
+    return (
+      `${created}Start it with the command, key and PAXOSD_ variables of the old nodes. First check that ` +
+      `PAXOSD_DATA_DIR, and any data-dir in the file of PAXOSD_CONFIG, is ${dataDir}.\n`
+    );
+  }
   const legend = had_key && key === undefined ? `; ${UNKNOWN_KEY} is the cluster key file` : '';
   const others =
     config === undefined
       ? ' with the other flags of the old nodes, such as --app, or --run, --keep and --front'
       : '';
-  return (
-    `${dataDir} is now the data directory of member ${member}, a single-member cluster, with all entries below ` +
-    `${entries.toLocaleString('en')}.\n` +
-    `Start it${others}${legend}:\n  ${next}\n`
-  );
+  return `${created}Start it${others}${legend}:\n  ${next}\n`;
 }
 
 /** Describes the possible loss, and how to accept it. */

@@ -33,6 +33,11 @@ export function environmentOf(command: Command, env = process.env): NodeJS.Proce
   return is_client && (isTyped('as') || env[CLIENT_VARIABLE]) ? {} : env;
 }
 
+/** Whether the variables configure `command`. Its output must then suggest no flag that disables them. */
+export function usesEnvironment(command: Command): boolean {
+  return environmentOf(command) === process.env;
+}
+
 /** Returns the settings that `env` has for `options`. An empty variable counts as unset, so that it can cancel an image's `ENV`. */
 export function environmentSettings(options: readonly Option[], env = process.env): Setting[] {
   return options.flatMap((option) => {
@@ -69,7 +74,7 @@ export function consumeSettings(options: readonly Option[], env = process.env): 
 
 /** Consumes the variables that configure `start`, and returns a warning for each one that has no effect. */
 export function consumeVariables(start: Command, options: readonly Option[]): string[] {
-  if (environmentOf(start) === process.env) {
+  if (usesEnvironment(start)) {
     return consumeSettings(options).map(
       (name) => `ignoring the variable ${name}, which is not a setting; "paxosd config template" lists all`,
     );
