@@ -24,14 +24,13 @@ describe('a node with settings in its environment', function () {
     expect(stdout).to.include('PAXOSD_').and.not.include('--data-dir');
   });
 
-  it('is not given such a command after a restore or recovery', async () => {
+  itSlow('is not given such a command after a restore or recovery', async () => {
     const node = launch(['start'], env);
     await node.logged('leading');
     await runWith(env, 'backup', path('backup'));
     for (const command of ['restore', 'recover']) {
       const target = ['--listen', free_address, '--data-dir', path(command)];
-      const loss = command === 'recover' ? ['--accept-loss', '0'] : [];
-      const { stdout, stderr } = await runWith(env, command, path('backup'), ...target, ...loss);
+      const { stdout, stderr } = await runWith(env, command, path('backup'), ...target);
       expect(stdout, stderr).to.include('PAXOSD_DATA_DIR').and.not.include('--data-dir');
     }
   });

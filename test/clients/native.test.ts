@@ -86,7 +86,7 @@ for (const { build, block, checks } of [
           ['withdraw ann 7', 'error: ann has only 5'],
           ['withdraw ann 2', 'ann has 3'],
           ['steal ann 2', 'error: unknown command steal'],
-          ['deposit', 'error: say: deposit NAME AMOUNT'],
+          ['deposit', 'error: usage: deposit NAME AMOUNT'],
         ]) {
           const request = { id: 1, no: 1 };
           connection.send({ type: 12, request, entry: 1, value });

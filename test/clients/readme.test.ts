@@ -122,7 +122,7 @@ const EXAMPLES: readonly Example[] = [
       return ['bash', join(directory, 'example.sh')];
     },
     prints: ['answer to any text: "quoted", $HOME, *'],
-    usage: 'error: say: SEAT NAME',
+    usage: 'error: usage: SEAT NAME',
   },
 ];
 
