@@ -135,7 +135,9 @@ async function measureSetup(context: Context, program: LivedInProgram, { script 
     // The writeback of the copied data would otherwise delay the flushes that are measured.
     execFileSync('find', [directory, '-type', 'f', '-size', '+1M', '-exec', 'sync', '{}', '+']);
     if (script !== undefined) return await measureReplicated(context, program, script, machineDir);
-    return await runStandalone(program, machineDir(0), (url) => measureRequests(context, program, url));
+    return await runStandalone(program, machineDir(0), (url) =>
+      measureRequests(context, program, url, context.scale.warm_up_ms),
+    );
   } finally {
     // A program outlives its killed node briefly, and may still create files.
     await rm(directory, { recursive: true, force: true, maxRetries: 5 });
@@ -160,7 +162,8 @@ async function measureReplicated(
   try {
     const url = `http://${LOOPBACK}:${ports[await settledPrimary(cluster)]}`;
     await retry(`${program.name} to respond`, async () => program.begin?.(url), START_TIMEOUT_MS);
-    return await measureRequests(context, program, url);
+    // Besides the JIT compiler, this waits for the copy of the database that follows the first snapshot.
+    return await measureRequests(context, program, url, context.scale.compile_ms);
   } finally {
     // A shutdown takes a final snapshot, which is worth the wait only if the nodes must write their profiles.
     await cluster.remove(context.profile_dir === undefined ? 'SIGKILL' : 'SIGTERM');
@@ -179,8 +182,13 @@ function settledPrimary({ nodes }: BenchCluster): Promise<number> {
   return until('ready nodes whose leader is the primary', START_TIMEOUT_MS, poll, STATUS_POLL_MS);
 }
 
-async function measureRequests(context: Context, program: LivedInProgram, url: string): Promise<Costs> {
-  const { warm_up_ms, measure_ms } = context.scale;
+async function measureRequests(
+  context: Context,
+  program: LivedInProgram,
+  url: string,
+  warm_up_ms: number,
+): Promise<Costs> {
+  const { measure_ms } = context.scale;
   const connection = await program.connect?.(url);
   let requests = 0;
   const write = async (): Promise<unknown> => {
@@ -195,7 +203,7 @@ async function measureRequests(context: Context, program: LivedInProgram, url: s
   try {
     await repeat(write, warm_up_ms);
     context.onLoad();
-    return { write: await repeat(write, measure_ms / 2), read: await repeat(read, measure_ms / 5) };
+    return { write: await repeat(write, measure_ms), read: await repeat(read, measure_ms / 2) };
   } finally {
     connection?.close();
   }

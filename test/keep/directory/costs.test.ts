@@ -68,12 +68,23 @@ describe('keep, directory: the cost of a cut', () => {
       };
     }
 
-    it('is compared once per cut under load, after one wasted comparison', async () => {
+    it('is compared once per cut under load, apart from ever rarer tries without a pause', async () => {
       const pair = newPair();
       const write = await withLargeFile(pair);
-      expect(await write(true)).to.deep.equal(['running', 'paused']);
-      expect(await write(true)).to.deep.equal(['paused']);
+      for (const paused_cuts of [1, 4, 16]) {
+        expect(await write(true)).to.deep.equal(['running', 'paused']);
+        for (let i = 0; i < paused_cuts; i++) expect(await write(true)).to.deep.equal(['paused']);
+      }
       expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+    });
+
+    it('is soon compared without a pause again after an occasional background write', async () => {
+      const write = await withLargeFile(newPair());
+      for (let i = 0; i < 3; i++) {
+        expect(await write(true)).to.deep.equal(['running', 'paused']);
+        expect(await write(false)).to.deep.equal(['paused']);
+        expect(await write(false)).to.deep.equal(['running']);
+      }
     });
 
     it('is compared once without a pause for a single client', async () => {
