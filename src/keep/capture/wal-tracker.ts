@@ -269,9 +269,8 @@ export class WalTracker {
     this.#is_complete &&= this.is_current && has_checkpoint && !was_closed;
     if (!this.#is_complete) return undefined;
     const generations = [...this.#earlier, this.#pages];
-    const pages = [...new Set(generations.flatMap(({ numbers }) => [...numbers]))].sort((a, b) => a - b);
     return {
-      ranges: pages.map((page) => [(page - 1) * this.#page_size, page * this.#page_size]),
+      ranges: rangesOf(generations, this.#page_size),
       from: Math.min(...generations.map(({ smallest }) => smallest)) * this.#page_size,
     };
   }
@@ -315,6 +314,20 @@ export class WalTracker {
       if (fd !== undefined) closeSync(fd);
     }
   }
+}
+
+/** Joins adjacent pages, because each cut during the checkpoint of a large transaction lists all of its pages. */
+function rangesOf(generations: readonly Pages[], page_size: number): Range[] {
+  const pages: number[] = [];
+  for (const { numbers } of generations) for (const page of numbers) pages.push(page);
+  const ranges: [start: number, end: number][] = [];
+  for (const page of new Uint32Array(pages).sort()) {
+    const start = (page - 1) * page_size;
+    const last = ranges.at(-1);
+    if (last !== undefined && last[1] >= start) last[1] = start + page_size;
+    else ranges.push([start, start + page_size]);
+  }
+  return ranges;
 }
 
 /** The increase of SQLite's 32-bit commit counter between two samples. */
