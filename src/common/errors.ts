@@ -10,11 +10,15 @@ export function hasCode(error: unknown, code: string): boolean {
 /** Whether an error, or one that caused it, reports a full volume or quota. */
 export function isOutOfSpace(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
-  return hasCode(error, 'ENOSPC') || hasCode(error, 'EDQUOT') || isOutOfSpace(error.cause);
+  return ['ENOSPC', 'EDQUOT'].includes(errorCode(error)) || isOutOfSpace(error.cause);
 }
+
+/** Node.js reports an exceeded quota as an unknown error, so only its number identifies it. */
+const EDQUOT_ERRNO = -122;
 
 /** Returns the errno name, such as `ECONNRESET`, or the message if there is none. */
 export function errorCode(error: Error): string {
+  if ('errno' in error && error.errno === EDQUOT_ERRNO) return 'EDQUOT';
   return 'code' in error && typeof error.code === 'string' ? error.code : error.message;
 }
 

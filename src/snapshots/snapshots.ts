@@ -146,7 +146,7 @@ export class Snapshots {
     const left = parts.filter(({ name, part }) => part === 'node.new' && !finished.includes(name));
     this.#left = left.map(({ name }) => name).sort();
     for (const { name } of parts) {
-      if (!finished.includes(name) && !this.#left.includes(name)) await this.#remove(name);
+      if (!finished.includes(name) && !this.#left.includes(name)) await this.#tryRemove(name);
     }
     for (const name of finished.sort()) {
       await removeIfExists(storage, unfinishedPath(directory, name));
@@ -431,13 +431,7 @@ export class Snapshots {
   /** Removes an incomplete snapshot. Never rejects, because the caller is handling another failure. */
   async discard({ name }: Pick<Draft, 'name'>): Promise<void> {
     this.#drafts.delete(name);
-    await this.#remove(name).catch((error: unknown) => {
-      this.options.log(
-        'warn',
-        'snapshot-left',
-        `cannot remove an incomplete snapshot: ${describeError(error)}`,
-      );
-    });
+    await this.#tryRemove(name);
     this.#incoming.delete(name);
   }
 
@@ -488,12 +482,12 @@ export class Snapshots {
     const gone = this.#complete.filter((stored) => !kept.includes(stored));
     this.#complete = kept;
     for (const { name } of gone) this.#unremoved.add(name);
-    for (const name of this.#unremoved) await this.#remove(name);
+    for (const name of Array.from(this.#unremoved)) await this.#tryRemove(name);
     // An unreadable snapshot may still be useful until there are enough newer ones.
     const oldest = newest.length < KEPT_SNAPSHOTS ? undefined : newest[0];
     for (const name of this.#refused.keys()) {
       if (oldest !== undefined && entryOfName(name) < oldest.entry && this.#refused.delete(name)) {
-        await this.#remove(name);
+        await this.#tryRemove(name);
       }
     }
     if (has_objects && collects) await this.collect();
@@ -517,6 +511,13 @@ export class Snapshots {
     this.#collecting = this.objects.collect(this.#with_objects, isSafe, incoming);
     await this.#collecting;
     this.#collecting = undefined;
+  }
+
+  /** A file that remains is only surplus, so it must not prevent a start or a compaction. The next `prune` retries. */
+  async #tryRemove(name: string): Promise<void> {
+    await this.#remove(name).catch((error: unknown) => {
+      this.options.log('warn', 'snapshot-left', `cannot remove an unused snapshot: ${describeError(error)}`);
+    });
   }
 
   /** Removes the node file first, because the snapshot no longer exists without it. */

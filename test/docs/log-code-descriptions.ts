@@ -230,7 +230,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'snapshot-failed':
     'A snapshot could not be saved or fetched. The node retries, and the log grows until then.',
   'snapshot-incomplete': 'A snapshot lacks objects that no peer could provide, and is not used.',
-  'snapshot-left': 'A partly received snapshot or an unused snapshot object could not be removed.',
+  'snapshot-left': 'An unused snapshot or snapshot object could not be removed.',
   'snapshot-object-damaged': 'A file in a snapshot is corrupt and is fetched from a peer. Check the disk.',
   'snapshot-received': 'A snapshot was received from another node.',
   'snapshot-repaired': 'The missing objects of a snapshot were fetched from a peer.',

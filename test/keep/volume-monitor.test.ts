@@ -4,6 +4,7 @@ import type { FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DEADLINE_POLLS, POLLS_PER_PROBE, VolumeMonitor } from '../../src/keep/program/volume-monitor.js';
 import { eventually } from '../support/process.js';
+import { systemError } from '../support/system-faults.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('keep: the volume monitor', () => {
@@ -50,7 +51,7 @@ describe('keep: the volume monitor', () => {
     it(`${remedy === undefined ? 'ignores' : 'reports once'} ${code}`, async () => {
       let is_broken = true;
       const [monitor, logged] = monitorWith((one) =>
-        is_broken && one === call ? Promise.reject(Object.assign(new Error(code), { code })) : undefined,
+        is_broken && one === call ? Promise.reject(systemError(code, call)) : undefined,
       );
       for (let i = 0; i < 3; i++) await monitor.poll();
       if (remedy !== undefined) expect(monitor.problem).to.include('a.db').and.include(remedy);

@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import { constants } from 'node:os';
+import { getSystemErrorName } from 'node:util';
 
 /**
  * Makes the system calls of this process fail, so that a test can fail the nth call of a scenario for every n.
@@ -11,7 +12,7 @@ import { constants } from 'node:os';
 export const FAULT_KINDS = ['ENOSPC', 'EIO', 'EMFILE', 'ENOMEM', 'short'] as const;
 
 /** An error code, or `short` for a read or write that transfers only a part of its bytes. */
-export type FaultKind = (typeof FAULT_KINDS)[number];
+export type FaultKind = (typeof FAULT_KINDS)[number] | 'EDQUOT';
 
 export interface Fault {
   readonly kind: FaultKind;
@@ -39,6 +40,7 @@ const ALL_CALLS = new Set([...OPENING, ...ALLOCATING, ...OTHERS]);
 /** The calls that can fail in each way. */
 const CALLS: Record<FaultKind, ReadonlySet<string>> = {
   ENOSPC: ALLOCATING,
+  EDQUOT: ALLOCATING,
   EMFILE: OPENING,
   EIO: ALL_CALLS,
   ENOMEM: ALL_CALLS,
@@ -180,11 +182,17 @@ function pathOf(target: unknown): string {
   }
 }
 
+/** Builds an error as Node.js does, which has no `code` of that name for some, such as EDQUOT. */
+export function systemError(name: keyof typeof constants.errno, syscall: string): Error {
+  const errno = -constants.errno[name];
+  const fields = { code: getSystemErrorName(errno), errno, syscall };
+  return Object.assign(new Error(`${name}: injected fault, ${syscall}`), fields);
+}
+
 /** Reports the error as the caller expects it: with a promise, a callback or an exception. */
 function fail(name: string, code: Exclude<FaultKind, 'short'>, args: unknown[]): unknown {
   if (name === 'existsSync') return false;
-  const fields = { code, errno: -constants.errno[code], syscall: name };
-  const error = Object.assign(new Error(`${code}: injected fault, ${name}`), fields);
+  const error = systemError(code, name);
   if (args.includes(binding.kUsePromises)) return Promise.reject(error);
   const request = args.find((arg) => arg instanceof (binding.FSReqCallback as new () => object));
   if (request === undefined) throw error;

@@ -731,9 +731,9 @@ const EMPTY_INDEX_BYTES = 3;
 /** SQLite and LMDB rebuild their shared memory. A leftover one may describe writes that were rolled back. */
 function isLeftoverMemory(path: string, stats: BigIntStats): boolean {
   if (!stats.isFile()) return false;
-  if (isLmdbLock(path)) return true;
-  if (!path.endsWith('-shm')) return false;
   try {
+    if (isLmdbLock(path)) return true;
+    if (!path.endsWith('-shm')) return false;
     const version = headOf(path, 4).readUInt32LE();
     // The fourth byte of the version is 0, so a truncated wal-index still has all of it.
     return version === WAL_VERSION || (version === 0 && stats.size <= EMPTY_INDEX_BYTES);

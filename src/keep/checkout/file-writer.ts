@@ -76,6 +76,8 @@ export class FileWriter {
 
   /** The checkout has created this file, which is empty. */
   created(file: LocalFile): void {
+    // It may have the identity of the file that it replaces.
+    this.#tree.unflushable.delete(file.identity);
     file.content = MIXED;
     this.#deltas.set(file, { from: 0, offsets: new Set(), is_empty: false });
     this.#tree.dirty_files.add(file);
@@ -98,6 +100,7 @@ export class FileWriter {
 
   /** Whether the file is known to equal the store. */
   isCurrent(file: LocalFile): boolean {
+    if (this.#tree.unflushable.has(file.identity)) return false;
     const inode = this.#store.table.get(file.id);
     return inode !== undefined && !this.#deltas.has(file) && file.content === contentOf(file.id, inode);
   }
@@ -118,6 +121,7 @@ export class FileWriter {
       const is_equal = yield* this.#compare(file, path, stats, inode);
       if (!is_equal) return false;
     }
+    if (this.#tree.unflushable.has(file.identity)) return false;
     // The additional hard link may be outside the directory, where a write would be visible too (D9).
     if (stats.nlink > file.links.length) return false;
     if (this.#deltas.has(file)) return yield* this.#write(file, path, constants.O_RDWR);

@@ -8,7 +8,7 @@
  * be the user's only copy.
  */
 import { setImmediate as turn } from 'node:timers/promises';
-import { describeError, hasCode } from '../../common/errors.js';
+import { describeError, isOutOfSpace } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced, type Work } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
@@ -119,7 +119,8 @@ export class CheckoutScheduler {
       await runSliced(this.checkout.update(), this.#stopped.signal, wait);
     } catch (error) {
       if (error instanceof DamagedReplicaError) onDamaged(error);
-      if (hasCode(error, 'ENOSPC')) this.#options.onFull();
+      // A KeepError may be caused by the ENOSPC with which inotify reports its limit.
+      if (isOutOfSpace(error) && !(error instanceof KeepError)) this.#options.onFull();
       this.problem = describeError(error);
       this.is_conflict = error instanceof KeepError && error.code === 'in-use';
       throw error;

@@ -105,6 +105,11 @@ export class Tree {
    * whose events may be missing.
    */
   opened: Map<LocalFile, boolean> | undefined;
+  /**
+   * The identities of the files whose writeback may have failed. The kernel reports that once, and the page cache
+   * hides it from comparisons until it evicts the pages. The checkout therefore replaces these files.
+   */
+  unflushable = new Set<string>();
   /** Set when events were lost. */
   has_overflowed = false;
   /** Called for each event that may be a change, with false if it concerns an ignored path. */

@@ -40,7 +40,7 @@ import { Displaced } from '../checkout/displaced.js';
 import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '../fs/file-system.js';
 import { CheckoutScheduler } from '../checkout/scheduler.js';
 import { IgnoreRules } from '../fs/ignore.js';
-import { stampOf, toBytePath } from '../fs/paths.js';
+import { ctimeOf, stampOf, toBytePath } from '../fs/paths.js';
 import { ProgramProcesses } from '../capture/program-processes.js';
 import { reclaimSpace } from './reclaim-space.js';
 import {
@@ -140,8 +140,8 @@ export class DirectoryService implements Methods, ReplicaListener {
   #known: KnownFiles = new Map();
   /** Whether those are databases, which a directory that contains them can reuse. */
   #has_known_databases = false;
-  /** The kernel reports a failed writeback once, so no later flush proves that a file is on the disk. */
-  #has_failed_flush = false;
+  /** See `Tree.unflushable`. All sessions share it. */
+  readonly #unflushable = new Set<string>();
   #promotions = 0;
   #onApplied: (() => void) | undefined;
 
@@ -239,6 +239,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     const tree = filter
       ? new DatabaseTree(path, databases)
       : new Tree(toBytePath(path), rulesOf(replica.store.ignore, settings));
+    tree.unflushable = this.#unflushable;
     try {
       this.#session = this.#newSession(settings, tree, is_promotion);
       return this.#session;
@@ -573,8 +574,7 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   /** Saves the known files. The program must not be running: see `revokeKnownFiles`. */
   #save(session: Session): Promise<void> {
-    const is_possible =
-      !this.#has_failed_flush && this.#isInStore(session.settings) && session.scheduler?.is_ready !== false;
+    const is_possible = this.#isInStore(session.settings) && session.scheduler?.is_ready !== false;
     if (session.is_unsaved && is_possible) {
       session.saving ??= this.#saveNow(session).finally(() => (session.saving = undefined));
     }
@@ -599,10 +599,37 @@ export class DirectoryService implements Methods, ReplicaListener {
       session.flushed_ms = now_ms - 2 * TIMESTAMP_MS;
     } catch (error) {
       session.is_unsaved = true;
-      this.#has_failed_flush = (error as NodeJS.ErrnoException).syscall === 'fsync';
       const text = `cannot save the state of ${settings.path}: ${describeError(error)}`;
-      if (this.#has_failed_flush) this.#log('warn', 'keep-failed', `${text}. Check the disk`);
-      else this.#log('debug', 'keep-failed', text);
+      if ((error as NodeJS.ErrnoException).syscall === 'fsync') {
+        this.#replaceUnflushed(
+          session,
+          new KeepError('damaged', `${text}. Check the disk`, { cause: error }),
+        );
+      } else {
+        this.#log('debug', 'keep-failed', text);
+      }
+    }
+  }
+
+  /** After a failed flush, any file that a session has changed since its last one may lack acknowledged writes. */
+  #replaceUnflushed({ tree, flushed_ms }: Session, error: KeepError): void {
+    this.#log('warn', 'keep-failed', error.message);
+    const files = [...tree.files].filter(({ type, stamp, identity }) => {
+      const is_recent = Number(ctimeOf(stamp)) / 1e6 >= flushed_ms;
+      return type === 'file' && (is_recent || this.#unflushable.has(identity));
+    });
+    // This drops the files that were replaced after an earlier failure.
+    this.#unflushable.clear();
+    for (const { identity } of files) this.#unflushable.add(identity);
+    // A promotion or another session may have overtaken the flush.
+    const current = this.#session;
+    if (current?.primary !== undefined) {
+      this.#fail(current.primary, error);
+    } else if (current?.scheduler !== undefined) {
+      for (const file of current.tree.files) {
+        if (this.#unflushable.has(file.identity)) current.tree.dirty_files.add(file);
+      }
+      current.scheduler.schedule();
     }
   }
 
@@ -670,6 +697,7 @@ function provenIn({ primary }: Session): (file: LocalFile) => boolean {
 
 /** The program may have written a file between the end of the capture and its own exit. */
 function maySave(session: Session, file: LocalFile): boolean {
+  if (session.tree.unflushable.has(file.identity)) return false;
   if (session.primary === undefined) return true;
   const found = provenIn(session)(file) ? session.tree.locate(file) : undefined;
   return found !== undefined && stampOf(found.stats) === file.stamp;

@@ -345,6 +345,19 @@ describe('log retention (spec.md, "Compaction")', () => {
     expect(fixture.notes).to.deep.equal(['snapshot', 'snapshot', 'compaction-failed']);
   });
 
+  it('compacts the log although the file of an old snapshot can never be removed', async () => {
+    const fixture = (await Fixture.of()).configure();
+    const { storage, snapshots } = fixture;
+    await fixture.grow(10);
+    const { app_file } = snapshots.newest!;
+    const remove = storage.remove.bind(storage);
+    storage.remove = (path) => (path === app_file ? Promise.reject(new Error('EIO')) : remove(path));
+    for (let i = 0; i < 3; i++) await fixture.grow(10);
+    expect(fixture.cuts).to.deep.equal([10, 20, 30]);
+    const options = { storage, directory: DIRECTORY, randomSuffix: () => '', log: () => undefined };
+    expect((await Snapshots.open(options)).complete, 'after a restart').to.deep.equal(snapshots.complete);
+  });
+
   it('replaces the snapshots of a compacted log at once if all are damaged', async () => {
     const fixture = (await Fixture.of()).configure();
     await fixture.grow(10);

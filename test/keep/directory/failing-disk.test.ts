@@ -95,6 +95,16 @@ describe('keep, directory: a failing disk', () => {
     expect(describeTree(pair.primary.path)).to.deep.equal(expected);
   });
 
+  for (const name of ['lock.mdb', 'app.db-shm']) {
+    it(`sets an unreadable ${name} aside for a promotion`, async () => {
+      const pair = await withFile(Buffer.from('data'));
+      fs.writeFileSync(pair.replica.at(name), 'leftover');
+      makeUnreadable(pair.replica.at(name));
+      await pair.promote(pair.replica);
+      expect(pair.primary.displaced('before-1')).to.deep.equal({ [name]: 'leftover' });
+    });
+  }
+
   it('replaces an unreadable database of --keep FILE before a promotion', async () => {
     const pair = withDatabases(newPair());
     await sqlite.program.runAll(databaseOf(pair.primary), 'create table t(n)', 'insert into t values (1)');
@@ -148,24 +158,27 @@ describe('keep, directory: a failing disk', () => {
     });
   }
 
-  it('deletes the discarded version of a replicated file if space is short, but no other file', async () => {
-    const pair = await withFile(Buffer.from('acknowledged'));
-    const { primary } = pair;
-    fs.writeFileSync(primary.at('file'), 'not acknowledged');
-    fs.writeFileSync(primary.at('new'), 'moved in from another volume');
-    await pair.promote(pair.replica);
-    const isFull = (): boolean => faults().exempt(() => fs.existsSync(join(primary.state, 'discarded/file')));
-    faults().arm({
-      kind: 'ENOSPC',
-      is_lasting: true,
-      skipped: 0,
-      only: (call) => call === 'writeBuffer' && isFull(),
+  for (const kind of ['ENOSPC', 'EDQUOT'] as const) {
+    it(`deletes the discarded version of a replicated file after ${kind}, but no other file`, async () => {
+      const pair = await withFile(Buffer.from('acknowledged'));
+      const { primary } = pair;
+      fs.writeFileSync(primary.at('file'), 'not acknowledged');
+      fs.writeFileSync(primary.at('new'), 'moved in from another volume');
+      await pair.promote(pair.replica);
+      const isFull = (): boolean =>
+        faults().exempt(() => fs.existsSync(join(primary.state, 'discarded/file')));
+      faults().arm({
+        kind,
+        is_lasting: true,
+        skipped: 0,
+        only: (call) => call === 'writeBuffer' && isFull(),
+      });
+      expect(await primary.follow().catch(String)).to.include(kind);
+      await primary.follow();
+      expect(primary.displaced('discarded')).to.deep.equal({ new: 'moved in from another volume' });
+      expect(describeTree(primary.path)).to.deep.equal(describeTree(pair.primary.path));
     });
-    expect(await primary.follow().catch(String)).to.include('ENOSPC');
-    await primary.follow();
-    expect(primary.displaced('discarded')).to.deep.equal({ new: 'moved in from another volume' });
-    expect(describeTree(primary.path)).to.deep.equal(describeTree(pair.primary.path));
-  });
+  }
 
   for (const [name, damage] of Object.entries({
     deleted: (path: string) => fs.rmSync(path),
