@@ -4,6 +4,7 @@ import { readdir } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
+import { splitWords } from '../../src/process/shell-words.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { eventually, gone, isAlive, PROJECT, runToEnd, type Program } from '../support/process.js';
 import { itSlow } from '../support/depth.js';
@@ -169,6 +170,28 @@ describe('paxosd cluster', function () {
     cluster.signal('SIGTERM');
     expect(await cluster.ended).to.deep.equal({ code: 0, signal: null });
     expect(nodesOf(cluster)).to.have.length(4);
+  });
+
+  itSlow('prints a restart command that leaves a shared --keep directory to the primary', async () => {
+    const [front = 0, , , port] = await freePorts(4);
+    const notes = `python3 ${PROJECT}examples/notes/notes.py ${port} ${path('files/notes.db')}`;
+    const program = ['--keep', `${path('files')}/`, '--front', `${front}=${port}`, '--run', notes];
+    const cluster = await running(...program, '--leader-timeout-ms', '3000');
+    const url = `http://${LOOPBACK}:${front}/`;
+    const write = (text: string) => fetch(url, { method: 'POST', body: new URLSearchParams({ text }) });
+    await write('before');
+    process.kill(nodesOf(cluster)[0]!.pid, 'SIGKILL');
+    const [, printed = ''] = await waitForOutput(cluster, /To restart it.*\n.*? (start .*)\n/);
+    const words = splitWords(printed);
+
+    const unaware = await run(...words.filter((word) => word !== '--keep-shared'));
+    expect(unaware.stderr).to.include('another node on this machine replicates');
+
+    const restarted = launch(words);
+    await restarted.until('its role', () => /keep-(follows|runs)/.exec(restarted.stderr) ?? undefined);
+    expect(await (await write('after')).text())
+      .to.include('before')
+      .and.include('after');
   });
 
   it('exits with an error instead of retrying when a port is in use', async () => {

@@ -183,7 +183,7 @@ function replicaDirectory(data_dir: string): string {
 }
 
 export function programManagerFrom(
-  flags: KeepFlags & { readonly supervised?: true },
+  flags: KeepFlags & { readonly keepShared?: true },
   data_dir: string,
   log: Log,
 ): ProgramManager | undefined {
@@ -204,7 +204,7 @@ export function programManagerFrom(
     run,
     fronts: front,
     is_renamed: flags.keepRenamed === true,
-    is_shared: flags.supervised === true,
+    is_shared: flags.keepShared === true,
     max_connections: maxConnections(flags),
     proxy: proxySettings(flags),
     start_timeout_ms: startTimeoutMs,
@@ -214,7 +214,7 @@ export function programManagerFrom(
   });
 }
 
-/** Returns the flags for one node of a single-machine cluster. Each node has its own proxy ports. */
+/** Returns the flags for one node of a single-machine cluster. The nodes share the paths, but not the proxy ports. */
 export function keepArguments(flags: KeepFlags, node: number): string[] {
   const { keep, run, front = [] } = flags;
   if (keep === undefined || run === undefined) return [];
@@ -230,7 +230,7 @@ export function keepArguments(flags: KeepFlags, node: number): string[] {
   ];
   const addresses = frontsOf(flags, node);
   const fronts = front.flatMap(({ port }, i) => ['--front', `${addresses[i]}=${port}`]);
-  return [...keep.flatMap((file) => ['--keep', file]), '--run', run, ...fronts, ...optional];
+  return [...keep.flatMap((file) => ['--keep', file]), '--keep-shared', '--run', run, ...fronts, ...optional];
 }
 
 /** Returns the proxy addresses of one node of a single-machine cluster. */

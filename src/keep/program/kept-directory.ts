@@ -91,6 +91,13 @@ const MAX_SEARCHED = 1_000;
 
 const START_LOCK = 'program.lock';
 
+/**
+ * A replica reverts every change in its directory. If a local cluster's primary ran there, it would replicate that as
+ * the deletion of acknowledged writes. Such nodes therefore share this lock, and any other needs it exclusively.
+ * `NODE_LOCK` cannot serve for this, because its existence shows `freshnessOf` that a replica may have used the files.
+ */
+const SHARING_LOCK = 'sharing.lock';
+
 type PathType = 'directory' | 'file' | 'missing' | 'unknown';
 
 export class KeptDirectory implements KeptData {
@@ -101,8 +108,8 @@ export class KeptDirectory implements KeptData {
   /** The databases that the log has from `--keep FILE`. */
   #replicated_databases: readonly string[] = [];
   #status: DirectoryStatus | undefined;
-  /** Held while the node runs, so that two nodes never maintain one directory. */
-  #owner: { readonly path: string; readonly fd: number } | undefined;
+  /** By file name. Held while the node runs, so that two nodes never maintain one directory. */
+  readonly #locks = new Map<string, { readonly path: string; readonly fd: number }>();
   #is_claimed = false;
   /** The state directory as of the last request to the replica process. Finding it reads the mount table. */
   #state_path: string | undefined;
@@ -237,18 +244,15 @@ export class KeptDirectory implements KeptData {
 
   #claim(): string | undefined {
     const state_path = this.#stateDirectory();
-    const lock = join(state_path, NODE_LOCK);
     // The checkout restores the owner's access to a directory whose replicated mode denies it.
     const is_repairable =
       statSync(this.path).uid === process.getuid?.() && pathExists(join(state_path, 'marker'));
     if (!is_repairable) accessSync(this.path, constants.R_OK | constants.W_OK | constants.X_OK);
-    if (!this.#options.is_shared && this.#owner?.path !== lock) {
-      const fd = openLocked(lock);
-      if (fd === undefined) {
-        return `--keep: another node on this machine replicates ${this.path}. Give each node its own directory, or use "paxosd cluster"`;
-      }
-      if (this.#owner !== undefined) closeSync(this.#owner.fd);
-      this.#owner = { path: lock, fd };
+    const has_locks = this.#options.is_shared
+      ? this.#hold(state_path, SHARING_LOCK, 'shared')
+      : this.#hold(state_path, SHARING_LOCK, 'exclusive') && this.#hold(state_path, NODE_LOCK, 'exclusive');
+    if (!has_locks) {
+      return `--keep: another node on this machine replicates ${this.path}. Give each node its own directory, or use "paxosd cluster" for all`;
     }
     if (this.#is_claimed) return undefined;
     // A change since this process started is the user's. The primary of a shared directory renews the marker.
@@ -259,6 +263,18 @@ export class KeptDirectory implements KeptData {
       this.#options.log('warn', 'keep-ignore', text);
     }
     return undefined;
+  }
+
+  /** Takes a lock, or moves it if a link has changed. Returns false if another node has a conflicting one. */
+  #hold(state_path: string, name: string, kind: 'shared' | 'exclusive'): boolean {
+    const path = join(state_path, name);
+    const held = this.#locks.get(name);
+    if (held?.path === path) return true;
+    const fd = openLocked(path, kind);
+    if (fd === undefined) return false;
+    this.#locks.set(name, { path, fd });
+    if (held !== undefined) closeSync(held.fd);
+    return true;
   }
 
   #stateDirectory(): string {

@@ -131,7 +131,23 @@ describe('keep, directory: the node', () => {
     });
   });
 
+  it('lets the nodes of a local cluster share a directory, also after another node was refused', async () => {
+    const { primary } = newPair();
+    expect(nodeOf(primary, [], true).check()).to.equal(undefined);
+    nodeOf(primary).check();
+    expect(nodeOf(primary, [], true).check()).to.equal(undefined);
+    fs.writeFileSync(join(primary.state, 'marker'), '{}');
+    fs.writeFileSync(primary.at('data.db'), '');
+    expect(await freshnessOf(primary.at('data.db'))).to.include({ type: 'current' });
+  });
+
   for (const is_shared of [false, true]) {
+    it(`never has a replica in a directory that other nodes share (first is shared: ${is_shared})`, () => {
+      const { primary } = newPair();
+      expect(nodeOf(primary, [], is_shared).check()).to.equal(undefined);
+      expect(nodeOf(primary, [], !is_shared).check()).to.match(/another node on this machine/);
+    });
+
     it(`attributes no later change to a crashed run, whose marker extends into the future (shared: ${is_shared})`, () => {
       const { primary } = newPair();
       const marker = { journal: 'j', entry: 0, top: '', ignore: '', periods: [[0, Date.now() + 600_000]] };
