@@ -1,5 +1,6 @@
 /** `npm run test:operations`: runs a range of seeds, one cluster at a time. */
 import { Command, InvalidArgumentError } from 'commander';
+import { removeStartupCosts } from '../support/environment.js';
 import { parseSeedRange } from '../support/seed-range.js';
 import { launchSeed } from './launch.js';
 
@@ -25,6 +26,8 @@ const { seeds, length, steps, releases, verbose } = new Command('npm run test:op
   .option('--verbose', 'print each action')
   .parse()
   .opts<Options>();
+
+removeStartupCosts();
 
 const interruption = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => interruption.abort());

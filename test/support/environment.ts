@@ -20,11 +20,16 @@ if (!EVERY) fc.configureGlobal({ seed: 1 });
 
 /** Mocha calls this once, before it starts its workers, if the module is loaded with `--require`. */
 export function mochaGlobalSetup(): void {
-  unsetExtraCaCerts();
-  resolvePythonShim();
+  removeStartupCosts();
   const directory = mkdtempSync(join(tmpdir(), 'paxosd-run-'));
   process.env[RUN_DIRECTORY] = directory;
   process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
+}
+
+/** Applies to the processes that are started from now on. */
+export function removeStartupCosts(): void {
+  unsetExtraCaCerts();
+  resolvePythonShim();
 }
 
 /** A temporary directory that all workers of the run share; undefined without `mochaGlobalSetup`. */
