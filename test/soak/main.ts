@@ -1,7 +1,8 @@
-import { Command, InvalidArgumentError } from 'commander';
+import { Command } from 'commander';
 import { commit } from '../simulator/commit.js';
 import { expectLinearizable } from '../faults/support/history.js';
 import { porcupineMissing } from '../faults/support/porcupine.js';
+import { parsePositive } from './options.js';
 import { soak } from './soak.js';
 
 interface Options {
@@ -15,12 +16,6 @@ interface Options {
 
 /** The upper bound of a random seed. */
 const MAX_SEED = 2 ** 31;
-
-function parsePositive(text: string): number {
-  const n = Number(text);
-  if (!Number.isSafeInteger(n) || n < 1) throw new InvalidArgumentError('Expected a positive integer.');
-  return n;
-}
 
 function print(line: string): void {
   process.stdout.write(`${line}\n`);

@@ -1,3 +1,4 @@
+import { InvalidArgumentError } from 'commander';
 import type { History } from '../faults/support/history.js';
 
 export interface SoakOptions {
@@ -15,6 +16,12 @@ export interface SoakOptions {
   /** Rejects unless the history is linearizable. */
   readonly checkHistory: (history: History) => Promise<void>;
   readonly print: (line: string) => void;
+}
+
+export function parsePositive(text: string): number {
+  const n = Number(text);
+  if (!Number.isSafeInteger(n) || n < 1) throw new InvalidArgumentError('Expected a positive integer.');
+  return n;
 }
 
 /** A failed check. The message has the expected and the observed state. */

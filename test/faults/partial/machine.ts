@@ -17,11 +17,16 @@ export function run(file: string, ...words: string[]): string {
   return execFileSync(file, words, { encoding: 'utf8', timeout: 60_000 }).trim();
 }
 
+/** The mount point of the volume whose first directory is `directory`. */
+export function volumeRoot(directory: string): string {
+  return `${directory}-volume`;
+}
+
 /** Moves the directories to a new file system in a sparse file. Returns a function that unmounts it. */
-export function moveToOwnVolume(directories: readonly string[]): () => void {
-  const root = `${directories[0]}-volume`;
+export function moveToOwnVolume(directories: readonly string[], size_mib = 1024): () => void {
+  const root = volumeRoot(directories[0]!);
   mkdirSync(root);
-  run('mkfs.ext4', '-q', '-E', 'lazy_journal_init=1', `${root}.img`, '1g');
+  run('mkfs.ext4', '-q', '-E', 'lazy_journal_init=1', `${root}.img`, `${size_mib}m`);
   run('mount', '-o', 'loop,noinit_itable', `${root}.img`, root);
   for (const [i, directory] of directories.entries()) {
     run('cp', '-a', directory, join(root, `${i}`));
@@ -36,7 +41,7 @@ export function deviceOf(node: TestNode): string {
 }
 
 /** All processes in the node's network namespace. */
-function processesOf(node: TestNode): number[] {
+export function processesOf(node: TestNode): number[] {
   const namespaceOf = (pid: number): string => linkTarget(`/proc/${pid}/ns/net`);
   const own = namespaceOf(node.process.pid);
   return allProcesses().filter((pid) => namespaceOf(pid) === own);

@@ -52,9 +52,19 @@ export async function countCalls(file: string): Promise<Map<string, number>> {
 }
 
 /** Injects faults into the system calls of a running node until the returned process is stopped. */
-export async function tamper(all: Cluster, node: TestNode, calls: string, how: string): Promise<Program> {
+export function tamper(all: Cluster, node: TestNode, calls: string, how: string): Promise<Program> {
+  return tamperWithProcess(all, node.process.pid, calls, how);
+}
+
+/** Like `tamper`, for any process of a node. */
+export async function tamperWithProcess(
+  all: Cluster,
+  pid: number,
+  calls: string,
+  how: string,
+): Promise<Program> {
   const words = ['-f', '-o', '/dev/null', '-e', `trace=${calls}`, '-e', `inject=${calls}:${how}`];
-  const strace = all.run('strace', ['strace', ...words, '-p', String(node.process.pid)]);
+  const strace = all.run('strace', ['strace', ...words, '-p', String(pid)]);
   await strace.until('the attachment to the node', () => /attached/.test(strace.stderr) || undefined);
   return strace;
 }
