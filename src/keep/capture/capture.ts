@@ -218,11 +218,13 @@ export class Capture {
   constructor(options: CaptureOptions) {
     const { tree, store, abilities, processes, filter, log } = options;
     const databases = new WalDatabases(tree, abilities);
-    // A pinned database retains its WAL, so its `WalTracker` suffices.
+    // A pinned database retains its WAL, so its `WalTracker` suffices. Without reliable timestamps, nothing would reveal
+    // a write through a short mapping (J9).
+    const tracks_journals = filter === undefined && abilities.timestamps !== 'unreliable';
     const journals = new JournalDatabases(
       tree,
       log,
-      (file) => filter === undefined && !databases.distrusted.has(file),
+      (file) => tracks_journals && !databases.distrusted.has(file),
     );
     this.#options = options;
     this.#tree = tree;

@@ -7,7 +7,13 @@ import { PROJECT } from '../../support/project.js';
 import { needsPython } from '../../support/python.js';
 import { describeWithReleases, releaseDirectory } from '../../support/releases.js';
 import { FAULT_SCENARIOS } from './fault-scenarios.js';
-import { FILE_SYSTEMS, fileSystemForMutants, whyUnavailable, type FileSystem } from './file-systems.js';
+import {
+  FILE_SYSTEMS,
+  fileSystemForMutants,
+  tracksJournals,
+  whyUnavailable,
+  type FileSystem,
+} from './file-systems.js';
 import { JOURNAL_MUTANTS } from './journal-mutants.js';
 import type { JournalScenarioName } from './journal-scenarios.js';
 import { CAPTURE_MUTANTS } from './mutants.js';
@@ -31,9 +37,11 @@ const MAIN_JOURNAL_SCENARIOS: readonly JournalScenarioName[] = [
   'journal_abandoned',
   'journal_mapping_ends_before_pause',
   'journal_restored_with_database',
+  'journal_mapping_between_commits',
   'journal_cut_at_each_write',
   'journal_verified',
   'short_wal_commits',
+  'short_wal_open_in_restore',
   'short_wal_reset',
 ];
 
@@ -70,6 +78,7 @@ async function expectViolation(scenario: string, args: readonly string[]): Promi
 
 const skip_reasons = new Map(FILE_SYSTEMS.map((file_system) => [file_system, whyUnavailable(file_system)]));
 const mutant_file_system = fileSystemForMutants(skip_reasons.get('ext4') === undefined);
+const journal_file_system = tracksJournals() ? undefined : 'ext4';
 
 /** Defines a test with the arguments that select a file system, or a skipped one with the reason. */
 function itOn(
@@ -121,16 +130,24 @@ describe('the capture of a directory, checked at every response', function () {
   }
 
   describe('with short-lived SQLite journals', () => {
-    it('passes the main scenarios', () => expectExit(0, ['--scenarios', MAIN_JOURNAL_SCENARIOS.join(',')]));
-    itSlow('passes the scenario of each rule', () => expectExit(0, ['--scenarios', 'journals']));
-    itSlow('passes with a change or a fault at each system call', () =>
-      expectExit(0, ['--scenarios', 'journal-sweeps']),
+    itOn(journal_file_system, 'passes the main scenarios', (args) =>
+      expectExit(0, ['--scenarios', MAIN_JOURNAL_SCENARIOS.join(','), ...args]),
     );
-    itSlow('compares the lock-byte page', () =>
-      expectExit(0, ['--scenarios', 'journal_lock_page', '--mistake', 'lock_byte_moved']),
+    if (!EVERY) return;
+    itOn(journal_file_system, 'passes the scenario of each rule', (args) =>
+      expectExit(0, ['--scenarios', 'journals', ...args]),
     );
-    for (const [name, { scenario }] of Object.entries(JOURNAL_MUTANTS)) {
-      itSlow(`detects ${name}`, () => expectViolation(scenario, ['--mistake', name]));
+    itOn(journal_file_system, 'passes with a change or a fault at each system call', (args) =>
+      expectExit(0, ['--scenarios', 'journal-sweeps', ...args]),
+    );
+    itOn(journal_file_system, 'compares the lock-byte page', (args) =>
+      expectExit(0, ['--scenarios', 'journal_lock_page', '--mistake', 'lock_byte_moved', ...args]),
+    );
+    itOn('tmpfs', 'finds a mapped write that sets no timestamp', (args) =>
+      expectExit(0, ['--scenarios', 'journal_mapping_read_first', ...args]),
+    );
+    for (const [name, { scenario, file_system = journal_file_system }] of Object.entries(JOURNAL_MUTANTS)) {
+      itOn(file_system, `detects ${name}`, (args) => expectViolation(scenario, ['--mistake', name, ...args]));
     }
   });
 

@@ -32,7 +32,12 @@ export function mounted(
   return ['unshare', ['--mount', 'sh', '-c', script, directory, ...command]];
 }
 
-const [EXT4_MAGIC, XFS_MAGIC] = [0xef53, 0x58465342];
+const [EXT4_MAGIC, XFS_MAGIC, TMPFS_MAGIC] = [0xef53, 0x58465342, 0x01021994];
+
+/** Whether the journal tracker applies in TMPDIR. It needs timestamps that tmpfs lacks. */
+export function tracksJournals(): boolean {
+  return statfsSync(tmpdir()).type !== TMPFS_MAGIC;
+}
 
 /**
  * Prefers a private ext4 to that of TMPDIR. There, the `sync -f` of a parallel test write-protects mapped pages, which

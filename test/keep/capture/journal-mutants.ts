@@ -1,11 +1,13 @@
 /** The mutants in tools/mutants/README.md, "SQLite journals", as source patches. */
 import type { SourcePatch } from '../../support/build-mutant.js';
+import type { FileSystem } from './file-systems.js';
 import { MOVED_LOCK_BYTE, type JournalScenarioName } from './journal-scenarios.js';
 
 interface JournalMutant {
   readonly patch: readonly SourcePatch[];
   /** The scenario that fails with it. */
   readonly scenario: JournalScenarioName;
+  readonly file_system?: FileSystem;
 }
 
 /** This is no mistake. It lets a small database have a lock-byte page. */
@@ -16,7 +18,10 @@ export const LOCK_BYTE_MOVED: SourcePatch = [
 
 export const JOURNAL_MUTANTS: Readonly<Record<string, JournalMutant>> = {
   journal_marker_ignored: {
-    patch: [[' || !this.#markers.has(marker)', '']],
+    patch: [
+      [' || !this.#markers.has(marker)', ''],
+      ['this.#markers.get(marker) === true', 'true'],
+    ],
     scenario: 'journal_replaced_during_cut',
   },
   journal_name_unchecked: {
@@ -28,7 +33,7 @@ export const JOURNAL_MUTANTS: Readonly<Record<string, JournalMutant>> = {
     scenario: 'short_wal_restored_with_database',
   },
   missed_journal_skipped: {
-    patch: [["return 'missed';", 'continue;']],
+    patch: [["return 'missed';", 'return undefined;']],
     scenario: 'journal_missed',
   },
   unjournaled_write_ignored: {
@@ -48,12 +53,12 @@ export const JOURNAL_MUTANTS: Readonly<Record<string, JournalMutant>> = {
     scenario: 'journal_short_mapping',
   },
   change_counter_ignored: {
-    patch: [['commits > this.#journals.size', 'false']],
+    patch: [['commits > journals.length', 'false']],
     scenario: 'journal_mapped_commit',
   },
   silent_database_narrowed: {
     patch: [['if (silent.has(file)) journals.forget(file);', '']],
-    scenario: 'journal_long_mapping',
+    scenario: 'journal_mapping_ends_before_pause',
   },
   reserved_bytes_ignored: {
     patch: [['header[HEADER.reserved_bytes] === 0', 'true']],
@@ -104,7 +109,7 @@ export const JOURNAL_MUTANTS: Readonly<Record<string, JournalMutant>> = {
     scenario: 'journal_abandoned_earlier',
   },
   unclosed_deletion_ignored: {
-    patch: [['if (journal.awaits_close)', 'if (false)']],
+    patch: [['journal.awaits_close || ', '']],
     scenario: 'journal_deleted_while_open',
   },
   late_failure_unmarked: {
@@ -118,6 +123,39 @@ export const JOURNAL_MUTANTS: Readonly<Record<string, JournalMutant>> = {
   database_close_ignored: {
     patch: [["this.#live.get('-wal')?.awaits_close === true", 'false']],
     scenario: 'short_wal_recovered',
+  },
+  wal_connection_unchecked: {
+    patch: [['this.#lacksConnection(fd)', 'false']],
+    scenario: 'short_wal_open_in_restore',
+  },
+  wal_recovery_ignored: {
+    patch: [['wal?.awaits_shutdown !== true', 'true']],
+    scenario: 'short_wal_recovered_after_restore',
+  },
+  wal_shutdown_unchecked: {
+    patch: [[' || journal.awaits_shutdown', '']],
+    scenario: 'short_wal_deleted_after_restore',
+  },
+  ctime_after_journal_ignored: {
+    patch: [['current.ctime_ns > explained_ns', 'false']],
+    scenario: 'journal_mapping_after_commit',
+  },
+  ctime_before_journal_ignored: {
+    patch: [['journal.ctime_before_writes_ns ?? 0n', '0n']],
+    scenario: 'journal_mapping_between_commits',
+  },
+  late_hold_trusted: {
+    patch: [['is_initial = !this.#has_writes', 'is_initial = false']],
+    scenario: 'journal_mapping_before_late_hold',
+  },
+  unreported_writer_forgotten: {
+    patch: [['this.#has_unreported_writer && ', 'false && ']],
+    scenario: 'journal_unreported_writer_closes',
+  },
+  journals_without_timestamps: {
+    patch: [[" && abilities.timestamps !== 'unreliable'", '']],
+    scenario: 'journal_mapping_read_first',
+    file_system: 'tmpfs',
   },
   only_new_entries_compared: {
     patch: [

@@ -1,5 +1,5 @@
 /**
- * A scenario for each rule of the journal tracker, J1 to J7 in docs/design/replication.md, and for its verification.
+ * A scenario for each rule of the journal tracker, J1 to J9 in docs/design/replication.md, and for its verification.
  * The commands are those of program/journal_actor.py.
  */
 import type { Scenario, Stage } from './stage.js';
@@ -18,6 +18,11 @@ const TRANSACTION = ['begin()', HOLD, COMMIT];
 const REQUEST = ['update()', HOLD, 'close_all()'];
 const FREE_PAGES = ['sql("delete from ballast where id between 100 and 160")', EXACT];
 const RESTORE = ['update(5); close_all()', EXACT, 'restore_journal()', HOLD, 'restore_database()'];
+
+/** A program crashes, and a restore writes the database while it has the remaining WAL open. */
+const RESTORE_AFTER_CRASH = ['abandon(update)', HOLD, 'overwrite_with_open_wal()'];
+/** A write without an event, in a later clock tick than the previous step. */
+const MAPPED_WRITE: readonly Step[] = [(stage) => stage.runAndAge('pass'), 'store(); unmap()'];
 
 const ROLLBACK = 'add_ballast()';
 const WAL = 'actor.mode = "wal"; add_ballast(); close_all()';
@@ -39,6 +44,11 @@ function script(setup: string, ...steps: readonly Step[]): Scenario {
     lacks_threads: true,
     play: (stage) => perform(stage, [setup, () => stage.settle(), ...steps, EXACT]),
   };
+}
+
+/** Hides the scenario's changes from the timestamps (J9), so that another rule must reveal them. */
+function withinOneTick(scenario: Scenario): Scenario {
+  return { ...scenario, tick_ms: 24 * 3_600_000 };
 }
 
 /** Cuts before each write of SQLite in `command`. */
@@ -68,8 +78,8 @@ export const JOURNAL_SCENARIOS = {
   journal_commits: script(ROLLBACK, ...TRANSACTION, NARROWED, ...TRANSACTION, ...TRANSACTION, NARROWED),
   journal_coarse_timestamps: { ...script(ROLLBACK, ...TRANSACTION, NARROWED), tick_ms: 1_000 },
   journal_missed: script(ROLLBACK, 'update()'),
-  journal_absent: script(ROLLBACK, ...TRANSACTION, 'overwrite()'),
-  journal_overflow: script(ROLLBACK, ...TRANSACTION, 'overflow_queue(); overwrite()'),
+  journal_absent: withinOneTick(script(ROLLBACK, ...TRANSACTION, 'overwrite()')),
+  journal_overflow: withinOneTick(script(ROLLBACK, ...TRANSACTION, 'overflow_queue(); overwrite()')),
   journal_renamed: script(
     ROLLBACK,
     'begin()',
@@ -77,9 +87,61 @@ export const JOURNAL_SCENARIOS = {
     'os.rename(f"{path}-journal", f"{path}-old"); overwrite()',
   ),
   journal_short_mapping: script(ROLLBACK, 'store(); unmap()'),
-  journal_mapped_commit: script(ROLLBACK, ...TRANSACTION, 'store(commits=1); unmap()'),
-  journal_long_mapping: script(ROLLBACK, 'store()', EXACT, ...TRANSACTION, 'store(); unmap()'),
-  journal_mapping_ends_before_pause: script(ROLLBACK, ...TRANSACTION, 'store()', (stage) =>
+  journal_mapped_commit: withinOneTick(script(ROLLBACK, ...TRANSACTION, 'store(commits=1); unmap()')),
+  journal_mapping_before_late_hold: script(
+    ROLLBACK,
+    ...MAPPED_WRITE,
+    'begin()',
+    // The commit has written the record of page 1, in three calls, and then that page.
+    (stage) => stage.start(COMMIT, 4),
+    HOLD,
+    (stage) => stage.finish(),
+  ),
+  journal_mapping_after_commit: script(ROLLBACK, ...TRANSACTION, ...MAPPED_WRITE),
+  journal_mapping_before_commit: script(ROLLBACK, ...MAPPED_WRITE, ...TRANSACTION),
+  journal_mapping_between_commits: script(ROLLBACK, ...TRANSACTION, ...MAPPED_WRITE, ...TRANSACTION),
+  journal_mapping_read_first: script(ROLLBACK, 'store(reads_first=True); unmap()'),
+  journal_aio_after_commit: script(
+    ROLLBACK,
+    'begin()',
+    HOLD,
+    (stage) => stage.runAndAge(COMMIT),
+    'write_with_aio()',
+  ),
+  /** Only the first write of a process that keeps the database open is visible in the timestamps. */
+  journal_unreported_writer_closes: script(
+    ROLLBACK,
+    ...MAPPED_WRITE,
+    FULL,
+    'begin()',
+    HOLD,
+    'store(); unmap()',
+    COMMIT,
+    'close_all()',
+    FULL,
+    ...TRANSACTION,
+    'close_all()',
+    NARROWED,
+  ),
+  journal_readers_and_rollbacks: script(
+    ROLLBACK,
+    ...TRANSACTION,
+    (stage) => stage.runAndAge('close_all()'),
+    'connection(); close_all(); begin(); sql("rollback")',
+    ...TRANSACTION,
+    NARROWED,
+  ),
+  short_wal_mapping_after_request: script(WAL, ...REQUEST, ...MAPPED_WRITE),
+  short_wal_mapping_before_request: script(WAL, ...MAPPED_WRITE, ...REQUEST),
+  short_wal_open_in_restore: script(WAL, ...RESTORE_AFTER_CRASH),
+  short_wal_recovered_after_restore: script(WAL, ...RESTORE_AFTER_CRASH, 'connection(); close_all()'),
+  short_wal_deleted_after_restore: script(
+    WAL,
+    ...RESTORE_AFTER_CRASH,
+    'os.unlink(f"{path}-shm"); os.unlink(f"{path}-wal")',
+  ),
+  journal_long_mapping: script(ROLLBACK, 'store()', EXACT, 'begin()', HOLD, 'store(); unmap()', COMMIT),
+  journal_mapping_ends_before_pause: script(ROLLBACK, 'begin()', HOLD, 'store()', COMMIT, (stage) =>
     stage.respondAcrossPause('unmap()'),
   ),
   journal_restored_with_database: script(ROLLBACK, 'begin(); back_up("-journal")', COMMIT, ...RESTORE),
@@ -136,7 +198,7 @@ export const JOURNAL_SCENARIOS = {
     'checkpoint("passive"); os.truncate(path, size); close_all()',
   ),
   short_wal_abandoned: script(WAL, 'abandon(update)', HOLD, 'overwrite(stays_open=True)'),
-  short_wal_recovered: script(WAL, 'abandon(update)', HOLD, 'overwrite(); connection(); close_all()'),
+  short_wal_recovered: script(WAL, 'abandon(update)', HOLD, 'overwrite(); open_exclusively()'),
   wal_verified: script(
     `${WAL}; update()`,
     'update(); overwrite(stays_open=True); checkpoint("passive")',
@@ -148,10 +210,8 @@ export const JOURNAL_SCENARIOS = {
 
 /** These repeat a cut for each of its system calls. */
 export const JOURNAL_SWEEPS = {
-  journal_replaced_during_cut: script(
-    ROLLBACK,
-    'begin()',
-    duringCut([COMMIT, EXACT, 'begin()'], `${COMMIT}; begin()`),
+  journal_replaced_during_cut: withinOneTick(
+    script(ROLLBACK, 'begin()', duringCut([COMMIT, EXACT, 'begin()'], `${COMMIT}; begin()`)),
   ),
   journal_emptied_during_cut: script(
     ROLLBACK,
@@ -169,6 +229,10 @@ export const JOURNAL_SWEEPS = {
   short_wal_reset_during_cut: script(
     WAL,
     duringCut(['update(3); checkpoint("passive")'], 'update(3); close_all()'),
+  ),
+  journal_mapping_during_cut: script(
+    ROLLBACK,
+    duringCut(['begin()', HOLD, (stage) => stage.runAndAge(COMMIT)], 'store(); unmap()'),
   ),
   journal_failing_calls: script(ROLLBACK, (stage) =>
     stage.failEachCall('ENOMEM', () => perform(stage, [EXACT, ...TRANSACTION, EXACT, ...TRANSACTION])),

@@ -33,6 +33,8 @@ export interface HeldJournal {
   readonly suffix: JournalSuffix;
   readonly fd: number;
   readonly marker: number;
+  /** The ctime of the database just before the marker. */
+  readonly database_ctime_ns: bigint;
 }
 
 /** Returns undefined if the database is gone. Otherwise the caller must call `closeTarget`. */
@@ -70,11 +72,12 @@ export function holdJournal(
     if (!isDatabaseLocked(target.database_fd)) return undefined;
     fd = openFile(path);
     if (fd === undefined) return undefined;
+    const database_ctime_ns = fstatSync(target.database_fd, { bigint: true }).ctimeNs;
     const marker = queueMarker(queue_fd, fd);
     const is_in_use = isDatabaseLocked(target.database_fd);
     const named = lstat(path);
     const has_name = named?.isFile() === true && named.ino === fstatSync(fd, { bigint: true }).ino;
-    if (is_in_use && has_name) return { id: target.id, suffix, fd, marker };
+    if (is_in_use && has_name) return { id: target.id, suffix, fd, marker, database_ctime_ns };
   } catch {
     // Without the journal, the database is compared in full, which is correct whatever the cause.
   }

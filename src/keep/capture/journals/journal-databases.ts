@@ -158,6 +158,7 @@ export class JournalDatabases {
     const { target, tracker } = tracked;
     // Under another name, the database has other journals.
     if (name === target.name && (mask & WRITES) === 0) this.#abort(tracked);
+    if (name === `${target.name}-shm`) tracker.noteIndexEvent(mask);
     const suffix = JOURNAL_SUFFIXES.find((one) => name === target.name + one);
     if (suffix === undefined) return;
     if ((mask & RENAMES) === 0) tracker.noteJournalEvent(suffix, mask);

@@ -14,15 +14,17 @@
  * - `#unread` includes the place.
  * - `#failure` or `#cause` is set, so the next comparison is a full one.
  *
- * A write moves down this list, and only a finished comparison removes it. J1 to J7 are the rules in
+ * A write moves down this list, and only a finished comparison removes it. J1 to J9 are the rules in
  * docs/design/replication.md, which has the proof.
  */
 import { fstatSync } from 'node:fs';
 import type { Work } from '../../common/work.js';
+import { hasNoWriter } from '../../fs/file-system.js';
 import { IN } from '../../fs/inotify.js';
 import { readAt, stampOf } from '../../fs/paths.js';
 import { MAGIC } from '../../sqlite/database-file.js';
 import type { JournalSuffix } from '../../sqlite/journal-pages.js';
+import { isDatabaseLocked } from '../../sqlite/locks.js';
 import type { Extent } from '../wal-tracker.js';
 import { ChangedRanges } from './changed-ranges.js';
 import type { HeldJournal } from './hold.js';
@@ -32,7 +34,7 @@ import { Journal, type FirstWrite } from './journal.js';
 export const FULL_CAUSES = {
   first: 'its earlier writes were not tracked',
   unjournaled: 'it was written or truncated without a journal on disk',
-  missed: 'its journal was deleted before it could be opened, or was used without a lock',
+  missed: 'its journal could not be opened in time, or was used without a lock',
   reused: 'its journal was emptied or reused',
   abandoned: 'it was written while its journal was not in use, or had been used before',
   unreported: 'it may have changed without a write event',
@@ -57,6 +59,7 @@ const HEADER = { reserved_bytes: 20, change_counter: 24, end: 28 } as const;
 /** The state of the database file at one moment. */
 interface Sample {
   readonly stamp: string;
+  readonly ctime_ns: bigint;
   readonly size: number;
   readonly change_counter: number;
   /** Reserved bytes indicate encryption, which hides the freelist. Another name would have other journals. */
@@ -85,6 +88,8 @@ export class JournalTracker {
   #cause: FullCause | undefined;
   /** The database after the last call of `changes` had collected the writes. */
   #sample: Sample | undefined;
+  /** Whether the database has changed without an event, and has had a writer at each comparison since. */
+  #has_unreported_writer = false;
   /** Whether the last result of `changes` was an extent. */
   is_narrowing = false;
   /** Whether a journal with writes has been deleted. Only then is it urgent to open new ones. */
@@ -148,13 +153,23 @@ export class JournalTracker {
     this.#live.set(suffix, journal);
   }
 
+  /** An event for the name of the wal-index. */
+  noteIndexEvent(mask: number): void {
+    const wal = this.#live.get('-wal');
+    if (mask === IN.delete) wal?.noteIndexDeletion();
+    if ((mask & IN.modify) === 0 || wal?.awaits_shutdown !== true) return;
+    // A first connection truncates the wal-index, so there may have been none when the database was written (J8).
+    wal.awaits_shutdown = false;
+    this.revoke('abandoned');
+  }
+
   #endLifetime(suffix: JournalSuffix): void {
     const journal = this.#live.get(suffix);
     if (journal === undefined) return;
     this.#live.delete(suffix);
     this.has_short_journals ||= this.#written.has(journal);
-    // SQLite closes a journal before it deletes it (J6).
-    if (journal.awaits_close) this.revoke('abandoned');
+    // SQLite closes a journal before it deletes it (J6, J8).
+    if (journal.awaits_close || journal.awaits_shutdown) this.revoke('abandoned');
     this.#releaseUnneeded();
   }
 
@@ -216,18 +231,30 @@ export class JournalTracker {
   *#collect(fd: number): Work<FullCause | undefined> {
     const { drain } = this.#options;
     const previous = this.#sample;
-    const current = sampleOf(fd);
     for (const journal of Array.from(this.#live.values())) journal.renewUse(drain);
     drain();
     this.#reading = this.#written;
     this.#written = new Map();
-    this.#sample = sampleOf(fd);
+    const is_writer_gone = this.#has_unreported_writer && hasNoWriter(fd);
+    if (is_writer_gone) this.#has_unreported_writer = false;
+    const current = sampleOf(fd);
+    this.#sample = current;
+    // The sample may show writes that followed the collection, so their journals are needed to explain it.
+    drain();
+    const writes = [...this.#reading, ...this.#written];
+    const journals = [...new Set(writes.map(([journal]) => journal))];
     if (!current.is_plain) return 'format';
     if (previous === undefined || (this.#cause ?? this.#failure) !== undefined) return 'first';
-    if (this.#hasUnreportedWrite(previous, current)) return 'unreported';
+    if (writes.some(([journal, first]) => !journal.isHeldInTime(first))) return 'missed';
+    if (this.#hasUnreportedWrite(previous, current, journals)) {
+      this.#has_unreported_writer = !hasNoWriter(fd);
+      return 'unreported';
+    }
+    // Transactions may have hidden the timestamps of that writer's later changes (J9).
+    if (is_writer_gone) return 'unreported';
+    if (this.#lacksConnection(fd)) return 'abandoned';
     if (this.#areTooLarge(this.#reading)) return 'large';
     for (const [journal, first] of this.#reading) {
-      if (!journal.is_held) return 'missed';
       const list = yield* journal.list(first, drain);
       if (list === undefined) return 'reused';
       if (journal.lacksWriter(drain)) return 'abandoned';
@@ -237,16 +264,37 @@ export class JournalTracker {
     return undefined;
   }
 
+  /** Whether the database was written beside a WAL that no connection uses, as by a restore after a crash (J8). */
+  #lacksConnection(fd: number): boolean {
+    const wal = this.#live.get('-wal');
+    if (wal === undefined || !this.#reading.has(wal) || isDatabaseLocked(fd)) return false;
+    // The last connection may have deleted the WAL and released its lock just now.
+    this.#options.drain();
+    return this.#isLive(wal);
+  }
+
   /**
-   * Detects most writes through a short memory mapping, which the proof assumes not to occur. `previous` follows the
-   * last collection and `current` precedes this one, so the events of the writes between them belong to this one.
+   * Looks for a write without an event, as through a short memory mapping (J9). `journals` are those with a reported
+   * write between the two samples, in the order of these writes.
    */
-  #hasUnreportedWrite(previous: Sample, current: Sample): boolean {
-    if (this.#reading.size === 0) return previous.stamp !== current.stamp;
+  #hasUnreportedWrite(previous: Sample, current: Sample, journals: readonly Journal[]): boolean {
+    if (journals.length === 0) return previous.stamp !== current.stamp;
+    if (this.#hasChangedBetweenJournals(previous, current, journals)) return true;
     // With a WAL, the counter is unrelated to the number of journals.
-    if ([...this.#journals].some(({ suffix }) => suffix === '-wal')) return false;
+    if (journals.some(({ suffix }) => suffix === '-wal')) return false;
     const commits = (current.change_counter - previous.change_counter) | 0;
-    return commits > this.#journals.size;
+    return commits > journals.length;
+  }
+
+  /** From the deletion of one journal to the first write of the next, SQLite does not advance the database's ctime. */
+  #hasChangedBetweenJournals(previous: Sample, current: Sample, journals: readonly Journal[]): boolean {
+    let explained_ns = previous.ctime_ns;
+    for (const journal of journals) {
+      if ((journal.ctime_before_writes_ns ?? 0n) > explained_ns) return true;
+      if (this.#isLive(journal)) return false;
+      explained_ns = journal.ctime_ns;
+    }
+    return current.ctime_ns > explained_ns;
   }
 
   /** Ends the tracking, for example because events were lost. A running `changes` returns a cause. */
@@ -266,6 +314,7 @@ function sampleOf(fd: number): Sample {
   const has_magic = header.toString('latin1', 0, MAGIC.length) === MAGIC;
   return {
     stamp: stampOf(stats),
+    ctime_ns: stats.ctimeNs,
     size: Number(stats.size),
     change_counter: header.readUInt32BE(HEADER.change_counter),
     is_plain: has_magic && header[HEADER.reserved_bytes] === 0 && stats.nlink === 1n,

@@ -17,6 +17,8 @@ import type { HeldJournal } from './hold.js';
 export interface FirstWrite {
   readonly use: string | undefined;
   readonly modifications: number;
+  /** Whether it is also the first write of the lifetime. */
+  readonly is_initial: boolean;
 }
 
 /** The markers of other databases arrive too, so a journal that cannot be opened would collect them without end. */
@@ -25,14 +27,23 @@ const MAX_MARKERS = 64;
 export class Journal {
   readonly suffix: JournalSuffix;
   #fd: number | undefined;
-  /** The markers within this lifetime. See hold.ts. */
-  readonly #markers = new Set<number>();
+  /** The markers within this lifetime (see hold.ts), and whether each precedes the first write to the database. */
+  readonly #markers = new Map<number, boolean>();
+  #has_writes = false;
+  #is_index_deleted = false;
   #modifications = 0;
   #was_closed = false;
   /** A result of `useOf` that is older than every write that is still to be reported. */
   #known_use: string | undefined;
   /** Whether the database was written, and no writer has closed the journal since. */
   awaits_close = false;
+  /**
+   * Whether the database was written, and this WAL has not been shut down since. SQLite's last connection does that by
+   * deleting the wal-index and then closing the WAL.
+   */
+  awaits_shutdown = false;
+  /** The ctime of the database before the first write of this lifetime. Undefined if the journal was opened later. */
+  ctime_before_writes_ns: bigint | undefined;
 
   constructor(suffix: JournalSuffix) {
     this.suffix = suffix;
@@ -46,19 +57,25 @@ export class Journal {
     return this.#fd === undefined ? 0 : fstatSync(this.#fd).size;
   }
 
+  /** For a deleted journal, this is the time of its deletion. */
+  get ctime_ns(): bigint {
+    return this.#fd === undefined ? 0n : fstatSync(this.#fd, { bigint: true }).ctimeNs;
+  }
+
   /** The transaction that created a rollback journal has ended with its close. A WAL is shared by all connections. */
   get is_abandoned(): boolean {
     return this.suffix === '-journal' && this.#was_closed;
   }
 
   noteMarker(marker: number): void {
-    if (!this.is_held && this.#markers.size < MAX_MARKERS) this.#markers.add(marker);
+    if (!this.is_held && this.#markers.size < MAX_MARKERS) this.#markers.set(marker, !this.#has_writes);
   }
 
   /** Takes over the descriptor, and returns true, if it is this journal's first. */
-  adopt({ suffix, fd, marker }: HeldJournal): boolean {
+  adopt({ suffix, fd, marker, database_ctime_ns }: HeldJournal): boolean {
     if (this.is_held || suffix !== this.suffix || !this.#markers.has(marker)) return false;
     this.#fd = fd;
+    if (this.#markers.get(marker) === true) this.ctime_before_writes_ns = database_ctime_ns;
     return true;
   }
 
@@ -69,12 +86,26 @@ export class Journal {
   noteClose(): void {
     this.#was_closed = true;
     this.awaits_close = false;
+    if (this.#is_index_deleted) this.awaits_shutdown = false;
+  }
+
+  noteIndexDeletion(): void {
+    this.#is_index_deleted = true;
   }
 
   /** The database was written. */
   noteWrite(): FirstWrite {
+    const is_initial = !this.#has_writes;
+    this.#has_writes = true;
+    this.#is_index_deleted = false;
     this.awaits_close = true;
-    return { use: this.#known_use, modifications: this.#modifications };
+    this.awaits_shutdown = this.suffix === '-wal';
+    return { use: this.#known_use, modifications: this.#modifications, is_initial };
+  }
+
+  /** The first write of a lifetime replaces the ctime that would reveal an earlier one without an event (J9). */
+  isHeldInTime({ is_initial }: FirstWrite): boolean {
+    return is_initial ? this.ctime_before_writes_ns !== undefined : this.is_held;
   }
 
   /** Reads the header for later writes. `drain` first reports the earlier ones, which may belong to another use. */

@@ -4,9 +4,11 @@ import ctypes
 import fcntl
 import mmap
 import os
+import sqlite3
 import struct
 from pathlib import Path
 
+import linux
 from sqlite_actor import SqliteActor
 
 PAGE = 4096
@@ -51,6 +53,22 @@ class JournalActor(SqliteActor):
         if not stays_open:
             os.close(fd)
 
+    def overwrite_with_open_wal(self):
+        """Closes the two files in the same order as SQLite."""
+        with open(self.path, 'r+b') as database, open(f'{self.path}-wal', 'r+b'):
+            os.pwrite(database.fileno(), os.urandom(8), 280 * PAGE + 2000)
+
+    def open_exclusively(self):
+        """Such a connection recovers a WAL without using the wal-index file."""
+        self.exclusive = sqlite3.connect(self.path)
+        self.exclusive.executescript('pragma locking_mode=exclusive; select count(*) from ballast')
+
+    def write_with_aio(self):
+        context = linux.AioContext()
+        with open(self.path, 'r+b') as file:
+            context.write(file.fileno(), ctypes.create_string_buffer(os.urandom(8)), 280 * PAGE + 2000)
+        context.close()
+
     def back_up(self, suffix):
         self.backup = {path: Path(path).read_bytes() for path in (self.path, self.path + suffix)}
 
@@ -69,11 +87,14 @@ class JournalActor(SqliteActor):
         """Makes the file longer than the database, as an interrupted shrink does."""
         self.overwrite(os.urandom(20 * PAGE), os.path.getsize(self.path))
 
-    def store(self, commits=0):
+    def store(self, commits=0, reads_first=False):
         """Changes a row through a mapping, like SQLite with SQLITE_MMAP_READWRITE."""
         if self.mapping is None:
             with open(self.path, 'r+b') as file:
                 self.mapping = mmap.mmap(file.fileno(), 0)
+        if reads_first:
+            # On tmpfs, a store to a page that was read causes no fault, and so sets no timestamp.
+            self.mapping.read()
         self.mapping[280 * PAGE + 2000:280 * PAGE + 2008] = os.urandom(8)
         self.mapping[CHANGE_COUNTER + 3] += commits
 
