@@ -3,7 +3,7 @@
  *
  * The tree's watches do not suffice, because a journal is gone before it gets one. This class therefore has a second
  * inotify queue, with a watch on each database and one on its directory that reports writes by name. The queue is
- * emptied together with the tree's, and wakes no thread.
+ * emptied together with the tree's, and wakes this thread only once a database has had a short-lived journal.
  *
  * Invariants:
  *
@@ -13,6 +13,7 @@
  */
 import { closeSync, fstatSync } from 'node:fs';
 import { describeError } from '../../../common/errors.js';
+import { onReadable, type Poll } from '../../../common/linux.js';
 import type { Log } from '../../../common/logging.js';
 import type { Work } from '../../common/work.js';
 import { IN, Inotify } from '../../fs/inotify.js';
@@ -58,6 +59,7 @@ export class JournalDatabases {
   readonly #causes = new WeakMap<LocalFile, FullCause>();
   #queue: Inotify | undefined;
   #opener: JournalOpener | undefined;
+  #poll: Poll | undefined;
   #has_started_opener = false;
   #last_id = 0;
 
@@ -218,6 +220,8 @@ export class JournalDatabases {
     try {
       this.#opener = new JournalOpener(queue.fd, onError);
       this.#updateOpener();
+      // On busy cores, either thread may wait for longer than a journal exists, so both try to open it.
+      this.#poll = onReadable(queue.fd, () => this.drain());
     } catch (error) {
       onError(error);
     }
@@ -260,6 +264,8 @@ export class JournalDatabases {
   close(): void {
     const queue = this.#queue;
     this.#queue = undefined;
+    this.#poll?.close();
+    this.#poll = undefined;
     for (const file of this.#tracked.keys()) this.forget(file);
     if (this.#opener === undefined) queue?.close();
     else void this.#opener.stop().then(() => queue?.close());
