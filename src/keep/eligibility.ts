@@ -7,7 +7,7 @@ import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 import { listenerOn } from './program/health.js';
 import type { KeptDatabases } from './databases/node/kept-databases.js';
-import { isUsedByOther, type PrimaryProgram } from './program/port-owner.js';
+import { isUsedByOther, socketsAt, type PrimaryProgram } from './program/port-owner.js';
 import type { Program } from './program/supervisor.js';
 import { conditionIf, type Condition } from '../cluster/common/condition.js';
 
@@ -44,7 +44,7 @@ export class Eligibility {
     const { program, log } = this.#options;
     try {
       this.#ineligible = conditionIf('program-missing', await program.fault());
-      const port = primary && (await this.#usedPort(primary));
+      const port = await this.#usedPort(primary);
       if (port === undefined) this.#port_conflict = undefined;
       else {
         this.#port_conflict ??= `${listenerOn(port)} listens on the program's port ${port}. Stop that process`;
@@ -59,8 +59,14 @@ export class Eligibility {
     this.#logged = problem;
   }
 
-  async #usedPort(primary: PrimaryProgram): Promise<number | undefined> {
-    for (const port of this.#options.ports) if (await isUsedByOther(port, primary)) return port;
+  async #usedPort(primary: PrimaryProgram | undefined): Promise<number | undefined> {
+    const { ports } = this.#options;
+    if (primary === undefined) {
+      // A new listener may be the program of a primary on this machine. A known conflict matters most at a failover.
+      if (this.#port_conflict === undefined) return undefined;
+      return ports.find((port) => socketsAt(port, '127.0.0.1').length > 0);
+    }
+    for (const port of ports) if (await isUsedByOther(port, primary)) return port;
     return undefined;
   }
 

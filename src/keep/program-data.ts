@@ -378,10 +378,15 @@ export class ProgramData {
     }
   }
 
+  /** Another process has the program's port or files. */
+  get conflict(): string | undefined {
+    return this.#eligibility.conflict ?? this.#directory?.conflict;
+  }
+
   /** Why the program might not work here, given `other` reasons that do not concern its data. */
   warning(other: string | undefined): string | undefined {
     return (
-      this.#eligibility.conflict ??
+      this.conflict ??
       other ??
       this.#directory?.warning ??
       (this.#contents === 'databases' ? this.checkout_wait?.text : undefined)

@@ -167,6 +167,8 @@ export class ProgramManager {
   #is_serving = false;
   /** Why the program failed when it last ran here; undefined once it has served again. */
   #failure: string | undefined;
+  /** Why the last preparation failed here; undefined once the program serves on any node. */
+  #preparation_failure: string | undefined;
   /** Doubles after each timeout, so that a slow program starts eventually. */
   #start_timeout_ms: number;
   /** When this node last ended an unhealthy run. */
@@ -458,9 +460,11 @@ export class ProgramManager {
       if (!isWanted()) return;
       this.#epoch = this.#newEpoch(number, peers, mode);
       this.#data.record('running');
+      this.#preparation_failure = undefined;
       this.#dispatch({ type: 'prepared', epoch: number });
     } catch (error) {
-      this.#options.log('error', 'keep-failed', describeError(error));
+      this.#preparation_failure = describeError(error);
+      this.#options.log('error', 'keep-failed', this.#preparation_failure);
       this.#data.migration.abandon();
       if (isWanted()) this.#dispatch({ type: 'unprepared', epoch: number });
     }
@@ -695,6 +699,7 @@ export class ProgramManager {
     peers.raiseFormat();
     if (this.#data.has_hung_volume) this.#leaveHungVolume(peers, eligible[0]);
     const { primary: reported } = peers;
+    if (reported?.runs === epochs.epoch) this.#preparation_failure = undefined;
     this.#proxy.poll(reported !== undefined);
     peers.poll();
     return (
@@ -802,6 +807,7 @@ export class ProgramManager {
     return this.#data.warning(
       fronts ??
         failure ??
+        this.#preparation_failure ??
         this.#lost.warning ??
         (this.#state.primary ? undefined : this.#candidates?.upgradeWait(this.#state.epochs)),
     );
@@ -877,7 +883,8 @@ export class ProgramManager {
     const ineligible = this.#ineligible ?? this.#epoch?.capture.fault;
     if (ineligible !== undefined) return { is_failing: true, problem: ineligible.text };
     const problem = this.#warning;
-    const is_warning = problem !== undefined && this.#failure === undefined;
+    const blocker = this.#failure ?? this.#preparation_failure ?? this.#lost.warning ?? this.#data.conflict;
+    const is_warning = problem !== undefined && blocker === undefined;
     return { is_failing: this.#declines_promotion, problem, ...(is_warning && { is_warning }) };
   }
 

@@ -66,6 +66,8 @@ export interface PeerChecks {
   readonly peer_fault: LinkFault | undefined;
   readonly own_pace: Pace;
   readonly peer_pace: Pace | undefined;
+  /** Whether this node could lead and run the program in the peer's place. */
+  readonly can_replace: boolean;
 }
 
 interface Link {
@@ -92,6 +94,8 @@ export class LinkMonitor {
   readonly #too_slow_ms = new Map<AgentIndex, number>();
   #ticked_ms: number;
   #own_faults: LinkFaults = new Map();
+  /** Updated at each tick, because `canServe` itself reads the state of the peers. */
+  #can_serve = false;
   #excluded: ReadonlyMap<AgentIndex, Exclusion> = new Map();
   /** The `links` field of this node's greetings. */
   report: string | undefined;
@@ -118,6 +122,7 @@ export class LinkMonitor {
       peer_fault: reported?.faults.get(this.#options.self),
       own_pace: this.#options.pace(),
       peer_pace: reported?.pace,
+      can_replace: this.#can_serve,
     };
   }
 
@@ -183,6 +188,7 @@ export class LinkMonitor {
       }
     }
     this.#own_faults = own;
+    this.#can_serve = canServe(self);
     this.report = formatLinkFaults(own);
     this.broken = this.#settling_links.update(brokenLinks(new Map([...reports, ...others])), elapsed_ms);
     const excluded = excludedVoters({

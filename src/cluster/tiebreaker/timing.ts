@@ -62,7 +62,7 @@ export class FailureDetector {
    * leader, so a leader that only cannot connect itself keeps the second copy of the data.
    */
   #isImpaired({ checks }: PeerState): boolean {
-    if (checks === undefined) return false;
+    if (checks?.can_replace !== true) return false;
     if (checks.peer_pace === 'slow' && checks.own_pace === 'fast') return true;
     return checks.own_fault === 'tcp' && (!this.#led_last || checks.peer_fault === 'tcp');
   }
@@ -112,7 +112,8 @@ export function whyNotRecovered({ checks }: PeerState): string | undefined {
     return 'UDP does not work in both directions between it and the leader';
   }
   const is_slower = checks?.peer_pace === 'slow' && checks.own_pace !== 'slow';
-  return is_slower ? 'it cannot write to its disk in time' : undefined;
+  // Only a voter can run the program, and a slow service is better than none.
+  return is_slower && checks.can_replace ? 'it cannot write to its disk in time' : undefined;
 }
 
 /** Delays the readmission of a failed peer, so that an unstable machine does not interrupt service repeatedly. */

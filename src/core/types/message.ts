@@ -148,7 +148,7 @@ const KEEPS = {
   /** On the primary: the program's main process, and its condition, such as `starting` or `healthy`. */
   pid: optional(counter()),
   health: optional(TEXT),
-  /** `problem` is only a warning: the program has not failed on the member. */
+  /** `problem` is only a warning: the member expects that it can start the program. */
   is_warning: optional(FLAG),
 };
 

@@ -420,9 +420,13 @@ export class KeptDirectory implements KeptData {
     return { code: 'checkout-failed', text: `cannot update ${this.#options.path}: ${this.#problem}` };
   }
 
+  /** Another process uses the directory. */
+  get conflict(): string | undefined {
+    return this.#status?.is_conflict === true ? this.#status.problem : undefined;
+  }
+
   /** Why a failover to this node would be slow, or would change which files are replicated. */
   get warning(): string | undefined {
-    if (this.#status?.is_conflict === true && this.#status.problem !== undefined) return this.#status.problem;
     const ignore = this.#status?.ignore.map(plainPattern);
     if (
       this.#is_replicated &&

@@ -151,6 +151,11 @@ const cells = CELLS.filter(isPossible).map((cell) => {
   return [cell.title, row] as const;
 });
 
+function delayFlushes(node: TestNode, duration: string): Program {
+  const delay = ['-e', 'trace=fdatasync,fsync', '-e', `inject=fdatasync,fsync:delay_enter=${duration}`];
+  return new Program('strace', ['strace', '-f', ...delay, '-p', String(node.process.pid)]);
+}
+
 /** The stalled follower still greets, so the other one stays excluded, and only its votes complete a majority. */
 async function stallOtherFollower({ start }: World): Promise<void> {
   const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
@@ -159,8 +164,7 @@ async function stallOtherFollower({ start }: World): Promise<void> {
   const [isolated, stalled] = others(all, leader);
   await network.firewall(all.nodes.indexOf(isolated!), 'incoming', 'syn');
   await leader.process.logged('member-isolated');
-  const delay = ['-e', 'trace=fdatasync,fsync', '-e', 'inject=fdatasync,fsync:delay_enter=200s'];
-  const strace = new Program('strace', ['strace', '-f', ...delay, '-p', String(stalled!.process.pid)]);
+  const strace = delayFlushes(stalled!, '200s');
   try {
     await strace.until('a delayed flush', () => strace.stderr.includes('sync(') || undefined);
     await work.more(50);
@@ -171,9 +175,39 @@ async function stallOtherFollower({ start }: World): Promise<void> {
   await expectConsistent(all, work);
 }
 
+/** As when the original service is still enabled on the replicas. A slow service is better than none. */
+async function slowPrimaryWithoutSuccessor(world: World, mode: Mode): Promise<void> {
+  const service = await Service.create(world, mode);
+  const { all } = service;
+  const programs: Program[] = [];
+  try {
+    await service.start(false);
+    await service.untilView(all.nodes[0]!, 'a healthy cluster', isHealthy);
+    const primary = await all.leader();
+    for (const replica of others(all, primary)) {
+      const listen = `net.createServer((socket) => socket.destroy()).listen(${service.machineOf(replica)!.port}, '127.0.0.1')`;
+      programs.push(new Program('listener', [...replica.host.within, process.execPath, '-e', listen]));
+      await replica.process.logged('keep-ineligible');
+    }
+    programs.push(delayFlushes(primary, '250ms'));
+    // With that delay, these requests outlast the detection and any failover.
+    for (let i = 0; i < 30; i++) await service.untilServed([primary]);
+    await service.expectNothingLost();
+  } finally {
+    for (const program of programs) await program.end('SIGKILL');
+    await service.stop();
+  }
+}
+
 export const rows: Rows = {
   ...Object.fromEntries(some(1, cells)),
   ...slowRows({
     "an isolated follower still votes when the other follower's disk stalls": stallOtherFollower,
+    'a slow primary stays if no replica could start the program': (world: World) =>
+      slowPrimaryWithoutSuccessor(world, '--keep'),
+    ...(MINIO !== undefined && {
+      'a slow primary stays if the other node of a pair could not start the program': (world: World) =>
+        slowPrimaryWithoutSuccessor(world, 'pair'),
+    }),
   }),
 };

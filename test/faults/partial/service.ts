@@ -70,7 +70,7 @@ export class Service {
       for (const node of all.nodes) this.stores.set(node, await connectStore(all, node, minio));
     }
     for (const node of needs_volumes ? all.nodes : []) {
-      const directories = [node, this.#machineOf(node)].flatMap((one) => one?.directory ?? []);
+      const directories = [node, this.machineOf(node)].flatMap((one) => one?.directory ?? []);
       this.#cleanups.push(moveToOwnVolume(directories));
     }
     await this.startStoppedNodes();
@@ -82,7 +82,7 @@ export class Service {
   /** Does what a service manager would do. */
   async startStoppedNodes(): Promise<void> {
     const stopped = this.all.nodes.filter(({ running }) => !running);
-    await Promise.all(stopped.map((node) => (this.#machineOf(node) ?? node).start()));
+    await Promise.all(stopped.map((node) => (this.machineOf(node) ?? node).start()));
   }
 
   async stop(): Promise<void> {
@@ -90,13 +90,13 @@ export class Service {
     for (const cleanup of this.#cleanups) await cleanup();
   }
 
-  #machineOf(node: TestNode): RegistersMachine | undefined {
+  machineOf(node: TestNode): RegistersMachine | undefined {
     return this.#program?.machines.find((machine) => machine.node === node);
   }
 
   /** The port on which a node accepts `POST /requests`. */
   portOf(node: TestNode): number {
-    return this.#machineOf(node)?.proxy_port ?? Number(node.http_port);
+    return this.machineOf(node)?.proxy_port ?? Number(node.http_port);
   }
 
   request(node: TestNode, request: object): Promise<HttpResponse> {
