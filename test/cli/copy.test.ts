@@ -116,7 +116,7 @@ describe('paxosd copy of a replicated database', function () {
     const copying = copyDatabase(path, target, false);
     writeMarker(role, { ...RUNNING, epoch: 2 });
     expect(await copying.catch(String)).to.include('changed during the copy');
-    expect([target, `${target}.part`].filter(existsSync)).to.deep.equal([]);
+    expect([target, `${target}.paxosd-part`].filter(existsSync)).to.deep.equal([]);
   });
 
   describe('with a connection that holds no lock on the database', () => {
@@ -217,8 +217,8 @@ describe('paxosd copy of a replicated database', function () {
       const target = sqlite.path();
       const copying = copyDatabase(path, target, false);
       // The copy runs in microtasks, and awaits its last check while the temporary file exists.
-      for (let turn = 0; turn < 100 && !existsSync(`${target}.part`); turn++) await Promise.resolve();
-      expect(existsSync(`${target}.part`)).to.equal(true);
+      for (let turn = 0; turn < 100 && !existsSync(`${target}.paxosd-part`); turn++) await Promise.resolve();
+      expect(existsSync(`${target}.paxosd-part`)).to.equal(true);
       act();
       await copying;
     }

@@ -33,7 +33,7 @@ describe('keep, an online backup of a database', () => {
     expect(error).to.be.instanceOf(KeepError).that.includes({ code });
     expect((error as KeepError).message).to.include(text);
     if (code !== 'exists') expect(existsSync(target)).to.equal(false);
-    expect(existsSync(`${target}.part`)).to.equal(false);
+    expect(existsSync(`${target}.paxosd-part`)).to.equal(false);
   }
 
   it('is consistent while the database is being written', async () => {
@@ -139,16 +139,24 @@ describe('keep, an online backup of a database', () => {
     await sqlite.program.close(path);
     const target = sqlite.path();
     const left = 'data of another process '.repeat(1000);
-    writeFileSync(`${target}.part`, left);
-    const other = openSync(`${target}.part`, 'r+');
+    writeFileSync(`${target}.paxosd-part`, left);
+    const other = openSync(`${target}.paxosd-part`, 'r+');
     expect(tryLock(other)).to.equal(true);
     const refused: unknown = await backUpDatabase(path, target).catch((error: unknown) => error);
     expect(refused).to.be.instanceOf(KeepError).that.includes({ code: 'in-use' });
-    expect(readFileSync(`${target}.part`, 'utf8')).to.equal(left);
+    expect(readFileSync(`${target}.paxosd-part`, 'utf8')).to.equal(left);
     closeSync(other);
     await backUpDatabase(path, target);
     expect(readFileSync(target).equals(readFileSync(path))).to.equal(true);
-    expect(existsSync(`${target}.part`)).to.equal(false);
+    expect(existsSync(`${target}.paxosd-part`)).to.equal(false);
+  });
+
+  it("does not take a user's TARGET.part for its temporary file", async () => {
+    const [path, target] = [sqlite.path(), sqlite.path()];
+    await sqlite.program.run(path, 'create table t (v)');
+    writeFileSync(`${target}.part`, 'a download');
+    await backUpDatabase(path, target);
+    expect(readFileSync(`${target}.part`, 'utf8')).to.equal('a download');
   });
 
   it('is written by paxosd copy, which refuses an existing target', async () => {

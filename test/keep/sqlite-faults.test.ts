@@ -92,7 +92,7 @@ describe('keep, SQLite files under failing system calls', function () {
     const [path, earlier, target] = [sqlite.path(), sqlite.path(), sqlite.path()];
     await sqlite.program.run(path, 'create table t (v)');
     fs.writeFileSync(earlier, 'earlier');
-    fs.linkSync(earlier, `${target}.part`);
+    fs.linkSync(earlier, `${target}.paxosd-part`);
     await backUpDatabase(path, target);
     expect(fs.statSync(earlier).size).to.equal('earlier'.length);
   });

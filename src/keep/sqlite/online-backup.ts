@@ -7,7 +7,7 @@
  * 1. Takes the shared lock, which fixes the journal mode, and attaches like a connection.
  * 2. Takes the read lock that keeps checkpoints from writing to the main file, and notes which frames are committed
  *    (`holdCommits`). The program continues to commit, but only appends frames after those.
- * 3. Writes the main file, overlaid with the noted frames, to `TARGET.part`, and flushes it.
+ * 3. Writes the main file, overlaid with the noted frames, to `TARGET.paxosd-part`, and flushes it.
  * 4. Awaits the caller's confirmation, and gives the file its final name.
  *
  * With a rollback journal, the shared lock alone keeps writers out of the main file, so they cannot commit until the
@@ -21,7 +21,7 @@
  *
  * - If the program uses the locks, the copy has exactly the transactions that were committed at one instant.
  * - `TARGET` appears only when it is complete, durable and confirmed. An existing file is not replaced.
- * - Only one backup at a time writes to `TARGET.part`.
+ * - Only one backup at a time writes to `TARGET.paxosd-part`.
  * - The source's main file and journals are only read. The copy writes only the wal-index, which holds no data.
  */
 import {
@@ -146,7 +146,7 @@ async function writeNew(
   blocks: Iterable<Buffer>,
   confirm?: () => Promise<void>,
 ): Promise<number> {
-  const part = `${target}.part`;
+  const part = `${target}.paxosd-part`;
   const file = claimPart(part, target, rights);
   try {
     ftruncateSync(file);
