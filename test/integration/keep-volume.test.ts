@@ -3,6 +3,7 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { itSlow } from '../support/depth.js';
 import { whyNoMounts } from '../faults/support/small-disk.js';
+import { STRACE, tamperWithProcess } from '../faults/support/strace.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
 import { FilesMachine } from '../support/files-service.js';
@@ -125,6 +126,23 @@ describe('integration: the volume and the readiness of a replicated program', fu
       },
     );
   }
+
+  (STRACE ? itSlow : it.skip)('logs a full store with a remedy, and recovers (needs strace)', async () => {
+    const all = await cluster({ nodes: 1, starting: [], flags: STABLE_PRIMARY_FLAGS });
+    const [machine] = await FilesMachine.on(all);
+    await machine.node.start(...machine.flags(`${machine.path}/`));
+    const acknowledged = {};
+    await upload(machine, acknowledged);
+    const { pid } = await machine.node.process.logged('app-started');
+    await tamperWithProcess(all, Number(pid), 'pwrite64', 'error=ENOSPC');
+    await upload(machine, acknowledged);
+    await machine.node.process.logged('app-exited');
+    await upload(machine, acknowledged);
+    expect(machine.logged('app-output'))
+      .to.match(/cannot update the replica in .*ENOSPC.*Free disk space/)
+      .and.not.include('replica.js');
+    expect((await machine.list()).uploads).to.include.keys(Object.keys(acknowledged));
+  });
 
   itSlow(
     'reports a replica as ready only when its directory is complete, also after a switchover',

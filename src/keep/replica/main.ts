@@ -5,6 +5,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { runApp, type AppHandler } from 'paxosd/client';
 import { releaseFreeMemory, shareArena } from '../../common/allocator.js';
+import { describeError, isOutOfSpace } from '../../common/errors.js';
 import { STATE_DAMAGED_EXIT_CODE } from '../../common/exit-codes.js';
 import { configureHeap } from '../../common/heap.js';
 import { atEveryTick } from '../../common/ticks.js';
@@ -29,6 +30,17 @@ configureHeap('program');
 atEveryTick(RELEASE_INTERVAL_MS, releaseFreeMemory);
 
 const [replica_dir = ''] = process.argv.slice(2);
+
+// The process is about to exit. A full volume is not a bug, so the log gets a remedy instead of a stack trace.
+process.on('uncaughtExceptionMonitor', (error) => {
+  if (!isOutOfSpace(error)) return;
+  const cause = describeError(error.cause ?? error);
+  process.stderr.write(
+    `cannot update the replica in ${replica_dir}: ${cause}. Free disk space on this node\n`,
+  );
+  process.exit(1);
+});
+
 const replica = new Replica(replica_dir);
 
 /** After this exit code the node restarts the process from a verified snapshot. */
