@@ -133,6 +133,16 @@ export const JOURNAL_SCENARIOS = {
   ),
   short_wal_mapping_after_request: script(WAL, ...REQUEST, ...MAPPED_WRITE),
   short_wal_mapping_before_request: script(WAL, ...MAPPED_WRITE, ...REQUEST),
+  short_wal_mapping_after_crash: script(
+    WAL,
+    'abandon(update)',
+    HOLD,
+    ...MAPPED_WRITE,
+    'connection(); close_all()',
+  ),
+  short_wal_mapping_before_new_hold: script(WAL, 'abandon(update)', HOLD, ...MAPPED_WRITE, ...REQUEST),
+  short_wal_reopened: script(WAL, 'abandon(update)', HOLD, ...REQUEST, NARROWED),
+  short_wal_coarse_timestamps: { ...script(WAL, ...REQUEST, ...REQUEST, NARROWED), tick_ms: 10 },
   short_wal_open_in_restore: script(WAL, ...RESTORE_AFTER_CRASH),
   short_wal_recovered_after_restore: script(WAL, ...RESTORE_AFTER_CRASH, 'connection(); close_all()'),
   short_wal_deleted_after_restore: script(

@@ -157,9 +157,10 @@ export class JournalTracker {
   noteIndexEvent(mask: number): void {
     const wal = this.#live.get('-wal');
     if (mask === IN.delete) wal?.noteIndexDeletion();
-    if ((mask & IN.modify) === 0 || wal?.awaits_shutdown !== true) return;
+    if ((mask & IN.modify) === 0) return;
+    wal?.noteReopening();
+    if (wal?.awaits_shutdown !== true) return;
     // A first connection truncates the wal-index, so there may have been none when the database was written (J8).
-    wal.awaits_shutdown = false;
     this.revoke('abandoned');
   }
 

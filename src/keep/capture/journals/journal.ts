@@ -89,6 +89,17 @@ export class Journal {
     if (this.#is_index_deleted) this.awaits_shutdown = false;
   }
 
+  /**
+   * A first connection may have opened this WAL after a time without any. A ctime from before that time would not show
+   * a write within it, so the WAL must be held again (J9). After a reported write, J8 fails instead.
+   */
+  noteReopening(): void {
+    if (!this.#was_closed || this.#has_writes) return;
+    this.release();
+    this.#markers.clear();
+    this.ctime_before_writes_ns = undefined;
+  }
+
   noteIndexDeletion(): void {
     this.#is_index_deleted = true;
   }
