@@ -9,7 +9,7 @@ export interface ByteRange {
 }
 
 /** The entire file, including future growth. */
-const WHOLE_FILE: ByteRange = { offset: 0, length: 0 };
+export const WHOLE_FILE: ByteRange = { offset: 0, length: 0 };
 
 /** The subset of fs-native-extensions that is used here. The package has no type declarations. */
 interface NativeExtensions {

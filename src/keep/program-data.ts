@@ -26,6 +26,7 @@ import { InitialDatabases } from './databases/node/initial-database.js';
 import { KeptDatabases, type KeptDatabasesOptions } from './databases/node/kept-databases.js';
 import { KeptDirectory, type KeptDirectoryOptions } from './program/kept-directory.js';
 import type { EpochState, Marker } from './program/marker.js';
+import { whyInsideOtherNode } from './program/nested-paths.js';
 import type { Program } from './program/supervisor.js';
 import { VolumeMonitor, type Volume } from './program/volume-monitor.js';
 import { ControlClient, unlessUnavailable } from './replica/control.js';
@@ -182,9 +183,15 @@ export class ProgramData {
     if (is_renamed) this.names.confirm();
     return (
       (this.#flags === 'databases' ? this.names.fault : directory?.check()) ??
+      this.#checkNesting() ??
       (directory?.mayProvide(run) === true ? undefined : await program.fault()) ??
       (await this.#active_databases?.check())
     );
+  }
+
+  #checkNesting(): string | undefined {
+    if (this.#flags !== 'databases') return this.#directory?.checkNesting();
+    return this.#databases.paths.map(whyInsideOtherNode).find((fault) => fault !== undefined);
   }
 
   /** Chooses the mode of the epoch in which this node has been promoted. */

@@ -172,27 +172,36 @@ describe('paxosd cluster', function () {
     expect(nodesOf(cluster)).to.have.length(4);
   });
 
-  itSlow('prints a restart command that leaves a shared --keep directory to the primary', async () => {
-    const [front = 0, , , port] = await freePorts(4);
-    const notes = `python3 ${PROJECT}examples/notes/notes.py ${port} ${path('files/notes.db')}`;
-    const program = ['--keep', `${path('files')}/`, '--front', `${front}=${port}`, '--run', notes];
-    const cluster = await running(...program, '--leader-timeout-ms', '3000');
-    const url = `http://${LOOPBACK}:${front}/`;
-    const write = (text: string) => fetch(url, { method: 'POST', body: new URLSearchParams({ text }) });
-    await write('before');
-    process.kill(nodesOf(cluster)[0]!.pid, 'SIGKILL');
-    const [, printed = ''] = await waitForOutput(cluster, /To restart it.*\n.*? (start .*)\n/);
-    const words = splitWords(printed);
+  itSlow(
+    'prints commands for a restart and a new member that leave a shared directory to the primary',
+    async () => {
+      // Each range has room for a fourth node.
+      [base = 0] = await freePorts(13);
+      const [front, port] = [base + 8, base + 12];
+      args = [...clusterArgs(3), '--http-base-port', String(base + 4)];
+      const notes = `python3 ${PROJECT}examples/notes/notes.py ${port} ${path('files/notes.db')}`;
+      const program = ['--keep', `${path('files')}/`, '--front', `${front}=${port}`, '--run', notes];
+      const cluster = await running(...program, '--leader-timeout-ms', '3000');
+      const url = `http://${LOOPBACK}:${front}/`;
+      const write = (text: string) => fetch(url, { method: 'POST', body: new URLSearchParams({ text }) });
+      await write('before');
+      process.kill(nodesOf(cluster)[0]!.pid, 'SIGKILL');
+      const [, printed = ''] = await waitForOutput(cluster, /To restart it.*\n.*? (start .*)\n/);
+      const words = splitWords(printed);
 
-    const unaware = await run(...words.filter((word) => word !== '--keep-shared'));
-    expect(unaware.stderr).to.include('another node on this machine replicates');
+      const unaware = await run(...words.filter((word) => word !== '--keep-shared'));
+      expect(unaware.stderr).to.match(/another node on this machine replicates .* add --keep-shared/);
 
-    const restarted = launch(words);
-    await restarted.until('its role', () => /keep-(follows|runs)/.exec(restarted.stderr) ?? undefined);
-    expect(await (await write('after')).text())
-      .to.include('before')
-      .and.include('after');
-  });
+      const restarted = launch(words);
+      await restarted.until('its role', () => /keep-(follows|runs)/.exec(restarted.stderr) ?? undefined);
+      const { stdout } = await run('add', `${LOOPBACK}:${base + 3}`, '--ask', `${LOOPBACK}:${base + 1}`);
+      const added = launch(splitWords(stdout.slice(stdout.lastIndexOf('start --join ')).trim()));
+      await added.until('its role', () => /keep-follows/.exec(added.stderr) ?? undefined);
+      expect(await (await write('after')).text())
+        .to.include('before')
+        .and.include('after');
+    },
+  );
 
   it('exits with an error instead of retrying when a port is in use', async () => {
     const server = createServer().listen(base + 1, LOOPBACK);

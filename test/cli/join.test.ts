@@ -3,9 +3,11 @@ import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { expect } from 'chai';
+import { Command } from 'commander';
 import { split } from 'shlex';
 import { ownAddress, type LocalNetwork } from '../../src/cli/commands/own-address.js';
 import { sharedStartFlags, startArguments } from '../../src/cli/commands/start-line.js';
+import { addStart } from '../../src/cli/commands/start.js';
 import { createProgram } from '../../src/cli/program.js';
 import { formatAddress, parseAddress } from '../../src/index.js';
 import type { MemberList } from '../../src/cluster/members/member-list.js';
@@ -51,6 +53,14 @@ describe('the address of a node that joins', () => {
   }
 });
 
+describe('a node that paxosd cluster of 0.5.0 restarts after an upgrade', () => {
+  it('shares the files of its peers', () => {
+    const start = addStart(new Command()).action(() => undefined);
+    start.parse(['--data-dir', 'c/node-7001', '--supervised'], { from: 'user' });
+    expect(start.opts()).to.include({ keepShared: true });
+  });
+});
+
 describe('the start command of a new member', () => {
   const flags = [
     '--data-dir=/d',
@@ -85,6 +95,15 @@ describe('the start command of a new member', () => {
 
   it("omits the flags that apply only to the leader's own data", () => {
     expect(shared('--keep-adopt --keep d --keep-renamed --restore-if-empty')).to.equal('--keep=d');
+  });
+
+  it('shares the files of a local cluster, with a data directory beside the others', () => {
+    const local = shared('--data-dir c/node-7001 --keep d/ --keep-shared --supervised')!.split(' ');
+    const model = parseAddress('127.0.0.1:7001', '');
+    const lineAt = (address: string): string =>
+      startArguments(local, { id: 4, address: parseAddress(address, ''), model }).join(' ');
+    expect(lineAt('127.0.0.1:7004')).to.match(/--data-dir c\/member-4 --keep d\/ --keep-shared$/);
+    expect(lineAt('10.0.0.4:7001')).not.to.include('--keep-shared');
   });
 
   it('has the optional argument of a flag', () => {

@@ -1,3 +1,4 @@
+import { dirname, join } from 'node:path';
 import type { Command } from 'commander';
 import { formatAddress, type Address } from '../../index.js';
 import { readAddress } from '../../core/types/address.js';
@@ -15,6 +16,9 @@ const OWN_FLAGS = new Set([
   '--restore-if-empty',
 ]);
 
+/** The only hidden flag that a new member needs, if it joins `paxosd cluster` on the same machine. */
+const KEEP_SHARED = '--keep-shared';
+
 /** Keeps the response to `add` below the size that `requestMembers` reads. */
 const MAX_FLAGS_LENGTH = 16 * 1024;
 
@@ -31,7 +35,8 @@ export function sharedStartFlags(command: Command, words: readonly string[]): st
     const has_value =
       option?.required === true || (option?.optional === true && words[i + 1]?.startsWith('-') === false);
     const flag = has_value && !word.includes('=') ? `${word}=${words[++i]}` : word;
-    if (option?.hidden === false && !OWN_FLAGS.has(option.long ?? '')) flags.push(flag);
+    const is_common = option?.hidden === false && !OWN_FLAGS.has(option.long ?? '');
+    if (is_common || flag === KEEP_SHARED) flags.push(flag);
   }
   if (command.getOptionValueSource('key') === 'env') {
     flags.push(`--key=${String(command.getOptionValue('key'))}`);
@@ -69,10 +74,18 @@ export function startArguments(flags: readonly string[], { id, address, model }:
   const words = flags.flatMap((flag) => {
     const [name = '', ...parts] = flag.split('=');
     if (name === '--data-dir' && is_same_machine) return [];
+    if (name === KEEP_SHARED && !is_same_machine) return [];
     if (name === '--http' || name === '--front') parts[0] = adapt(parts[0] ?? '');
     return parts.length === 0 ? [name] : [name, parts.join('=')];
   });
   const has_directory = !is_same_machine && (words.includes('--data-dir') || words.includes('--config'));
-  const directory = has_directory ? [] : ['--data-dir', `data/member-${id}`];
+  const directory = has_directory ? [] : ['--data-dir', join(dataParent(flags), `member-${id}`)];
   return ['--join', formatAddress(model), '--listen', formatAddress(address), ...directory, ...words];
+}
+
+/** Nodes can share the program's files only if their data directories have the same parent. */
+function dataParent(flags: readonly string[]): string {
+  const prefix = '--data-dir=';
+  const data_dir = flags.findLast((flag) => flag.startsWith(prefix))?.slice(prefix.length);
+  return data_dir !== undefined && flags.includes(KEEP_SHARED) ? dirname(data_dir) : 'data';
 }

@@ -110,22 +110,25 @@ export function addStart(program: Command): Command {
       addressOf('--http'),
     )
     .option('--http-requests', 'accept client requests over HTTP; without a key they are not authenticated');
-  return addBackupFlags(addKeepFlags(addPairFlags(addNodeFlags(command))))
-    .addOption(
-      new Option('--log-format <format>', 'log format (default: pretty on a terminal, else json)').choices([
-        'pretty',
-        'json',
-      ]),
-    )
-    .addOption(new Option('--supervised').hideHelp())
-    .addOption(new Option('--keep-shared').hideHelp())
-    .addOption(new Option('--report-progress').hideHelp())
-    .addHelpText('after', EXAMPLES)
-    .action(async (_: readonly string[], flags: StartFlags) => {
-      const start_flags = sharedStartFlags(command, takeProgramCommand(command));
-      const variable_warnings = consumeVariables(command, nodeOptions(program));
-      process.exit(await start(flags, start_flags, checkPaths(command), variable_warnings));
-    });
+  return (
+    addBackupFlags(addKeepFlags(addPairFlags(addNodeFlags(command))))
+      .addOption(
+        new Option('--log-format <format>', 'log format (default: pretty on a terminal, else json)').choices([
+          'pretty',
+          'json',
+        ]),
+      )
+      // A parent that was started before an upgrade does not pass --keep-shared.
+      .addOption(new Option('--supervised').implies({ keepShared: true }).hideHelp())
+      .addOption(new Option('--keep-shared').hideHelp())
+      .addOption(new Option('--report-progress').hideHelp())
+      .addHelpText('after', EXAMPLES)
+      .action(async (_: readonly string[], flags: StartFlags) => {
+        const start_flags = sharedStartFlags(command, takeProgramCommand(command));
+        const variable_warnings = consumeVariables(command, nodeOptions(program));
+        process.exit(await start(flags, start_flags, checkPaths(command), variable_warnings));
+      })
+  );
 }
 
 /**

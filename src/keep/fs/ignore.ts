@@ -61,6 +61,14 @@ export class IgnoreRules {
     return (this.#directory_expression?.test(path) === true || UNMOVABLE.test(path)) && isDirectory();
   }
 
+  /** As `matches`, for a path whose ancestors may be ignored. */
+  excludes(path: string, isDirectory: () => boolean): boolean {
+    const names = path.split('/');
+    return names.some((_, i) =>
+      this.matches(names.slice(0, i + 1).join('/'), () => i < names.length - 1 || isDirectory()),
+    );
+  }
+
   /** Whether a path is private or contains a private path. */
   protects(path: string): boolean {
     return this.#private.has(path) || [...this.#private].some((one) => one.startsWith(`${path}/`));

@@ -49,6 +49,13 @@ export const INNER_STATE = '.paxosd';
 
 /** The file in the state directory that a node locks while it runs. */
 export const NODE_LOCK = 'node.lock';
+/**
+ * See program/sharing-lock.ts. `NODE_LOCK` cannot serve for this, because its existence shows `freshnessOf` that a
+ * replica may have used the files.
+ */
+export const SHARING_LOCK = 'sharing.lock';
+/** The file that the nodes of `--keep FILE` lock instead. */
+export const USERS_LOCK = 'users.lock';
 
 export function possibleStatePaths(directory: string): [inner: string, outer: string] {
   return [join(directory, INNER_STATE), `${directory}.paxosd`];

@@ -88,10 +88,7 @@ function freshnessInDirectory(database: string): Freshness {
       return { type: 'unknown', reason: `the role of its node in ${state_path} is unreadable` };
     }
     const rules = new IgnoreRules(...marker.excluded);
-    const names = toBytePath(relative(top, database)).split('/');
-    if (names.some((_, i) => rules.matches(names.slice(0, i + 1).join('/'), () => i < names.length - 1))) {
-      continue;
-    }
+    if (rules.excludes(toBytePath(relative(top, database)), () => false)) continue;
     // The marker outlives its node, and the directory may have been restored or used otherwise since.
     if (!isLocked(join(state_path, NODE_LOCK))) {
       return { type: 'unknown', reason: `the node that wrote ${state_path} is not running` };

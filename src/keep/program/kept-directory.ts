@@ -33,6 +33,7 @@ import {
   limitDirectoryMarker,
   NODE_LOCK,
   readDirectoryMarker,
+  SHARING_LOCK,
   statePathOf,
 } from '../fs/state-directory.js';
 import { MAX_WATCH_SHARE } from '../fs/watches.js';
@@ -58,6 +59,8 @@ import {
 } from './marker.js';
 import { discardedPath, MAX_SET_ASIDE } from '../databases/set-aside.js';
 import { CopyMonitor } from './copy-monitor.js';
+import { whyContainsOtherNode, whyInsideOtherNode } from './nested-paths.js';
+import { isLockedByCluster, openLockedForCluster } from './sharing-lock.js';
 import { forStatus } from './for-status.js';
 import type { Volume } from './volume-monitor.js';
 import type { Condition } from '../../cluster/common/condition.js';
@@ -90,13 +93,6 @@ export interface KeptDirectoryOptions {
 const MAX_SEARCHED = 1_000;
 
 const START_LOCK = 'program.lock';
-
-/**
- * A replica reverts every change in its directory. If a local cluster's primary ran there, it would replicate that as
- * the deletion of acknowledged writes. Such nodes therefore share this lock, and any other needs it exclusively.
- * `NODE_LOCK` cannot serve for this, because its existence shows `freshnessOf` that a replica may have used the files.
- */
-const SHARING_LOCK = 'sharing.lock';
 
 type PathType = 'directory' | 'file' | 'missing' | 'unknown';
 
@@ -242,6 +238,11 @@ export class KeptDirectory implements KeptData {
     }
   }
 
+  /** As `check`, for the paths of other nodes. This searches the directory, so it is called only at the start. */
+  checkNesting(): string | undefined {
+    return whyInsideOtherNode(this.path) ?? whyContainsOtherNode(this.path, this.#rules, this.databases);
+  }
+
   #claim(): string | undefined {
     const state_path = this.#stateDirectory();
     // The checkout restores the owner's access to a directory whose replicated mode denies it.
@@ -249,10 +250,13 @@ export class KeptDirectory implements KeptData {
       statSync(this.path).uid === process.getuid?.() && pathExists(join(state_path, 'marker'));
     if (!is_repairable) accessSync(this.path, constants.R_OK | constants.W_OK | constants.X_OK);
     const has_locks = this.#options.is_shared
-      ? this.#hold(state_path, SHARING_LOCK, 'shared')
-      : this.#hold(state_path, SHARING_LOCK, 'exclusive') && this.#hold(state_path, NODE_LOCK, 'exclusive');
+      ? this.#hold(state_path, SHARING_LOCK, (path) => openLockedForCluster(path, this.#cluster_dir))
+      : this.#hold(state_path, SHARING_LOCK) && this.#hold(state_path, NODE_LOCK);
     if (!has_locks) {
-      return `--keep: another node on this machine replicates ${this.path}. Give each node its own directory, or use "paxosd cluster" for all`;
+      const remedy = isLockedByCluster(join(state_path, SHARING_LOCK), this.#cluster_dir)
+        ? 'If this node is a member of the same "paxosd cluster", add --keep-shared. Otherwise give it its own directory'
+        : 'Give each node its own directory, or run all with one "paxosd cluster"';
+      return `--keep: another node on this machine replicates ${this.path}. ${remedy}`;
     }
     if (this.#is_claimed) return undefined;
     // A change since this process started is the user's. The primary of a shared directory renews the marker.
@@ -265,12 +269,17 @@ export class KeptDirectory implements KeptData {
     return undefined;
   }
 
+  /** The parent of the data directory, which the nodes of a local cluster have in common. */
+  get #cluster_dir(): string {
+    return resolveLinks(dirname(dirname(this.#options.replica_dir)));
+  }
+
   /** Takes a lock, or moves it if a link has changed. Returns false if another node has a conflicting one. */
-  #hold(state_path: string, name: string, kind: 'shared' | 'exclusive'): boolean {
+  #hold(state_path: string, name: string, open = openLocked): boolean {
     const path = join(state_path, name);
     const held = this.#locks.get(name);
     if (held?.path === path) return true;
-    const fd = openLocked(path, kind);
+    const fd = open(path);
     if (fd === undefined) return false;
     this.#locks.set(name, { path, fd });
     if (held !== undefined) closeSync(held.fd);

@@ -66,14 +66,14 @@ export function ensureDirectory(path: string, mode = 0o777): void {
 }
 
 /** On a frozen volume `O_CREAT` blocks even if the file exists. */
-function openOrCreate(path: string): number {
+export function openOrCreate(path: string): number {
   return openSync(path, constants.O_RDWR | (pathExists(path) ? 0 : constants.O_CREAT), MARKER_MODE);
 }
 
-/** Returns a descriptor with the lock on a file, or undefined while another process holds a conflicting one. */
-export function openLocked(path: string, kind: 'shared' | 'exclusive' = 'exclusive'): number | undefined {
+/** Returns a descriptor with the lock on a file, or undefined while another process holds it. */
+export function openLocked(path: string): number | undefined {
   const fd = openOrCreate(path);
-  if (tryLockRange(fd, { offset: 0, length: 0 }, kind)) return fd;
+  if (tryLock(fd)) return fd;
   closeSync(fd);
   return undefined;
 }

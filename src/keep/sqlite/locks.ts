@@ -38,8 +38,13 @@ export function isCheckpointRunning(shm: number): boolean {
 
 /** Whether another process has the database `fd` in a transaction, or open in WAL mode. This takes no lock. */
 export function isDatabaseLocked(fd: number): boolean {
+  return isRangeLocked(fd, SHARED);
+}
+
+/** Whether a range has a lock of either kind, including one from `tryLockRange` in this process. This takes no lock. */
+export function isRangeLocked(fd: number, { offset, length }: ByteRange): boolean {
   // `struct flock`: the type together with SEEK_SET, the range, and a process id.
-  const lock = BigInt64Array.of(F_WRLCK, BigInt(SHARED.offset), BigInt(SHARED.length), 0n);
+  const lock = BigInt64Array.of(F_WRLCK, BigInt(offset), BigInt(length), 0n);
   libc.fcntlLock(fd, F_GETLK, lock);
   return lock[0] !== F_UNLCK;
 }

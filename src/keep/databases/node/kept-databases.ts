@@ -19,6 +19,7 @@ import {
   extendDirectoryMarker,
   limitDirectoryMarker,
   readDirectoryMarker,
+  USERS_LOCK,
 } from '../../fs/state-directory.js';
 import {
   ReplicaUnavailableError,
@@ -254,7 +255,7 @@ export class KeptDatabases implements KeptData {
     const { control, is_shared } = this.#options;
     try {
       this.#createDirectories();
-      const users = join(this.#state_path, 'users.lock');
+      const users = join(this.#state_path, USERS_LOCK);
       if (this.#users?.path !== users) {
         this.#users?.close();
         this.#users = new SharedLock(users);
