@@ -35,7 +35,7 @@ describe("keep, an online backup of a database whose program ignores SQLite's lo
   /** Runs `act` when the backup has its locks and is about to read. */
   function duringBackup(act: () => void): void {
     install((...args: Parameters<typeof openSync>) => {
-      if (String(args[0]).endsWith('.part')) {
+      if (String(args[0]).endsWith('.paxosd-part')) {
         awaitTick();
         act();
       }
