@@ -189,10 +189,10 @@ describe('paxosd cluster', function () {
       const [, printed = ''] = await waitForOutput(cluster, /To restart it.*\n.*? (start .*)\n/);
       const words = splitWords(printed);
 
-      const unaware = await run(...words.filter((word) => word !== '--keep-shared'));
-      expect(unaware.stderr).to.match(/another node on this machine replicates .* add --keep-shared/);
+      expect(words).to.include('--keep-shared');
 
-      const restarted = launch(words);
+      // Release 0.5.0 printed the command without this flag.
+      const restarted = launch(words.filter((word) => word !== '--keep-shared'));
       await restarted.until('its role', () => /keep-(follows|runs)/.exec(restarted.stderr) ?? undefined);
       const { stdout } = await run('add', `${LOOPBACK}:${base + 3}`, '--ask', `${LOOPBACK}:${base + 1}`);
       const added = launch(splitWords(stdout.slice(stdout.lastIndexOf('start --join ')).trim()));

@@ -25,6 +25,7 @@ import {
 import { hasReplicated } from '../../keep/databases/node/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../cluster/common/descriptors.js';
+import { joinsLocalCluster } from '../../keep/program/sharing-lock.js';
 
 /**
  * The entry cache and the flight recorder are smaller than for an application, because a program has only one
@@ -192,6 +193,9 @@ export function programManagerFrom(
   for (const path of keep) removeFence(resolveLinks(path));
   const { databases, directory } = classifyKeepPaths(keep);
   const patterns = flags.keepIgnore ?? [];
+  const is_shared =
+    flags.keepShared === true ||
+    (directory !== undefined && joinsLocalCluster(resolveLinks(directory), resolveLinks(data_dir)));
   return new ProgramManager({
     replica_dir: replicaDirectory(data_dir),
     files: databases.map((file) => resolve(file)),
@@ -204,7 +208,7 @@ export function programManagerFrom(
     run,
     fronts: front,
     is_renamed: flags.keepRenamed === true,
-    is_shared: flags.keepShared === true,
+    is_shared,
     max_connections: maxConnections(flags),
     proxy: proxySettings(flags),
     start_timeout_ms: startTimeoutMs,
