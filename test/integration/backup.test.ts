@@ -76,7 +76,7 @@ describe('integration: backups', function () {
     over.abort();
     await load;
     expect(await runCommand(all, 'backup', '--check', copy)).to.match(
-      /^whole: all entries below \d+, of a cluster of 3\n$/,
+      /^The backup is restorable, with all entries below \d+, of a cluster of 3\n$/,
     );
     expect(await readdir(all.directory)).to.not.include('copy.part');
 
@@ -107,7 +107,7 @@ describe('integration: backups', function () {
       ' contains all entries below ',
     );
     expect(await runCommand(all, 'backup', '--check', late)).to.match(
-      /^whole: .*: later entries may be missing\n$/,
+      /^The backup is restorable, .*: later entries may be missing\n$/,
     );
   });
 

@@ -33,7 +33,7 @@ const INTERRUPTED = 130;
 
 const EXAMPLES = `
 Examples:
-  paxosd conform client -- python3 ask.py       the client finds the nodes in PAXOS_SERVERS
+  paxosd conform client -- python3 ask.py       the client gets PAXOS_SERVERS=HOST:PORT,HOST:PORT,…
   paxosd conform app --value 'add a' --value take -- python3 jobs.py
   paxosd conform agent -- ./agent --me {self} --others {peers} --data {dir}
   paxosd conform client --list
@@ -52,7 +52,7 @@ export function addConform(program: Command): void {
     .addHelpText('after', EXAMPLES);
   addFlags(
     conform.command('client').description('Test a client against a mock cluster.'),
-    'client command; reads one value per input line and prints one response per line',
+    'client command; reads one value per input line and prints one response per line, or exits with 1 if a request fails',
   )
     .option('--driver', 'control the client with the JSON protocol in clients/README.md, "Driver"')
     .action((command: readonly string[], flags: ClientFlags) =>

@@ -44,6 +44,8 @@ export function summaryText(findings: readonly Finding[]): string {
   const words = findings.map(wordOf);
   const count = (wanted: string): number => words.filter((word) => word === wanted).length;
   const others = [...Object.values(FAILURE_WORDS), 'untold'].filter((word) => count(word) > 0);
-  const parts = others.map((word) => `, ${count(word)} ${word}`);
+  const parts = others.map(
+    (word) => `, ${count(word)} ${word === 'untold' ? 'untold (inconclusive)' : word}`,
+  );
   return `\n${count('ok')} of ${findings.length} checks passed${parts.join('')}\n`;
 }

@@ -198,7 +198,7 @@ export function replacementCondition(app: LocalApp, is_compared: boolean): Condi
   if (is_compared) return undefined;
   return {
     code: 'app-unverified',
-    text: `${subjectOf(app)}'s responses are being compared with the leader's`,
+    text: `${subjectOf(app)} is being verified against the leader's`,
   };
 }
 

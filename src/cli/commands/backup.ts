@@ -116,7 +116,7 @@ async function checked(directory: string): Promise<string> {
   const of = `of a cluster of ${state.learner.membership.voters.length}`;
   const lacking =
     identity.is_all === false ? '. It was taken without a leader: later entries may be missing' : '';
-  return `whole: all entries below ${entries}, ${of}${lacking}\n`;
+  return `The backup is restorable, with all entries below ${entries}, ${of}${lacking}\n`;
 }
 
 /** Gets the description of the log from a member, and the current commit index from the leader. */

@@ -43,9 +43,11 @@ Examples:
   paxosd cluster --nodes 5 --base-port 7101 --data-dir data5 --app "python3 kvapp.py" --restart
   paxosd cluster --nodes 1 --base-port 7201 --data-dir single
 
-Node i listens on 127.0.0.1:(base port + i) and stores its data in DIR/node-PORT. The first run creates the directories;
-the same command later restarts the same cluster. Ctrl-C stops all nodes.
-Exit codes: 0 all nodes stopped, 1 a node failed, 2 usage error, 3 a node cannot start until the reported problem is fixed.`;
+Node i listens on 127.0.0.1:(base port + i) for TCP and UDP, and by default 1000 ports higher for HTTP. It stores its data
+in DIR/node-PORT. The first run creates the directories; the same command later restarts the same cluster. With --keep,
+the nodes take turns in one directory, whose existing files are imported. Ctrl-C stops all nodes.
+Exit codes: 0 all nodes stopped, 1 a node could not start, failed or was killed (unless Ctrl-C followed), 2 usage error,
+3 this command cannot run until the reported problem is fixed.`;
 
 /** `paxosd cluster`: runs a local cluster. */
 export function addCluster(program: Command): void {

@@ -30,6 +30,9 @@ const POLL_MS = 250;
 /** After this delay `--wait` prints why it is waiting, since the change may need operator action. */
 const REPORT_AFTER_MS = 2_000;
 
+/** A node that sends its data to a new member can respond late, so `--wait` repeats this many failed polls in a row. */
+const WAIT_RETRIES = 5;
+
 /** Poll interval of `--watch`. */
 const WATCH_MS = 1_000;
 
@@ -60,26 +63,30 @@ export function addMembers(program: Command): void {
     const { json, wait, watch, timeoutMs, as } = flags;
     const credentials = await readCredentials(as);
     let shown = '';
+    let retries = 0;
     const began_ms = performance.now();
     for (;;) {
       const answer = await requestMembers(nodes?.[0], 'list', timeoutMs, credentials);
-      if (!answer.ok && !watch) {
+      retries = answer.ok ? WAIT_RETRIES : retries - 1;
+      if (!answer.ok && !watch && retries < 0) {
         standardError.write(`paxosd: ${asTyped(answer.error, as)}\n`);
         process.exitCode = Exit.Failed;
         return;
       }
       const list = answer.ok ? (JSON.parse(answer.value) as MemberList) : undefined;
-      const text = asTyped(
-        list === undefined ? `${failureOf(answer)}\n` : membersText(list, credentials !== undefined),
-        as,
-      );
+      const describe = (): string =>
+        asTyped(
+          list === undefined ? `${failureOf(answer)}\n` : membersText(list, credentials !== undefined),
+          as,
+        );
       if (watch) {
+        const text = describe();
         // `printed` applies backpressure, and rejects once the reader has closed the pipe.
         if (text !== shown) print(shown === '' ? text : `\n${text}`);
         await printed();
         shown = text;
       } else if (list !== undefined && (!wait || (list.change ?? null) === null)) {
-        return print(json ? `${JSON.stringify(list, undefined, 2)}\n` : text);
+        return print(json ? `${JSON.stringify(list, undefined, 2)}\n` : describe());
       } else if (list !== undefined && performance.now() - began_ms > REPORT_AFTER_MS) {
         const why = waitingFor(list);
         if (why !== shown) standardError.write(`paxosd: ${asTyped(why, as)}\n`);

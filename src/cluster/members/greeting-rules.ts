@@ -164,5 +164,5 @@ export function whyFormatUnsupported(name: string, has_greeted: boolean): string
   return has_greeted
     ? `${name} runs an older release that does not support this operation; upgrade it`
     : `${name} has not confirmed that it supports this operation; ` +
-        'start it, or upgrade it if it runs an older release';
+        'if it is starting, wait; otherwise start it, or upgrade it if it runs an older release';
 }

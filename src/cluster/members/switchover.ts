@@ -10,7 +10,8 @@ export interface SwitchoverTarget {
 
 export type SwitchoverOutcome =
   | { readonly ok: true; readonly member: number }
-  | { readonly ok: false; readonly text: string };
+  /** `is_timeout`: the target may still become the primary. */
+  | { readonly ok: false; readonly text: string; readonly is_timeout?: true };
 
 /** Returns the member `wanted` if it is eligible. Without `wanted`, prefers a member with no known problem and the least lag. */
 export function chooseSwitchoverTarget(
@@ -63,7 +64,10 @@ export class SwitchoverMonitor {
         `the program cannot run on ${name}, so another member takes over: ${target.problem ?? 'see the log there'}`,
       );
     }
-    if (target?.is_present !== true) return failed(`${name} became unreachable during the switchover`);
+    if (target?.is_present !== true) {
+      const text = `${name} became unreachable during the switchover, so the outcome is unknown. "paxosd members" shows the primary`;
+      return { ok: false, text, is_timeout: true };
+    }
     const primary = primaryAmong(members)?.node;
     const waited_ms = now_ms - this.#start_ms;
     if (primary === this.#wanted) {

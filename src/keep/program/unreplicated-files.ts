@@ -240,7 +240,7 @@ export class UnreplicatedFiles {
     this.#findings.set(subject, finding);
     this.#warnings.delete(subject);
     const remedy = this.#directory
-      ? `. If you need it, see ${IMPORT_GUIDE}; otherwise add it to --keep-ignore`
+      ? `. If the program needs it, see ${IMPORT_GUIDE}; otherwise add it to --keep-ignore`
       : '';
     this.#warn(subject, `${name} is not replicated: after a failover it is missing or outdated${remedy}`);
   }

@@ -64,7 +64,7 @@ describe('greetings (spec.md, "Greetings")', () => {
     network.start(7002, fresh('bb'));
     await network.pass(50);
     expect(a.greetings.whyNotAll(2)).to.match(
-      /^127\.0\.0\.1:7003 has not confirmed .*; start it, or upgrade it/,
+      /^127\.0\.0\.1:7003 has not confirmed .*; otherwise start it, or upgrade it/,
     );
     const c = network.start(7003, fresh('cc'));
     await network.pass(300);

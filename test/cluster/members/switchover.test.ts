@@ -61,6 +61,14 @@ describe('a switchover', () => {
     });
   });
 
+  it('reports an unknown outcome if the target becomes unreachable', () => {
+    const monitor = new SwitchoverMonitor({ wanted: 2, now_ms: 0 });
+    expect(monitor.poll([replica(2, { is_present: false })], 100)).to.include({
+      ok: false,
+      is_timeout: true,
+    });
+  });
+
   it('completes when the program stays up on the target, and fails on crashes or a timeout', () => {
     const poll = (...steps: readonly [now_ms: number, ...all: ReplicationMember[]][]): unknown[] => {
       const monitor = new SwitchoverMonitor({ wanted: 2, now_ms: 0 });
