@@ -31,6 +31,9 @@ const FIRST_JOURNAL_CALL = 1;
 /** The ordinal numbers of the flushes or writes that fail. */
 const FAILING = deep(EVERY ? [3, 12] : [12], spread(60, 60)).filter((n) => n > FIRST_JOURNAL_CALL);
 
+/** The failure recurs after this many calls, because on a busy machine it can hit a speed test instead of the journal. */
+const FAILURE_INTERVAL = 50;
+
 const HANGS_MS = some(1, deep([200, 1_000], [200, 1_000, 10_000]));
 
 /** The small disk holds only a few segments. */
@@ -80,7 +83,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
         async (node, work) => {
           for (const n of FAILING) {
             await node.process.end();
-            const program = node.launchUnder(under(call, `${how}:when=${n}`));
+            const program = node.launchUnder(under(call, `${how}:when=${n}+${FAILURE_INTERVAL}`));
             const end = await eventually('its exit', () => (program.running ? undefined : program.ended));
             expect(end, program.stderr).to.eql({ code: 1, signal: null });
             // The cause is on the last line during startup, and in the log afterwards.
