@@ -28,9 +28,10 @@ describe('a node with settings in its environment', function () {
     const node = launch(['start'], env);
     await node.logged('leading');
     await runWith(env, 'backup', path('backup'));
-    for (const command of ['restore', 'recover']) {
+    await node.end('SIGTERM');
+    for (const [command, source] of Object.entries({ restore: 'backup', recover: 'node' })) {
       const target = ['--listen', free_address, '--data-dir', path(command)];
-      const { stdout, stderr } = await runWith(env, command, path('backup'), ...target);
+      const { stdout, stderr } = await runWith(env, command, path(source), ...target);
       expect(stdout, stderr).to.include('PAXOSD_DATA_DIR').and.not.include('--data-dir');
     }
   });
