@@ -123,7 +123,7 @@ export class Displaced {
     }
     this.#set_aside = this.#newSetAside(origin);
     moveInto(this.#set_aside, relative, path);
-    const text = `moving files that the cluster does not have to ${this.#set_aside}, starting with ${shown(origin)}. Copy them to the primary if they are needed`;
+    const text = `moving files that differ from the cluster's to ${this.#set_aside}, starting with ${shown(origin)}. They may be outdated, so do not overwrite the primary's files with them. Compare them, and add only the data that is missing`;
     this.#log('warn', 'keep-aside', text);
   }
 

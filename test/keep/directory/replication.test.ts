@@ -165,6 +165,8 @@ describe('keep, directory: replication', function () {
     await pair.promote();
     const expected = await pair.replicated();
     expect(second.displaced('before-1')).to.deep.equal({ config: 'second', 'uploads/stranded': 'photo' });
+    // Copying all of them back would overwrite the cluster's `config`.
+    expect(second.logged.join()).to.include("do not overwrite the primary's files");
 
     fs.writeFileSync(first.at('unacknowledged'), 'lost');
     await pair.promote(second);
