@@ -368,6 +368,8 @@ describeWithReleases(
         // A leader uploads the rest of its log when it stops.
         await leader.process.end('SIGTERM');
         const [store, target] = [join(all.directory, 'store'), join(all.directory, 'restored')];
+        const unreplicated = all.nodes.flatMap((node) => node.process.log('keep-not'));
+        expect(JSON.stringify(unreplicated)).to.not.include(store);
         expect(readdirSync(store).filter((name) => name !== 'write-test')).to.deep.equal([timeline]);
         await succeed(leader, 'restore', store, '--directory', target);
         for (const [name, digest] of Object.entries(acknowledged)) {

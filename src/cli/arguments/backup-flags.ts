@@ -74,6 +74,13 @@ export function storeUrl(text: string, what: string): string {
   }
 }
 
+/** The store of the continuous backup, if it is a local directory. */
+export function backupDirectories({ backupTo }: BackupFlags): string[] {
+  if (backupTo === undefined) return [];
+  const url = storeUrl(backupTo, '--backup-to');
+  return url.startsWith(sep) ? [url] : [];
+}
+
 /** Validates the flags and converts them to library options. */
 export function backupOptions(
   flags: BackupFlags & KeepFlags,

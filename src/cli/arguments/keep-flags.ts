@@ -183,9 +183,11 @@ function replicaDirectory(data_dir: string): string {
   return resolve(data_dir, 'kept');
 }
 
+/** `own_directories` are those that the node writes besides `data_dir`, and must not report as unreplicated data. */
 export function programManagerFrom(
   flags: KeepFlags & { readonly keepShared?: true },
   data_dir: string,
+  own_directories: readonly string[],
   log: Log,
 ): ProgramManager | undefined {
   const { keep, run, front, startTimeoutMs = DEFAULT_START_TIMEOUT_MS } = flags;
@@ -204,7 +206,9 @@ export function programManagerFrom(
       directory === undefined
         ? undefined
         : { path: resolve(directory), patterns, is_source: flags.keepAdopt === true },
-    ignored: [...new Set([...patterns, ...patterns.map(unescapePattern)])].map((file) => resolve(file)),
+    ignored: [...new Set([...patterns, ...patterns.map(unescapePattern), ...own_directories])].map((file) =>
+      resolve(file),
+    ),
     run,
     fronts: front,
     is_renamed: flags.keepRenamed === true,

@@ -19,7 +19,12 @@ import { standardError } from '../../cluster/common/output.js';
 import { aboutReplica } from '../../cluster/members/program-status.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
 import { configureHeap } from '../../common/heap.js';
-import { addBackupFlags, backupOptions, type BackupFlags } from '../arguments/backup-flags.js';
+import {
+  addBackupFlags,
+  backupDirectories,
+  backupOptions,
+  type BackupFlags,
+} from '../arguments/backup-flags.js';
 import { checkPaths } from '../arguments/literal-paths.js';
 import { addNodeFlags, agentOptionsFrom, type NodeFlags } from '../arguments/node-flags.js';
 import {
@@ -206,7 +211,7 @@ async function start(
     onRecovery: (done_bytes, total_bytes) => progress.update(recovery(done_bytes, total_bytes)),
   });
   running.agent = agent;
-  const program = programManagerFrom(flags, data_dir, log);
+  const program = programManagerFrom(flags, data_dir, backupDirectories(flags), log);
   const ended = endOf(agent);
   if (process.pid === 1 && flags.app !== undefined) {
     log(
