@@ -71,8 +71,9 @@ export interface PeerChecks {
 }
 
 interface Link {
-  /** The peer's last echo and report. */
+  /** The peer's last echo, commit index and report. */
   echo: number;
+  committed: number;
   reported: VoterReport;
   /** The counted time since the last greeting, change of the echo, connection, and attempt to connect. */
   since_greeting_ms: number;
@@ -115,6 +116,19 @@ export class LinkMonitor {
     return this.#excluded.has(voter);
   }
 
+  /**
+   * Whether a candidate must ignore a Promise with the commit index `committed`, which exceeds its own. A new leader
+   * does not propose the entries below that index, but fetches them over TCP. If only an excluded voter that accepts
+   * no connection has them as committed, every term would stall. Without its Promise, they are proposed again.
+   */
+  isUnfetchable(voter: AgentIndex, committed: number): boolean {
+    if (!this.isExcluded(voter) || this.#own_faults.get(voter) !== 'tcp') return false;
+    return !this.#options.voters().some((other) => {
+      const is_source = !this.#own_faults.has(other) && !this.isExcluded(other);
+      return is_source && (this.#links.get(other)?.committed ?? 0) >= committed;
+    });
+  }
+
   checksOf(peer: AgentIndex): PeerChecks {
     const reported = this.#links.get(peer)?.reported;
     return {
@@ -128,13 +142,19 @@ export class LinkMonitor {
 
   onGreeting(
     from: AgentIndex,
-    { heard: echo, links, pace }: Pick<Greeting, 'heard' | 'links' | 'pace'>,
+    {
+      heard: echo,
+      links,
+      pace,
+      committed = 0,
+    }: Pick<Greeting, 'heard' | 'links' | 'pace'> & { committed?: number },
   ): void {
     const reported = { faults: parseLinkFaults(links), pace: PACES.find((known) => known === pace) };
     const link = this.#links.get(from);
     if (link === undefined) {
       this.#links.set(from, {
         echo,
+        committed,
         reported,
         since_greeting_ms: 0,
         since_echo_ms: 0,
@@ -147,6 +167,7 @@ export class LinkMonitor {
     }
     if (echo !== link.echo) link.since_echo_ms = 0;
     link.echo = echo;
+    link.committed = committed;
     link.reported = reported;
     link.since_greeting_ms = 0;
     // A greeting may arrive just before or just after a tick, so two of them can share an interval.

@@ -396,6 +396,9 @@ export class Peers {
     // before it responds.
     if (type === MessageType.Prepare && !isLeadershipCheck(message.entry)) this.#checkReleases();
     if (this.#links.isExcluded(from) && claimsLeadership(message)) return false;
+    const is_ahead =
+      type === MessageType.Promise && message.committed > this.#options.state.learner.committed;
+    if (is_ahead && this.#links.isUnfetchable(from, message.committed)) return false;
     return this.#greetings.mayAccept(from);
   }
 

@@ -22,6 +22,7 @@ class Nodes {
   readonly unable = new Set<number>();
   drops: Drops = () => false;
   paces: Pace[] = [];
+  commit_indexes: number[] = [];
   exclusions = 0;
   #now_ms = 0;
   readonly #echoes = new Map<string, number>();
@@ -60,6 +61,7 @@ class Nodes {
           this.#echoes.set(`${from} ${to}`, this.#now_ms);
           this.monitors[to]!.onGreeting(from, {
             heard: this.#echoes.get(`${to} ${from}`) ?? 0,
+            committed: this.commit_indexes[from] ?? 0,
             links: this.monitors[from]!.report,
             pace: this.paces[from] ?? 'fast',
           });
@@ -99,6 +101,24 @@ describe('link checks', () => {
       }
     });
   }
+
+  it('reject a commit index only if its sole source is excluded and accepts no connection', () => {
+    const nodes = new Nodes(3);
+    nodes.commit_indexes = [9, 7, 8];
+    const cases: [Drops, number[]][] = [
+      [FAULTS_OF_NODE_0['accepts no connection']!, [9]],
+      [FAULTS_OF_NODE_0['cannot connect']!, []],
+      [(_from, _to, transport) => transport === 'tcp', []],
+    ];
+    for (const [drops, expected] of cases) {
+      nodes.drops = drops;
+      nodes.run(20_000);
+      const rejected = [8, 9].filter((committed) =>
+        nodes.monitors[1]!.isUnfetchable(0 as AgentIndex, committed),
+      );
+      expect(rejected).to.deep.equal(expected);
+    }
+  });
 
   it('readmit an isolated voter when the majority needs it, or no other voter can serve', () => {
     for (const change of [

@@ -6,10 +6,11 @@ import { firing, samplesOf } from '../../monitoring/promtool.js';
 import type { TestNode } from '../../support/cluster.js';
 import { slowRows, some } from '../../support/depth.js';
 import { MINIO } from '../../support/minio.js';
-import { eventually, Program } from '../../support/process.js';
+import { eventually, paxosd, Program, runToEnd } from '../../support/process.js';
 import { others, STABLE_LEADER_FLAGS } from '../network/support.js';
 import { expectConsistent, load } from '../support/load.js';
 import type { Rows, World } from '../support/rows.js';
+import { tamper } from '../support/strace.js';
 import { FAULTS, type Fault } from './faults.js';
 import { HAS_CGROUPS } from './machine.js';
 import { OpenConnection } from './open-connection.js';
@@ -199,10 +200,43 @@ async function slowPrimaryWithoutSuccessor(world: World, mode: Mode): Promise<vo
   }
 }
 
+/**
+ * The leader's longer heartbeat interval makes it the last to notice its isolation, and the delayed flushes leave votes in flight
+ * at that moment. It therefore commits entries that it cannot announce, and that no node can fetch from it.
+ */
+async function isolateLeaderThatIsAhead({ start }: World): Promise<void> {
+  const { all, network } = await start({ nodes: 3, app: 'kvapp', starting: [] });
+  const leader = all.nodes[0]!;
+  const followers = others(all, leader);
+  await Promise.all(
+    all.nodes.map((node) =>
+      node.start('--leader-timeout-ms', '2000', '--heartbeat-ms', node === leader ? '800' : '100'),
+    ),
+  );
+  await eventually('the transfer of the leadership', async () => {
+    await runToEnd([...leader.within, ...paxosd('transfer-leader', leader.name)]);
+    return (await all.leader()) === leader || undefined;
+  });
+  const work = load(all, { clients: 8, pace_ms: 0, put_share: 1 });
+  await work.more(20);
+  const delays = await Promise.all(
+    followers.map((node) => tamper(all, node, 'fdatasync,fsync', 'delay_enter=200ms')),
+  );
+  await network.firewall(0, 'incoming', 'syn');
+  const successor = await all.leader(followers);
+  const { chosen } = (await leader.until('its status', () => true)).entries;
+  await successor.until('new commits', ({ entries }) => entries.chosen > chosen);
+  for (const strace of delays) await strace.end('SIGTERM');
+  await network.heal();
+  await expectConsistent(all, work);
+}
+
 export const rows: Rows = {
   ...Object.fromEntries(some(1, cells)),
   ...slowRows({
     "an isolated follower still votes when the other follower's disk stalls": stallOtherFollower,
+    'the others continue without an isolated leader that has the highest commit index':
+      isolateLeaderThatIsAhead,
     'a slow primary stays if no replica could start the program': (world: World) =>
       slowPrimaryWithoutSuccessor(world, '--keep'),
     ...(MINIO !== undefined && {
