@@ -41,10 +41,10 @@ function kill(name: ProcessName): Begin {
   return (machine) => void process.kill(pidOf(machine, name), 'SIGKILL');
 }
 
-/** Makes every fifth of these system calls fail. */
+/** Makes the next of these system calls in each thread fail, and every fifth after it. */
 function failCalls(name: ProcessName, calls: string, error: string): Begin {
   return async (machine, { all }) => {
-    const strace = await tamperWithProcess(all, pidOf(machine, name), calls, `error=${error}:when=5+5`);
+    const strace = await tamperWithProcess(all, pidOf(machine, name), calls, `error=${error}:when=1+5`);
     return () => strace.end('SIGTERM');
   };
 }
