@@ -136,7 +136,7 @@ export class ProgramCluster {
 /** The number of the last epoch in which this node has started the program. */
 function lastEpoch({ process }: TestNode): number {
   const last = process.log('keep-runs').at(-1);
-  return Number(/\(epoch (\d+)\)/.exec(last?.msg ?? '')?.[1] ?? 0);
+  return Number(last?.['epoch'] ?? 0);
 }
 
 /** A client of the program. After each failure it selects a proxy at random. */
