@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { formatAddress, readAddress, type Address } from '../../core/types/address.js';
 import { target } from '../../core/liveness/catchup.js';
 import { knownLeader } from '../../core/liveness/election.js';
@@ -74,8 +75,15 @@ export interface LogDescription {
   readonly round: number;
 }
 
-/** The result of a command: its response, or the reason for the refusal. */
-type Outcome = { readonly ok: true; readonly answer: object } | (ChangeResult & { readonly ok: false });
+/** The result of a command: its response, the reason for the refusal, or the node that must handle it. */
+type Outcome =
+  | { readonly ok: true; readonly answer: object }
+  | (ChangeResult & { readonly ok: false })
+  | { readonly ok: false; readonly redirect_to: Address };
+
+/** Under load, a primary pauses its program while the log is late, and does not report itself as the primary meanwhile. */
+const PRIMARY_WAIT_MS = 2_000;
+const PRIMARY_POLL_MS = 50;
 
 /**
  * Whether the message is a membership command. These are encoded as queries, which are harmless to releases
@@ -120,9 +128,9 @@ export class MemberRequests {
         'the nodes with --allow-remote-members to allow other machines';
       return refuse(requester, message, 'not-allowed', text);
     }
-    if (verb === 'move-program') return this.#moveProgram(requester, message, command);
+    if (verb === 'move-program') return this.#execute(requester, message, () => this.#onPrimary(command));
     if (this.#needsSwitchover(verb, words[0] ?? '')) {
-      return this.#moveProgram(requester, message, () => this.#switchOver(verb));
+      return this.#execute(requester, message, () => this.#onPrimary(() => this.#switchOver(verb)));
     }
     const leader = knownLeader(state);
     if (leader === undefined) return refuse(requester, message, 'no-leader', whyNoLeader(members.list()));
@@ -146,15 +154,21 @@ export class MemberRequests {
   }
 
   /** A switchover is handled by the primary, not by the leader. */
-  #moveProgram(requester: Requester, message: MembersRequest, command: () => Promise<Outcome>): void {
-    const { status, primary, self } = this.#options.replication;
-    if (primary?.node === self) return this.#execute(requester, message, command);
-    if (primary !== undefined) return redirect(requester, primary.address);
-    const why =
-      status === undefined
-        ? 'this node has no managed program to move; to change the leader, run "paxosd transfer-leader"'
-        : `${whyNotServed(status)?.text}; it can be moved when it runs`;
-    refuse(requester, message, 'change-refused', why);
+  async #onPrimary(command: () => Promise<Outcome>): Promise<Outcome> {
+    for (let waited_ms = 0; ; waited_ms += PRIMARY_POLL_MS) {
+      const { status, primary, self } = this.#options.replication;
+      if (primary?.node === self) return command();
+      if (primary !== undefined) return { ok: false, redirect_to: primary.address };
+      if (status === undefined) {
+        const text =
+          'this node has no managed program to move; to change the leader, run "paxosd transfer-leader"';
+        return { ok: false, text };
+      }
+      if (waited_ms >= PRIMARY_WAIT_MS) {
+        return { ok: false, text: `${whyNotServed(status)?.text}; it can be moved when it runs` };
+      }
+      await pause(PRIMARY_POLL_MS);
+    }
   }
 
   #execute(requester: Requester, message: MembersRequest, command: () => Promise<Outcome>): void {
@@ -163,6 +177,7 @@ export class MemberRequests {
     void command().then((outcome) => {
       const start = /^(add|replace) /.test(message.members) ? options.start_flags : undefined;
       if (outcome.ok) respond(requester, message, { ...outcome.answer, start });
+      else if ('redirect_to' in outcome) redirect(requester, outcome.redirect_to);
       else if ('text' in outcome) {
         refuse(requester, message, 'is_timeout' in outcome ? 'timeout' : 'change-refused', outcome.text);
       } else {

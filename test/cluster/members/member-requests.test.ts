@@ -86,6 +86,16 @@ describe('an administrative command that fails', () => {
   });
 });
 
+describe('a switchover under load', () => {
+  it('waits for a primary that has briefly paused its program', async () => {
+    const status = { runs_on: null, state: 'frozen' };
+    const replication = { self: SELF, status, move: () => Promise.resolve({ ok: false, text: 'attempted' }) };
+    const response = responseTo({ around: { replication: replication as never } }, 'move-program');
+    Object.assign(replication, { primary: { node: SELF } });
+    expect(await response).to.include({ error: 'change-refused: attempted' });
+  });
+});
+
 describe('a membership change that concerns the primary', () => {
   const COMMANDS = ['remove 2', 'move 2 127.0.0.1:7009', 'replace 2 127.0.0.1:7009'];
 
