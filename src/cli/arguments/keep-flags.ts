@@ -25,7 +25,7 @@ import {
 import { hasReplicated } from '../../keep/databases/node/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../cluster/common/descriptors.js';
-import { joinsLocalCluster } from '../../keep/program/sharing-lock.js';
+import { joinsLocalCluster } from './local-cluster.js';
 
 /**
  * The entry cache and the flight recorder are smaller than for an application, because a program has only one

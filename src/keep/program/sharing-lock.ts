@@ -8,17 +8,11 @@
  */
 import { createHash } from 'node:crypto';
 import { closeSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
-import { isAccessible } from '../../common/path-errors.js';
 import { tryLockRange, type ByteRange } from '../../journal/native-lock.js';
-import { possibleStatePaths, SHARING_LOCK } from '../fs/state-directory.js';
 import { isRangeLocked } from '../sqlite/locks.js';
 import { openOrCreate } from './marker.js';
 
 const OFFSET_BYTES = 6;
-
-/** The names that `paxosd cluster` and `paxosd add` give to data directories. */
-const MEMBER_DIRECTORY = /^(node|member)-\d+$/;
 
 /** Never the first byte, so that the range before it is not empty. A length of 0 would mean the whole file. */
 function byteOf(cluster_dir: string): ByteRange {
@@ -49,20 +43,5 @@ export function isLockedByCluster(path: string, cluster_dir: string): boolean {
     return isRangeLocked(fd, byte) && !isLockedBeside(fd, byte);
   } finally {
     closeSync(fd);
-  }
-}
-
-/**
- * Whether a node belongs to the local cluster that is using `directory` now. Both paths are resolved. This recognizes
- * the restart commands that releases up to 0.5.0 printed, which have no `--keep-shared`.
- */
-export function joinsLocalCluster(directory: string, data_dir: string): boolean {
-  if (!MEMBER_DIRECTORY.test(basename(data_dir))) return false;
-  const locks = possibleStatePaths(directory).map((state_path) => join(state_path, SHARING_LOCK));
-  try {
-    return locks.some((path) => isAccessible(path) && isLockedByCluster(path, dirname(data_dir)));
-  } catch {
-    // The node then needs the exclusive lock, and reports why it cannot get it.
-    return false;
   }
 }
