@@ -337,7 +337,9 @@ export class CaptureAttempt {
       tracker.is_current = false;
       return may_compare_all ? yield* compareAll(source) : undefined;
     });
-    if (open.isTracked(wal) && is_read) this.#last_wal = wal;
+    // The last connection deletes the WAL after its checkpoint, so a WAL that is gone may have had unseen frames.
+    if (!is_read) tracker.is_current = false;
+    if (open.isTracked(wal)) this.#last_wal = wal;
   }
 
   /** A racy stamp cannot show a write during the comparison, so the file must give the same result twice (D2). */

@@ -21,7 +21,7 @@
  *   and the checksums over the bytes that go to the store end in the checksum of the wal-index.
  * - `checkpointed` returns pages only if every frame since the last valid cut was seen.
  *
- * A reset may truncate frames that the tracker has not seen. To rule that out, it compares the commit frames that it
+ * A reset may truncate frames that the tracker has not seen. To rule that out, it compares the commits that it
  * has found with the increase of SQLite's commit counter. The counter restarts at 0 when SQLite rebuilds the wal-index,
  * so it is evidence only if neither cause of a rebuild lies between the two samples:
  *
@@ -42,6 +42,7 @@ import {
 import { WalIndex, type Sums } from '../sqlite/wal-index.js';
 import { awaitTick, coarseClock, isTrusted, type Abilities } from '../fs/file-system.js';
 import { openFile, readAt, stampOf } from '../fs/paths.js';
+import { countCommits } from './commit-count.js';
 import { FrameHeaders } from './frame-headers.js';
 
 /** Offsets in the WAL header. The first salt is incremented at each reset. */
@@ -86,9 +87,9 @@ interface Sample {
 
 /** The frames of a sample's generation that follow those which the sample counts. */
 interface Tail {
-  /** The number of the last frame, and how many of the frames are commit frames. */
+  /** The number of the last frame, and those of the commit frames. */
   readonly last: number;
-  readonly commits: number;
+  readonly commit_frames: readonly number[];
   /** The salts of the frame after the last; undefined at the end of the file. */
   readonly next_salts?: bigint;
 }
@@ -120,8 +121,6 @@ export class WalTracker {
   #earlier: Pages[] = [];
   /** Whether every frame since the last valid cut was seen. */
   #is_complete = false;
-  /** Whether each commit frame is one commit. Without powersafe overwrite, SQLite repeats it as padding. */
-  #is_counting = true;
   /** The calls of `noteClose`, and their number at the sample before the first reset since the last valid cut. */
   #closes = 0;
   #closes_before_reset: number | undefined;
@@ -187,18 +186,18 @@ export class WalTracker {
     const is_same = before?.salts === sample.salts && before.frames <= sample.frames;
     const is_next =
       before !== undefined && page_size === this.#page_size && follows(before.salts, sample.salts);
-    const rest = is_next ? yield* this.#readHeaders(fd, size, before, this.#pages) : undefined;
+    const old_commits = is_next ? yield* this.#readRest(fd, size, before, sample) : undefined;
     this.#page_size = page_size;
     const pages = is_same ? this.#pages : new Pages();
-    let commits = 0;
+    const commit_frames: number[] = [];
     const chain = new FrameChain({
       ...(is_same ? { first: before.frames, sums: before.sums } : { first: 0, sums: [0, 0] }),
       page_size,
       salts: sample.salts,
       last: sample.frames,
-      onFrame: (page, database_size) => {
+      onFrame: (frame, page, database_size) => {
         pages.add(page, database_size);
-        if (database_size !== 0) commits++;
+        if (database_size !== 0) commit_frames.push(frame);
       },
     });
     // Publishing a commit in the wal-index causes no event, so no further scan may follow. The frames after the last
@@ -213,21 +212,34 @@ export class WalTracker {
       this.#verified = undefined;
       return undefined;
     }
-    if (is_same) this.#is_counting &&= commits <= countedCommits(before, sample);
-    else {
+    if (!is_same) {
+      const is_gapless =
+        old_commits !== undefined &&
+        old_commits + (yield* countCommits(fd, page_size, sample.salts, commit_frames)) ===
+          commitsBetween(before, sample);
       this.#closes_before_reset ??= before?.closes;
-      this.#begin(pages, isGapless(before, rest, sample, commits));
+      this.#begin(pages, is_gapless);
     }
     this.#verified = sample;
     this.is_current = true;
     return stats;
   }
 
+  /**
+   * Notes the pages of the frames that followed `before` until the reset. Returns the number of their commits, or
+   * undefined if the generation of `after` may have overwritten some.
+   */
+  *#readRest(fd: number, size: number, before: Sample, after: Sample): Work<number | undefined> {
+    const { commit_frames, next_salts } = yield* this.#readHeaders(fd, size, before, this.#pages);
+    if (next_salts === after.salts) return undefined;
+    return yield* countCommits(fd, this.#page_size, before.salts, commit_frames);
+  }
+
   /** Starts a generation. `is_gapless`: the last frames of the previous one were still there. */
   #begin(pages: Pages, is_gapless: boolean): void {
     if (this.#baseline !== undefined) this.#earlier.push(this.#pages);
     this.#pages = pages;
-    if (!is_gapless || !this.#is_counting) this.#is_complete = false;
+    if (!is_gapless) this.#is_complete = false;
   }
 
   /** Returns the page size if the WAL's header belongs to the generation of `sample`. */
@@ -241,14 +253,15 @@ export class WalTracker {
   /** Notes the pages of the frames that follow those of a sample and have its salts. */
   *#readHeaders(fd: number, size: number, { salts, frames }: Sample, pages: Pages): Work<Tail> {
     const headers = new FrameHeaders(fd);
-    for (let last = frames, commits = 0; ; last++) {
+    const commit_frames: number[] = [];
+    for (let last = frames; ; last++) {
       const offset = frameOffset(last + 1, this.#page_size);
-      if (offset + FRAME_HEADER_BYTES > size) return { last, commits };
+      if (offset + FRAME_HEADER_BYTES > size) return { last, commit_frames };
       const frame = headers.at(offset);
       const next_salts = frame.readBigUInt64LE(FRAME.salts);
-      if (next_salts !== salts) return { last, commits, next_salts };
+      if (next_salts !== salts) return { last, commit_frames, next_salts };
       pages.add(frame.readUInt32BE(FRAME.page), frame.readUInt32BE(FRAME.size));
-      if (frame.readUInt32BE(FRAME.size) !== 0) commits++;
+      if (frame.readUInt32BE(FRAME.size) !== 0) commit_frames.push(last + 1);
       if (last % FRAMES_PER_STEP === FRAMES_PER_STEP - 1) yield;
     }
   }
@@ -330,26 +343,10 @@ function rangesOf(generations: readonly Pages[], page_size: number): Range[] {
   return ranges;
 }
 
-/** The increase of SQLite's 32-bit commit counter between two samples. */
-function countedCommits(before: Sample | undefined, after: Sample): number {
-  return (after.changes - (before?.changes ?? 0)) >>> 0;
-}
-
-/**
- * Whether the tracker has seen every frame between two samples of different generations. It has found `rest` at the
- * end of the old generation, and `commits` commit frames in the new one.
- */
-function isGapless(
-  before: Sample | undefined,
-  rest: Tail | undefined,
-  after: Sample,
-  commits: number,
-): boolean {
-  if (before === undefined || rest === undefined) return false;
-  const is_same_counter = before.stamp_before === after.stamp_after;
-  const has_all_commits = rest.commits + commits === countedCommits(before, after);
-  const is_overwritten = rest.next_salts === after.salts;
-  return is_same_counter && has_all_commits && !is_overwritten;
+/** The increase of SQLite's 32-bit commit counter between two samples. Undefined if it may have restarted. */
+function commitsBetween(before: Sample | undefined, after: Sample): number | undefined {
+  if (before?.stamp_before !== after.stamp_after) return undefined;
+  return (after.changes - before.changes) >>> 0;
 }
 
 /** Whether exactly one reset lies between two pairs of salts. */

@@ -21,8 +21,8 @@ export interface FrameChainOptions {
   readonly sums: Sums;
   /** The number of the last frame to verify. */
   readonly last: number;
-  /** Called with the first two fields of each frame. */
-  readonly onFrame: (page: number, size: number) => void;
+  /** Called with the number and the first two fields of each frame. */
+  readonly onFrame: (frame: number, page: number, size: number) => void;
 }
 
 export class FrameChain {
@@ -71,7 +71,7 @@ export class FrameChain {
     if (this.#offset < HEADER_SUMS) this.#sum(words, at, STEP_BYTES);
     else if (this.#offset === HEADER_SUMS) this.#is_broken ||= !this.#has(pair());
     else if (field === FRAME.page) {
-      onFrame(...pair());
+      onFrame((this.#offset - WAL_HEADER_BYTES) / frame_bytes + 1, ...pair());
       this.#sum(words, at, STEP_BYTES);
     } else if (field === FRAME.salts) this.#is_broken ||= bytes.readBigUInt64LE(at) !== salts;
     else if (field === FRAME.sums) this.#expected = pair();

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import { execFileSync, spawn } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { FileReader } from '../../../src/keep/capture/file-reader.js';
@@ -9,28 +8,9 @@ import { FrameChain } from '../../../src/keep/sqlite/frame-chain.js';
 import { WalIndex } from '../../../src/keep/sqlite/wal-index.js';
 import { eventually } from '../../support/process.js';
 import { needsPython } from '../../support/python.js';
+import { startProgram } from './stepped-program.js';
 import { usePair, type Pair } from './support.js';
 import { useFixedWalIndexStamp } from './wal-index-stamp.js';
-
-/** Starts a Python process, and returns a function that executes a statement in it synchronously. */
-function startProgram(pair: Pair, cleanUps: (() => void)[]): (code: string) => void {
-  const [input, output] = [join(pair.top, 'input'), join(pair.top, 'output')];
-  execFileSync('mkfifo', [input, output]);
-  const loop = `import mmap, os, sqlite3, sys
-lines, done = open(sys.argv[1]), open(sys.argv[2], 'wb', 0)
-for line in lines: exec(line); done.write(b'.')`;
-  const child = spawn('python3', ['-c', loop, input, output], { cwd: pair.primary.path, stdio: 'inherit' });
-  const [requests, responses] = [fs.openSync(input, 'w'), fs.openSync(output, 'r')];
-  pair.pids = [child.pid!];
-  cleanUps.push(
-    () => [requests, responses].forEach((fd) => fs.closeSync(fd)),
-    () => ((pair.pids = []), child.kill('SIGKILL')),
-  );
-  return (code) => {
-    fs.writeSync(requests, `${code}\n`);
-    expect(fs.readSync(responses, Buffer.alloc(1)), code).to.equal(1);
-  };
-}
 
 /** Occupies the thread, so that the capture's slice or request ends. */
 function spend(ms: number): void {
@@ -160,6 +140,11 @@ describe('keep, directory: writes at chosen steps of a cut', () => {
       const reset = (): void =>
         sql('insert into b values(1); pragma wal_checkpoint; insert into c values(1)');
       after(FileReader.prototype, 'compare', reset, isWal);
+    });
+
+    itNarrows('if consecutive commits of the same page surround a reset', (_, sql) => {
+      sql('insert into a values(1); update a set n = 2; insert into b values(1); pragma wal_checkpoint');
+      sql('insert into c values(1); update c set n = 2');
     });
 
     itNarrows('if a reset has changed the wal-index but not yet the WAL', (pair, sql) => {

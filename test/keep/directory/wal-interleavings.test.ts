@@ -1,0 +1,130 @@
+/**
+ * On busy cores, the capture can be preempted anywhere for as long as a program needs to commit, disconnect and connect
+ * again. These tests repeat a cut, and let the program take several such steps before each of its system calls in turn.
+ */
+import { expect } from 'chai';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { FAULTS_TIMEOUT_MS, itSlow } from '../../support/depth.js';
+import { needsPython } from '../../support/python.js';
+import { listStore, REPLICATED } from '../capture/listing.js';
+import { startProgram } from './stepped-program.js';
+import { usePair, type Pair } from './support.js';
+import { useFixedWalIndexStamp } from './wal-index-stamp.js';
+
+/** Each row has its own page. The journal tracker applies only to the large database. */
+const ROWS = { small: 40, large: 280 };
+
+const sql = (script: string): string => `db.executescript('${script}')`;
+const connect = (options: string): string =>
+  `db = sqlite3.connect('file:db?${options}', uri=True, isolation_level=None); ${sql('select count(*) from sqlite_master')}`;
+
+/** A commit changes a different page each time, so that a later one cannot repair a miss. */
+const STEPS = {
+  commit: `db.execute('update items set body = randomblob(3000) where rowid = ?', [next(keys)])`,
+  checkpoint: sql('pragma wal_checkpoint'),
+  truncate: sql('pragma wal_checkpoint(truncate)'),
+  reconnect: `db.close(); ${connect('')}`,
+  'reconnect with psow=0': `db.close(); ${connect('psow=0')}`,
+  'limit the WAL': sql('pragma journal_size_limit=0'),
+  'enable sync': sql('pragma synchronous=full'),
+  'disable sync': sql('pragma synchronous=off'),
+  'leave WAL mode': sql('pragma journal_mode=delete'),
+  'enter WAL mode': sql('pragma journal_mode=wal'),
+};
+type Steps = readonly (keyof typeof STEPS)[];
+
+const BEFORE_CUT: readonly Steps[] = [
+  ['commit', 'checkpoint'],
+  ['commit', 'checkpoint', 'commit'],
+  ['commit', 'reconnect', 'commit'],
+];
+const DURING_CUT: readonly Steps[] = [
+  ['reconnect'],
+  ['commit', 'reconnect', 'commit', 'checkpoint'],
+  ['commit', 'truncate'],
+  ['limit the WAL', 'commit', 'checkpoint', 'commit', 'checkpoint'],
+  ['leave WAL mode', 'commit', 'enter WAL mode', 'commit'],
+];
+
+/** Cuts, and runs `act` before the system call with this index. Returns false if the cut makes fewer. */
+async function cutWithPreemption(pair: Pair, index: number, act: () => void): Promise<boolean> {
+  const { openSync, readSync, fstatSync, lstatSync } = fs;
+  const originals = { openSync, readSync, fstatSync, lstatSync };
+  let calls = 0;
+  for (const [name, original] of Object.entries(originals)) {
+    const counted = (...args: unknown[]): unknown => {
+      if (calls++ === index) act();
+      return Reflect.apply(original, fs, args);
+    };
+    Object.assign(fs, { [name]: counted });
+  }
+  syncBuiltinESMExports();
+  try {
+    await pair.cut();
+    return calls > index;
+  } finally {
+    Object.assign(fs, originals);
+    syncBuiltinESMExports();
+  }
+}
+
+async function expectReplicated(pair: Pair, moment: string): Promise<void> {
+  await pair.cut();
+  const stored = listStore(pair.replica.replica.store).get(`${REPLICATED}/db`)!.bytes;
+  const local = fs.readFileSync(pair.primary.at('db'));
+  expect(stored.equals(local), `the store has the database ${moment}`).to.equal(true);
+}
+
+describe('keep, directory: a database in WAL mode loses no page', function () {
+  this.timeout(FAULTS_TIMEOUT_MS);
+  needsPython();
+  const cleanUps: (() => void)[] = [];
+  afterEach(() => cleanUps.splice(0).forEach((cleanUp) => cleanUp()));
+  const newPair = usePair();
+  const fixStamp = useFixedWalIndexStamp();
+
+  async function start(pair: Pair, rows: number): Promise<(steps: Steps) => void> {
+    await pair.promote();
+    const run = startProgram(pair, cleanUps);
+    run(`import itertools; keys = itertools.cycle(range(1, ${rows})); ${connect('')}`);
+    const numbers = `with n(i) as (select 1 union all select i + 1 from n limit ${rows})`;
+    run(sql(`create table items as ${numbers} select randomblob(3000) as body from n`));
+    run(STEPS['enter WAL mode']);
+    return (steps) => run(steps.map((step) => STEPS[step]).join('; '));
+  }
+
+  async function sweep(rows: number, before: Steps, during: Steps): Promise<void> {
+    const pair = newPair();
+    const take = await start(pair, rows);
+    let index = 0;
+    for (let is_preempted = true; is_preempted; index++) {
+      take(['reconnect', 'commit', 'commit']);
+      await pair.cut();
+      take(before);
+      is_preempted = await cutWithPreemption(pair, index, () => take(during));
+      await expectReplicated(pair, `after a preemption at call ${index}`);
+    }
+    expect(index).to.be.above(10);
+  }
+
+  for (const [size, rows] of Object.entries(ROWS)) {
+    for (const before of BEFORE_CUT) {
+      for (const during of DURING_CUT) {
+        const is_first = size === 'small' && before === BEFORE_CUT[0] && during === DURING_CUT[0];
+        const title = `${size}; before a cut: ${before.join(', ')}; during it: ${during.join(', ')}`;
+        (is_first ? it : itSlow)(title, () => sweep(rows, before, during));
+      }
+    }
+  }
+
+  it('if one commit is truncated, and the next repeats its commit frame as padding', async () => {
+    const pair = newPair();
+    const take = await start(pair, ROWS.small);
+    take(['reconnect with psow=0', 'disable sync', 'commit', 'commit', 'commit']);
+    fixStamp(pair.primary.at('db-shm'));
+    await pair.cut();
+    take(['commit', 'truncate', 'enable sync', 'commit']);
+    await expectReplicated(pair, 'after the reset');
+  });
+});
