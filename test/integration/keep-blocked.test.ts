@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
-import { existsSync, readdirSync, truncateSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readdirSync, renameSync, truncateSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { MAX_FILE_BYTES } from '../../src/keep/store/records.js';
 import { itSlow } from '../support/depth.js';
 import { useClusters } from '../support/cluster-hooks.js';
@@ -16,9 +16,11 @@ function createHugeFile(directory: string): void {
   truncateSync(join(directory, 'obstacle'), MAX_FILE_BYTES + 1);
 }
 
+/** The tree is moved in whole, because a cut would otherwise replicate its upper part. */
 function createDeepTree(directory: string): void {
   const code = `import os\nfor name in ['obstacle'] + ['d' * 200] * 25: os.mkdir(name); os.chdir(name)`;
-  execFileSync('python3', ['-c', code], { cwd: directory });
+  execFileSync('python3', ['-c', code], { cwd: dirname(directory) });
+  renameSync(join(dirname(directory), 'obstacle'), join(directory, 'obstacle'));
 }
 
 describe('integration: a blocked capture of --keep DIR', function () {
