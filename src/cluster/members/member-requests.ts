@@ -79,6 +79,7 @@ export interface LogDescription {
 type Outcome =
   | { readonly ok: true; readonly answer: object }
   | (ChangeResult & { readonly ok: false })
+  | { readonly ok: false; readonly code: ErrorCode; readonly text: string }
   | { readonly ok: false; readonly redirect_to: Address };
 
 /** Under load, a primary pauses its program while the log is late, and does not report itself as the primary meanwhile. */
@@ -107,7 +108,7 @@ export class MemberRequests {
   }
 
   handle(requester: Requester, message: MembersRequest): void {
-    const { state, options, members, peers, report } = this.#options;
+    const { options, members, peers, report } = this.#options;
     const [verb = '', ...words] = message.members.split(' ');
     if (verb === 'list' && words.length === 0) return respond(requester, message, members.list());
     if (verb === REPORT && words.length === 0) return respond(requester, message, report());
@@ -128,19 +129,32 @@ export class MemberRequests {
         'the nodes with --allow-remote-members to allow other machines';
       return refuse(requester, message, 'not-allowed', text);
     }
-    if (verb === 'move-program') return this.#execute(requester, message, () => this.#onPrimary(command));
-    if (this.#needsSwitchover(verb, words[0] ?? '')) {
-      return this.#execute(requester, message, () => this.#onPrimary(() => this.#switchOver(verb)));
-    }
-    const leader = knownLeader(state);
-    if (leader === undefined) return refuse(requester, message, 'no-leader', whyNoLeader(members.list()));
-    if (leader !== state.config.self) return redirect(requester, addressAt(state.learner.membership, leader));
-    this.#execute(requester, message, command);
+    this.#execute(requester, message, () => this.#route(verb, words[0] ?? '', command));
   }
 
-  /** Whether the command would take the primary out of service, although another voter has a replica. */
-  #needsSwitchover(verb: string, name: string): boolean {
-    if (verb !== 'remove' && verb !== 'replace' && verb !== 'move') return false;
+  /** Runs a command if this node is responsible for it. `name` is its first argument. */
+  async #route(verb: string, name: string, command: () => Promise<Outcome>): Promise<Outcome> {
+    const { state, members } = this.#options;
+    const stops_member = verb === 'remove' || verb === 'replace' || verb === 'move';
+    if (verb === 'move-program' || stops_member) await this.#awaitPrimary();
+    if (verb === 'move-program') return this.#onPrimary(command);
+    if (stops_member && this.#needsSwitchover(name)) return this.#onPrimary(() => this.#switchOver(verb));
+    const leader = knownLeader(state);
+    if (leader === undefined) return { ok: false, code: 'no-leader', text: whyNoLeader(members.list()) };
+    return leader === state.config.self ? command() : { ok: false, is_elsewhere: true };
+  }
+
+  /** Waits briefly if this node has a managed program, but knows no primary. */
+  async #awaitPrimary(): Promise<void> {
+    const { replication } = this.#options;
+    for (let waited_ms = 0; waited_ms < PRIMARY_WAIT_MS; waited_ms += PRIMARY_POLL_MS) {
+      if (replication.primary !== undefined || replication.status === undefined) return;
+      await pause(PRIMARY_POLL_MS);
+    }
+  }
+
+  /** Whether this member is the primary, and another voter has a replica. */
+  #needsSwitchover(name: string): boolean {
     const { replication } = this.#options;
     const { primary } = replication;
     return primary !== undefined && primary.node === this.#memberNamed(name)?.id && replication.voters > 1;
@@ -155,20 +169,14 @@ export class MemberRequests {
 
   /** A switchover is handled by the primary, not by the leader. */
   async #onPrimary(command: () => Promise<Outcome>): Promise<Outcome> {
-    for (let waited_ms = 0; ; waited_ms += PRIMARY_POLL_MS) {
-      const { status, primary, self } = this.#options.replication;
-      if (primary?.node === self) return command();
-      if (primary !== undefined) return { ok: false, redirect_to: primary.address };
-      if (status === undefined) {
-        const text =
-          'this node has no managed program to move; to change the leader, run "paxosd transfer-leader"';
-        return { ok: false, text };
-      }
-      if (waited_ms >= PRIMARY_WAIT_MS) {
-        return { ok: false, text: `${whyNotServed(status)?.text}; it can be moved when it runs` };
-      }
-      await pause(PRIMARY_POLL_MS);
-    }
+    const { status, primary, self } = this.#options.replication;
+    if (primary?.node === self) return await command();
+    if (primary !== undefined) return { ok: false, redirect_to: primary.address };
+    const text =
+      status === undefined
+        ? 'this node has no managed program to move; to change the leader, run "paxosd transfer-leader"'
+        : `${whyNotServed(status)?.text}; it can be moved when it runs`;
+    return { ok: false, text };
   }
 
   #execute(requester: Requester, message: MembersRequest, command: () => Promise<Outcome>): void {
@@ -178,6 +186,7 @@ export class MemberRequests {
       const start = /^(add|replace) /.test(message.members) ? options.start_flags : undefined;
       if (outcome.ok) respond(requester, message, { ...outcome.answer, start });
       else if ('redirect_to' in outcome) redirect(requester, outcome.redirect_to);
+      else if ('code' in outcome) refuse(requester, message, outcome.code, outcome.text);
       else if ('text' in outcome) {
         refuse(requester, message, 'is_timeout' in outcome ? 'timeout' : 'change-refused', outcome.text);
       } else {

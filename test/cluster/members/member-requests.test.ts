@@ -94,6 +94,18 @@ describe('a switchover under load', () => {
     Object.assign(replication, { primary: { node: SELF } });
     expect(await response).to.include({ error: 'change-refused: attempted' });
   });
+
+  it('precedes the removal of such a primary', async () => {
+    const move = () => Promise.resolve({ ok: false, text: 'attempted' });
+    const replication = { self: SELF, voters: 3, status: { runs_on: null }, move };
+    const members = { changes: { remove: () => Promise.resolve({ ok: true, member: SELF }) } };
+    const around = { state: new OneAgent().lead().state, members, replication };
+    const response = responseTo({ around: around as never }, `remove ${SELF}`);
+    Object.assign(replication, { primary: { node: SELF } });
+    expect(await response)
+      .to.have.property('error')
+      .that.includes('without a switchover: attempted');
+  });
 });
 
 describe('a membership change that concerns the primary', () => {
