@@ -70,6 +70,10 @@ export const libc = {
   syncFileRange: bind<[fd: number, offset: number, bytes: number, flags: number]>(
     'int sync_file_range(int, int64_t, int64_t, uint32_t)',
   ),
+  /** Returns an error number instead of throwing. */
+  fadvise: bind<[fd: number, offset: number, bytes: number, advice: number]>(
+    'int posix_fadvise(int, int64_t, int64_t, int)',
+  ),
   socket: bind<[domain: number, type: number, protocol: number]>('int socket(int, int, int)'),
   sendto: bind<
     [fd: number, data: Buffer, bytes: number, flags: number, address: Buffer, address_bytes: number]

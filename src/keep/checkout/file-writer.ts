@@ -41,7 +41,7 @@ import { PIECE_BYTES } from '../store/contents.js';
 import type { Inode } from '../store/inode-table.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
-import { contentOf, MIXED, needsReplacement } from '../fs/compare.js';
+import { contentOf, isReusable, MIXED } from '../fs/compare.js';
 import { openFile, readAt, stampOf } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
 
@@ -134,7 +134,7 @@ export class FileWriter {
   *#compare(file: LocalFile, path: string, stats: BigIntStats, inode: Inode): Work<boolean> {
     const content = contentOf(file.id, inode);
     try {
-      if (Number(stats.size) !== inode.size || (yield* needsReplacement(path, this.#store, file.id))) {
+      if (Number(stats.size) !== inode.size || !(yield* isReusable(path, this.#store, file.id))) {
         return false;
       }
     } catch (error) {

@@ -36,7 +36,7 @@ import { dropSuperJournal } from '../checkout/super-journals.js';
 import { haveEqualCommits } from '../sqlite/committed-state.js';
 import { inodeOfDatabase, nameOf, storedFiles, SUFFIXES, type Suffix } from '../store/database-layout.js';
 import type { Commit, Store } from '../store/store.js';
-import { contentOf, MIXED, needsReplacement } from '../fs/compare.js';
+import { contentOf, isReusable, MIXED, needsReplacement } from '../fs/compare.js';
 import type { DatabaseTree } from './database-tree.js';
 import { DatabaseLock } from './database-lock.js';
 import type { Displaced } from '../checkout/displaced.js';
@@ -208,7 +208,7 @@ export class DatabaseCheckout implements Updater {
     if (!was_uncompared || this.#isCurrent(examined)) return;
     if (inode?.size !== Number(local.stats.size)) return;
     const content = contentOf(id, inode);
-    if (!(yield* needsReplacement(this.#tree.pathOf(local.file) ?? '', this.#store, id))) {
+    if (yield* isReusable(this.#tree.pathOf(local.file) ?? '', this.#store, id)) {
       local.file.content = content;
     }
   }

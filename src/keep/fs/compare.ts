@@ -6,6 +6,7 @@
 import { closeSync } from 'node:fs';
 import { isDiskError } from '../../common/errors.js';
 import { nextData, nextRead } from '../../common/holes.js';
+import { libc } from '../../common/linux.js';
 import type { Work } from '../common/work.js';
 import { PIECE_BYTES } from '../store/contents.js';
 import type { Inode } from '../store/inode-table.js';
@@ -19,6 +20,8 @@ export const MIXED = 'mixed';
 export function contentOf(id: number, { version, size }: Inode): string {
   return [id, version, size].join('/');
 }
+
+const POSIX_FADV_DONTNEED = 4;
 
 const local = Buffer.allocUnsafeSlow(PIECE_BYTES);
 const stored = Buffer.allocUnsafeSlow(PIECE_BYTES);
@@ -77,5 +80,27 @@ export function* needsReplacement(...args: Parameters<typeof differs>): Work<boo
   } catch (error) {
     if (isDiskError(error)) return true;
     throw error;
+  }
+}
+
+/**
+ * Whether a file with an unknown history equals inode `id` on the disk. After a failed writeback, Linux retains the
+ * lost pages in its cache as clean ones, and may have reported the error to an earlier process. They are therefore
+ * evicted first. Dirty pages stay, and the next flush reports their errors.
+ */
+export function* isReusable(path: string, store: Store, id: number): Work<boolean> {
+  return evictCleanPages(path) && !(yield* needsReplacement(path, store, id));
+}
+
+function evictCleanPages(path: string): boolean {
+  let fd: number | undefined;
+  try {
+    fd = openFile(path);
+    return fd !== undefined && libc.fadvise(fd, 0, 0, POSIX_FADV_DONTNEED) === 0;
+  } catch (error) {
+    if (isDiskError(error)) return false;
+    throw error;
+  } finally {
+    if (fd !== undefined) closeSync(fd);
   }
 }

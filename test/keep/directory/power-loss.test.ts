@@ -21,6 +21,18 @@ function overwrite(path: string, text: string): void {
   fs.closeSync(fd);
 }
 
+/** Leaves the first block of a file only in the page cache, which is the state after a failed writeback. */
+function eraseFromImage(path: string, image: string): void {
+  const code = `import fcntl, os, struct, sys
+FIBMAP = 1
+fd = os.open(sys.argv[1], os.O_RDONLY)
+os.fsync(fd)
+[block] = struct.unpack('i', fcntl.ioctl(fd, FIBMAP, bytes(4)))
+size = os.fstatvfs(fd).f_bsize
+os.pwrite(os.open(sys.argv[2], os.O_WRONLY), bytes(size), block * size)`;
+  run('python3', '-c', code, path, image);
+}
+
 for (const file_system of ['ext4', 'xfs'] as const) {
   const skip_reason = process.getuid?.() === 0 ? whyUnavailable(file_system) : 'needs root';
   const title = `keep, directory: a power failure on ${file_system}${skip_reason ? ` (${skip_reason})` : ''}`;
@@ -67,6 +79,10 @@ for (const file_system of ['ext4', 'xfs'] as const) {
       machine.replica.store.contents.forget();
       run('umount', '--lazy', volume);
       mount(`${image}.after`);
+      restart();
+    }
+
+    function restart(): void {
       machine.start();
       for (const [entry, value] of pair.log.entries()) machine.replica.handle(value, 1, entry);
     }
@@ -80,6 +96,25 @@ for (const file_system of ['ext4', 'xfs'] as const) {
       await pair.promote(machine);
       expect(describeTree(machine.path)).to.deep.equal(expected);
       expect(fs.readdirSync(machine.state)).to.not.include('before-1');
+    });
+
+    it('loses no file whose writeback had failed before a restart of the replica process', async () => {
+      fs.writeFileSync(pair.primary.at('new'), 'upload');
+      const expected = await pair.replicated();
+      const known_path = join(machine.state, 'known');
+      const known = fs.readFileSync(known_path);
+      await machine.service.release();
+      // After a failed flush, the list of known files is not replaced.
+      fs.writeFileSync(known_path, known);
+      eraseFromImage(machine.at('new'), image);
+      machine.replica.store.contents.forget();
+      restart();
+      await machine.follow();
+      await machine.service.release();
+      run('sync', '-f', volume);
+      await losePower();
+      await pair.promote(machine);
+      expect(describeTree(machine.path)).to.deep.equal(expected);
     });
 
     for (const role of ['primary', 'replica']) {
