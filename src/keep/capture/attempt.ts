@@ -293,6 +293,8 @@ export class CaptureAttempt {
     open.beginPartialRead(file);
     try {
       yield* this.#readWal(database, false);
+      // The tracker must know of every close that preceded the writes whose mark was cleared.
+      open.drain();
       const extent = database.tracker.checkpointed();
       const before = reader.bytes;
       stats = extent && (yield* this.#compareAgain(file, extent));

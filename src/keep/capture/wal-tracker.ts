@@ -182,7 +182,7 @@ export class WalTracker {
     const stats = fstatSync(fd, { bigint: true });
     const size = Number(stats.size);
     const page_size = this.#pageSizeIf(fd, sample);
-    if (page_size === undefined) return undefined;
+    if (page_size === undefined || size < frameOffset(sample.frames + 1, page_size)) return undefined;
     const is_same = before?.salts === sample.salts && before.frames <= sample.frames;
     const is_next =
       before !== undefined && page_size === this.#page_size && follows(before.salts, sample.salts);
@@ -190,8 +190,10 @@ export class WalTracker {
     this.#page_size = page_size;
     const pages = is_same ? this.#pages : new Pages();
     const commit_frames: number[] = [];
+    // A full comparison may have replaced the verified frames in the store, as while the WAL was being restored.
+    const is_continued = is_same && this.is_current;
     const chain = new FrameChain({
-      ...(is_same ? { first: before.frames, sums: before.sums } : { first: 0, sums: [0, 0] }),
+      ...(is_continued ? { first: before.frames, sums: before.sums } : { first: 0, sums: [0, 0] }),
       page_size,
       salts: sample.salts,
       last: sample.frames,
@@ -206,6 +208,9 @@ export class WalTracker {
     yield* compare([chain.start, frameOffset(last + 1, page_size)], size, (bytes, at) =>
       chain.add(bytes, at),
     );
+    const is_gapless =
+      old_commits !== undefined &&
+      old_commits + (yield* countCommits(fd, page_size, commit_frames)) === commitsBetween(before, sample);
     // A reset rewrites the header before any frame, so an unchanged header shows that none has overwritten these
     // frames.
     if (this.#pageSizeIf(fd, sample) === undefined || !chain.endsIn(sample.sums)) {
@@ -213,10 +218,6 @@ export class WalTracker {
       return undefined;
     }
     if (!is_same) {
-      const is_gapless =
-        old_commits !== undefined &&
-        old_commits + (yield* countCommits(fd, page_size, sample.salts, commit_frames)) ===
-          commitsBetween(before, sample);
       this.#closes_before_reset ??= before?.closes;
       this.#begin(pages, is_gapless);
     }
@@ -227,12 +228,25 @@ export class WalTracker {
 
   /**
    * Notes the pages of the frames that followed `before` until the reset. Returns the number of their commits, or
-   * undefined if the generation of `after` may have overwritten some.
+   * undefined if a later generation may have overwritten or truncated some.
    */
   *#readRest(fd: number, size: number, before: Sample, after: Sample): Work<number | undefined> {
-    const { commit_frames, next_salts } = yield* this.#readHeaders(fd, size, before, this.#pages);
+    const { last, commit_frames, next_salts } = yield* this.#readHeaders(fd, size, before, this.#pages);
     if (next_salts === after.salts) return undefined;
-    return yield* countCommits(fd, this.#page_size, before.salts, commit_frames);
+    if (last === before.frames) return 0;
+    const commits = yield* countCommits(fd, this.#page_size, commit_frames);
+    return this.#isRestIntact(fd, before, last) ? commits : undefined;
+  }
+
+  /**
+   * Whether the frames after those of a sample, up to `last`, have survived a reset until now. Their own salts do not
+   * show that, because a read during a write can return a new page number with the old salts. But a generation writes
+   * its frames in order, so it replaces the sample's last frame before it touches them.
+   */
+  #isRestIntact(fd: number, { salts, frames }: Sample, last: number): boolean {
+    if (frames === 0 || fstatSync(fd).size < frameOffset(last + 1, this.#page_size)) return false;
+    const preceding = new FrameHeaders(fd).at(frameOffset(frames, this.#page_size));
+    return preceding.readBigUInt64LE(FRAME.salts) === salts;
   }
 
   /** Starts a generation. `is_gapless`: the last frames of the previous one were still there. */
@@ -279,7 +293,10 @@ export class WalTracker {
       (before.salts !== now.salts || before.copied < now.attempted || this.resets > 0);
     // The event of a close may be processed after the scan that found the reset, so it is checked here.
     const was_closed = (this.#closes_before_reset ?? this.#closes) !== this.#closes;
-    this.#is_complete &&= this.is_current && has_checkpoint && !was_closed;
+    // Between a crash and the next connection, any program may write the database. The rebuilt wal-index then has the
+    // same salts, and looks as if a checkpoint had begun.
+    const was_reopened = before?.closes !== this.#closes && before?.stamp_before !== now?.stamp_after;
+    this.#is_complete &&= this.is_current && has_checkpoint && !was_closed && !was_reopened;
     if (!this.#is_complete) return undefined;
     const generations = [...this.#earlier, this.#pages];
     return {

@@ -5,6 +5,7 @@
 import { expect } from 'chai';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
+import { FRAME, frameOffset } from '../../../src/keep/sqlite/wal-frames.js';
 import { FAULTS_TIMEOUT_MS, itSlow } from '../../support/depth.js';
 import { needsPython } from '../../support/python.js';
 import { listStore, REPLICATED } from '../capture/listing.js';
@@ -14,6 +15,7 @@ import { useFixedWalIndexStamp } from './wal-index-stamp.js';
 
 /** Each row has its own page. The journal tracker applies only to the large database. */
 const ROWS = { small: 40, large: 280 };
+const PAGE_BYTES = 4096;
 
 const sql = (script: string): string => `db.executescript('${script}')`;
 const connect = (options: string): string =>
@@ -26,6 +28,8 @@ const STEPS = {
   truncate: sql('pragma wal_checkpoint(truncate)'),
   reconnect: `db.close(); ${connect('')}`,
   'reconnect with psow=0': `db.close(); ${connect('psow=0')}`,
+  // A read-only connection cannot checkpoint, so closing it last leaves the files as a crash does.
+  'abandon the WAL': `writer = db; ${connect('mode=ro')}; writer.close(); db.close()`,
   'limit the WAL': sql('pragma journal_size_limit=0'),
   'enable sync': sql('pragma synchronous=full'),
   'disable sync': sql('pragma synchronous=off'),
@@ -69,11 +73,11 @@ async function cutWithPreemption(pair: Pair, index: number, act: () => void): Pr
   }
 }
 
-async function expectReplicated(pair: Pair, moment: string): Promise<void> {
+async function expectReplicated(pair: Pair, moment: string, name = 'db'): Promise<void> {
   await pair.cut();
-  const stored = listStore(pair.replica.replica.store).get(`${REPLICATED}/db`)!.bytes;
-  const local = fs.readFileSync(pair.primary.at('db'));
-  expect(stored.equals(local), `the store has the database ${moment}`).to.equal(true);
+  const stored = listStore(pair.replica.replica.store).get(`${REPLICATED}/${name}`)!.bytes;
+  const local = fs.readFileSync(pair.primary.at(name));
+  expect(stored.equals(local), `the store has ${name} ${moment}`).to.equal(true);
 }
 
 describe('keep, directory: a database in WAL mode loses no page', function () {
@@ -127,4 +131,49 @@ describe('keep, directory: a database in WAL mode loses no page', function () {
     take(['commit', 'truncate', 'enable sync', 'commit']);
     await expectReplicated(pair, 'after the reset');
   });
+
+  it('if a writer has overwritten the page number of an unseen frame, but not yet its salts', async () => {
+    const pair = newPair();
+    const take = await start(pair, ROWS.small);
+    take(['reconnect', 'commit', 'commit']);
+    fixStamp(pair.primary.at('db-shm'));
+    await pair.cut();
+    take(['commit', 'checkpoint', 'commit', 'commit']);
+    // The kernel can preempt a write between two pages of its cache. This imitates the result.
+    const wal = fs.readFileSync(pair.primary.at('db-wal'));
+    wal.writeUInt32BE(ROWS.small, frameOffset(3, PAGE_BYTES) + FRAME.page);
+    fs.writeFileSync(pair.primary.at('db-wal'), wal, { flag: 'r+' });
+    await expectReplicated(pair, 'after the reset');
+  });
+
+  it('if the database is restored beside an abandoned WAL, and opened before the next cut', async () => {
+    const pair = newPair();
+    const take = await start(pair, ROWS.small);
+    const backup = fs.readFileSync(pair.primary.at('db'));
+    take(['commit', 'reconnect', 'commit']);
+    await pair.cut();
+    take(['abandon the WAL']);
+    fs.writeFileSync(pair.primary.at('db'), backup);
+    take(['reconnect', 'commit']);
+    await expectReplicated(pair, 'after the restore');
+  });
+
+  for (const [state, flags] of Object.entries({ 'no writer': 'r', 'a writer': 'r+' })) {
+    it(`if a cut falls within the restore of an abandoned WAL, and the database has ${state}`, async () => {
+      const pair = newPair();
+      const take = await start(pair, ROWS.small);
+      take(['reconnect', 'commit', 'commit', 'commit']);
+      await pair.cut();
+      take(['abandon the WAL']);
+      const fd = fs.openSync(pair.primary.at('db'), flags);
+      cleanUps.push(() => fs.closeSync(fd));
+      const path = pair.primary.at('db-wal');
+      const backup = fs.readFileSync(path);
+      fs.writeFileSync(path, backup.subarray(0, PAGE_BYTES));
+      await pair.cut();
+      fs.appendFileSync(path, backup.subarray(PAGE_BYTES));
+      take(['reconnect', 'commit']);
+      await expectReplicated(pair, 'after the restore', 'db-wal');
+    });
+  }
 });
