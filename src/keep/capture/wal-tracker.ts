@@ -32,6 +32,7 @@
 import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import type { Work } from '../common/work.js';
 import { FrameChain } from '../sqlite/frame-chain.js';
+import { hasConnection } from '../sqlite/locks.js';
 import {
   FRAME,
   FRAME_HEADER_BYTES,
@@ -286,7 +287,8 @@ export class WalTracker {
    */
   checkpointed(): Extent | undefined {
     const before = this.#baseline;
-    const now = this.#sample();
+    // Without a connection, the writer is not SQLite. If one has only just opened the database, the sample shows that.
+    const now = this.#readIndex(hasConnection) === true ? this.#sample() : undefined;
     const has_checkpoint =
       before !== undefined &&
       now !== undefined &&
@@ -315,10 +317,7 @@ export class WalTracker {
   }
 
   #sample(): Sample | undefined {
-    let fd: number | undefined;
-    try {
-      fd = openFile(this.#index_path());
-      if (fd === undefined) return undefined;
+    return this.#readIndex((fd) => {
       const now_ns = coarseClock();
       const stats = fstatSync(fd, { bigint: true });
       const index = new WalIndex(fd);
@@ -337,8 +336,16 @@ export class WalTracker {
         closes: this.#closes,
       };
       return this.#latest;
+    });
+  }
+
+  #readIndex<T>(read: (fd: number) => T): T | undefined {
+    let fd: number | undefined;
+    try {
+      fd = openFile(this.#index_path());
+      return fd === undefined ? undefined : read(fd);
     } catch {
-      // Without a sample, the caller compares both files in full, which is correct whatever the cause.
+      // Without a result, the caller compares both files in full, which is correct whatever the cause.
       return undefined;
     } finally {
       if (fd !== undefined) closeSync(fd);

@@ -23,6 +23,7 @@ export const READ_FILE = byte(123);
 export const OPEN = byte(128);
 
 const F_GETLK = 5;
+const F_RDLCK = 0n;
 const F_WRLCK = 1n;
 const F_UNLCK = 2n;
 
@@ -42,9 +43,18 @@ export function isDatabaseLocked(fd: number): boolean {
 }
 
 /** Whether a range has a lock of either kind, including one from `tryLockRange` in this process. This takes no lock. */
-export function isRangeLocked(fd: number, { offset, length }: ByteRange): boolean {
+export function isRangeLocked(fd: number, range: ByteRange): boolean {
+  return lockTypeOf(fd, range) !== F_UNLCK;
+}
+
+/** Whether a connection uses this wal-index. The first one's lock is exclusive until it has truncated the file. */
+export function hasConnection(shm: number): boolean {
+  return lockTypeOf(shm, OPEN) === F_RDLCK;
+}
+
+function lockTypeOf(fd: number, { offset, length }: ByteRange): bigint | undefined {
   // `struct flock`: the type together with SEEK_SET, the range, and a process id.
   const lock = BigInt64Array.of(F_WRLCK, BigInt(offset), BigInt(length), 0n);
   libc.fcntlLock(fd, F_GETLK, lock);
-  return lock[0] !== F_UNLCK;
+  return lock[0];
 }

@@ -158,6 +158,20 @@ describe('keep, directory: a database in WAL mode loses no page', function () {
     await expectReplicated(pair, 'after the restore');
   });
 
+  it('if a checkpoint precedes the crash, and the restore still has the database open at the cut', async () => {
+    const pair = newPair();
+    const take = await start(pair, ROWS.small);
+    const backup = fs.readFileSync(pair.primary.at('db'));
+    take(['commit', 'reconnect', 'commit']);
+    fixStamp(pair.primary.at('db-shm'));
+    await pair.cut();
+    take(['checkpoint', 'abandon the WAL']);
+    const fd = fs.openSync(pair.primary.at('db'), 'r+');
+    cleanUps.push(() => fs.closeSync(fd));
+    fs.writeSync(fd, backup);
+    await expectReplicated(pair, 'during the restore');
+  });
+
   for (const [state, flags] of Object.entries({ 'no writer': 'r', 'a writer': 'r+' })) {
     it(`if a cut falls within the restore of an abandoned WAL, and the database has ${state}`, async () => {
       const pair = newPair();
