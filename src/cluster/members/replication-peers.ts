@@ -18,6 +18,7 @@ import {
   type ReplicationMember,
   type ReplicationReport,
 } from './program-status.js';
+import { EXCLUSION_TEXTS } from './isolation.js';
 import type { Members } from './members.js';
 import {
   SwitchoverMonitor,
@@ -314,6 +315,21 @@ export class ReplicationPeers {
     });
   }
 
+  /** The reports that `members` omits because of an exclusion, each with the reason why it cannot be the primary. */
+  get #excluded(): ReplicationMember[] {
+    const { state, peers } = this.#options;
+    return state.learner.membership.members.flatMap((member) => {
+      const { id: node, role, address } = member;
+      const { keeps, exclusion, idle_ms = Infinity, behind = Infinity } = peers.peerState(indexOf(member));
+      if (keeps === undefined || exclusion === undefined) return [];
+      const own_reason = keeps.is_failing ? keeps.problem : undefined;
+      const problem = own_reason ?? `it ${EXCLUSION_TEXTS[exclusion]}`;
+      return [
+        { node, address, role, is_present: true, idle_ms, behind, ...keeps, is_failing: true, problem },
+      ];
+    });
+  }
+
   /** The member that runs the program; undefined if this node knows of none. */
   get primary(): ReplicationMember | undefined {
     return primaryAmong(this.members);
@@ -327,7 +343,7 @@ export class ReplicationPeers {
       return { ok: false, text: 'a switchover is already in progress; try again when it has finished' };
     }
     const { members } = this.#options.state.learner.membership;
-    const target = chooseSwitchoverTarget(members, this.members, self, wanted);
+    const target = chooseSwitchoverTarget(members, [...this.members, ...this.#excluded], self, wanted);
     if (!target.ok) return target;
     this.#is_moving = true;
     try {

@@ -7,6 +7,7 @@ import {
   chooseSwitchoverTarget,
 } from '../../../src/cluster/members/switchover.js';
 import type { ReplicationMember } from '../../../src/cluster/members/program-status.js';
+import { ReplicationPeers } from '../../../src/cluster/members/replication-peers.js';
 
 function member(id: number, role: Member['role'] = 'voter'): Member {
   return { id, role, address: { address: `10.0.0.${id}`, port: '7001' }, journal: '' };
@@ -93,4 +94,19 @@ describe('a switchover', () => {
       .to.have.property('text')
       .that.matches(/the primary is member 1/);
   });
+});
+
+describe('a switchover to an excluded member', () => {
+  for (const [report, cause] of [
+    [{}, 'it writes to its disk much more slowly than the other voters'],
+    [{ is_failing: true, problem: 'its volume is frozen' }, 'its volume is frozen'],
+  ] as const) {
+    it(`is refused because ${cause}`, async () => {
+      const state = { config: { self: 0 }, learner: { membership: { members: [member(1), member(2)] } } };
+      const peerState = () => ({ exclusion: 'too-slow', is_present: false, keeps: replica(2, report) });
+      const peers = new ReplicationPeers({ state, peers: { peerState }, now_ms: () => 0 } as never);
+      peers.attach({} as never);
+      expect(await peers.move(2)).to.eql({ ok: false, text: `member 2 cannot become the primary: ${cause}` });
+    });
+  }
 });
