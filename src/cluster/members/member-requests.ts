@@ -45,7 +45,7 @@ export interface MemberRequestsOptions {
   readonly members: Members;
   readonly decisions: EntryDecisions;
   readonly peers: Pick<Peers, 'hosts' | 'command'>;
-  readonly replication: Pick<ReplicationPeers, 'status' | 'primary' | 'move' | 'self' | 'voters'>;
+  readonly replication: Pick<ReplicationPeers, 'status' | 'primary' | 'move' | 'members' | 'self' | 'voters'>;
   /** Returns this node's status report. */
   readonly report: () => object;
   readonly options: AgentOptions;
@@ -141,7 +141,12 @@ export class MemberRequests {
     if (stops_member && this.#needsSwitchover(name)) return this.#onPrimary(() => this.#switchOver(verb));
     const leader = knownLeader(state);
     if (leader === undefined) return { ok: false, code: 'no-leader', text: whyNoLeader(members.list()) };
-    return leader === state.config.self ? command() : { ok: false, is_elsewhere: true };
+    if (leader !== state.config.self) return { ok: false, is_elsewhere: true };
+    if (stops_member && this.#isPausedPrimary(name)) {
+      const text = `cannot ${verb} the primary without a switchover: it has paused its program. Try again, or stop that node first`;
+      return { ok: false, text };
+    }
+    return command();
   }
 
   /** Waits briefly if this node has a managed program, but knows no primary. */
@@ -158,6 +163,14 @@ export class MemberRequests {
     const { replication } = this.#options;
     const { primary } = replication;
     return primary !== undefined && primary.node === this.#memberNamed(name)?.id && replication.voters > 1;
+  }
+
+  /** Whether `#needsSwitchover` would be true if this member had not paused its program. */
+  #isPausedPrimary(name: string): boolean {
+    const { status, primary, members, voters } = this.#options.replication;
+    if (status === undefined || primary !== undefined || voters <= 1) return false;
+    const member = members.find(({ node }) => node === this.#memberNamed(name)?.id);
+    return member?.is_present === true && member.health === 'paused';
   }
 
   /** After a successful switchover, the client is redirected to the leader, which makes the change. */

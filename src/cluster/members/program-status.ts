@@ -214,7 +214,10 @@ export class ProgramWatch {
         if (member === self) onRuns(movedFrom(before, members, self, now));
       } else before.last_seen_ms = last_seen_ms;
     }
-    this.#reported_epochs = new Map(members.map(({ node, runs }) => [node, runs]));
+    // A paused primary reports no epoch, but its program has not restarted.
+    const epochOf = ({ node, runs, health }: ReplicationMember): number =>
+      health === 'paused' ? (this.#reported_epochs.get(node) ?? runs) : runs;
+    this.#reported_epochs = new Map(members.map((member) => [member.node, epochOf(member)]));
   }
 
   /** Returns how long the program has run on `member`; null if the start was not observed. */

@@ -77,7 +77,8 @@ export class SwitchoverMonitor {
         ? { ok: true, member: primary }
         : failed(`${name} is now the primary, but ${target.problem}`);
     }
-    this.#since_ms = undefined;
+    // Under load, a primary may pause its program more often than every `STEADY_MS`.
+    if (target.health !== 'paused') this.#since_ms = undefined;
     if (primary !== undefined && waited_ms > STOP_MS) {
       return failed(`the switchover did not complete: the primary is member ${primary}`);
     }

@@ -32,7 +32,6 @@
 import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import type { Work } from '../common/work.js';
 import { FrameChain } from '../sqlite/frame-chain.js';
-import { hasConnection } from '../sqlite/locks.js';
 import {
   FRAME,
   FRAME_HEADER_BYTES,
@@ -287,8 +286,7 @@ export class WalTracker {
    */
   checkpointed(): Extent | undefined {
     const before = this.#baseline;
-    // Without a connection, the writer is not SQLite. If one has only just opened the database, the sample shows that.
-    const now = this.#readIndex(hasConnection) === true ? this.#sample() : undefined;
+    const now = this.#sample();
     const has_checkpoint =
       before !== undefined &&
       now !== undefined &&
@@ -317,7 +315,10 @@ export class WalTracker {
   }
 
   #sample(): Sample | undefined {
-    return this.#readIndex((fd) => {
+    let fd: number | undefined;
+    try {
+      fd = openFile(this.#index_path());
+      if (fd === undefined) return undefined;
       const now_ns = coarseClock();
       const stats = fstatSync(fd, { bigint: true });
       const index = new WalIndex(fd);
@@ -336,16 +337,8 @@ export class WalTracker {
         closes: this.#closes,
       };
       return this.#latest;
-    });
-  }
-
-  #readIndex<T>(read: (fd: number) => T): T | undefined {
-    let fd: number | undefined;
-    try {
-      fd = openFile(this.#index_path());
-      return fd === undefined ? undefined : read(fd);
     } catch {
-      // Without a result, the caller compares both files in full, which is correct whatever the cause.
+      // Without a sample, the caller compares both files in full, which is correct whatever the cause.
       return undefined;
     } finally {
       if (fd !== undefined) closeSync(fd);

@@ -95,6 +95,15 @@ describe('a switchover under load', () => {
     expect(await response).to.include({ error: 'change-refused: attempted' });
   });
 
+  it('is not skipped if the pause outlasts the wait', async () => {
+    const paused = { node: 2, is_present: true, health: 'paused' };
+    const replication = { self: SELF, voters: 3, status: { runs_on: null }, members: [paused] };
+    const members = { changes: { remove: () => Promise.resolve({ ok: true, member: 2 }) } };
+    const around = { state: new OneAgent().lead().state, members, replication };
+    const response = await responseTo({ around: around as never }, 'remove 2');
+    expect(response).to.have.property('error').that.includes('has paused its program');
+  });
+
   it('precedes the removal of such a primary', async () => {
     const move = () => Promise.resolve({ ok: false, text: 'attempted' });
     const replication = { self: SELF, voters: 3, status: { runs_on: null }, move };

@@ -6,7 +6,7 @@ import {
   SwitchoverMonitor,
   chooseSwitchoverTarget,
 } from '../../../src/cluster/members/switchover.js';
-import type { ReplicationMember } from '../../../src/cluster/members/program-status.js';
+import { ProgramWatch, type ReplicationMember } from '../../../src/cluster/members/program-status.js';
 import { ReplicationPeers } from '../../../src/cluster/members/replication-peers.js';
 
 function member(id: number, role: Member['role'] = 'voter'): Member {
@@ -109,4 +109,27 @@ describe('a switchover to an excluded member', () => {
       expect(await peers.move(2)).to.eql({ ok: false, text: `member 2 cannot become the primary: ${cause}` });
     });
   }
+});
+
+describe('a new primary that often pauses its program under load', () => {
+  const running = replica(2, { runs: 5 });
+  const paused = replica(2, { health: 'paused' });
+
+  it('completes the switchover, unlike one whose program restarts', () => {
+    const outcomeWith = (interruption: ReplicationMember): unknown => {
+      const monitor = new SwitchoverMonitor({ wanted: 2, now_ms: 0 });
+      monitor.poll([running], 0);
+      monitor.poll([interruption], 2_000);
+      return monitor.poll([running], 3_000);
+    };
+    expect(outcomeWith(paused)).to.eql({ ok: true, member: 2 });
+    expect(outcomeWith(replica(2, { health: 'starting' }))).to.equal(undefined);
+  });
+
+  it('records one start of the program', () => {
+    let starts = 0;
+    const watch = new ProgramWatch({ self: 2, now_ms: () => 0, onRuns: () => starts++ });
+    for (const report of [paused, running, paused, paused, running]) watch.poll([report]);
+    expect(starts).to.equal(1);
+  });
 });
