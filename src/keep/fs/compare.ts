@@ -22,6 +22,8 @@ export function contentOf(id: number, { version, size }: Inode): string {
 }
 
 const POSIX_FADV_DONTNEED = 4;
+/** An eviction also starts the writeback of dirty pages, which can block, so a large file takes several steps. */
+const EVICTION_BYTES = 32 * 2 ** 20;
 
 const local = Buffer.allocUnsafeSlow(PIECE_BYTES);
 const stored = Buffer.allocUnsafeSlow(PIECE_BYTES);
@@ -89,14 +91,20 @@ export function* needsReplacement(...args: Parameters<typeof differs>): Work<boo
  * evicted first. Dirty pages stay, and the next flush reports their errors.
  */
 export function* isReusable(path: string, store: Store, id: number): Work<boolean> {
-  return evictCleanPages(path) && !(yield* needsReplacement(path, store, id));
+  const is_evicted = yield* evictCleanPages(path, store.table.get(id)?.size ?? 0);
+  return is_evicted && !(yield* needsReplacement(path, store, id));
 }
 
-function evictCleanPages(path: string): boolean {
+function* evictCleanPages(path: string, size: number): Work<boolean> {
   let fd: number | undefined;
   try {
     fd = openFile(path);
-    return fd !== undefined && libc.fadvise(fd, 0, 0, POSIX_FADV_DONTNEED) === 0;
+    if (fd === undefined) return false;
+    for (let offset = 0; offset < size; offset += EVICTION_BYTES) {
+      if (libc.fadvise(fd, offset, EVICTION_BYTES, POSIX_FADV_DONTNEED) !== 0) return false;
+      yield;
+    }
+    return true;
   } catch (error) {
     if (isDiskError(error)) return false;
     throw error;
