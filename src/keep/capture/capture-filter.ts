@@ -13,6 +13,8 @@ export interface CaptureFilter {
   newLocation(): Location;
   /** Returns a scanner that finds only the selected files. */
   newScanner(options: ScannerOptions): Scanner;
+  /** Whether this process holds the database open in WAL mode, until `close`. */
+  isPinned(file: LocalFile): boolean;
   /** Called before the first attempt of each cut. */
   beginCut(): void;
   /** Called when a cut is valid, before its commit. Throws if the changes must not be replicated. */

@@ -217,7 +217,7 @@ export class Capture {
 
   constructor(options: CaptureOptions) {
     const { tree, store, abilities, processes, filter, log } = options;
-    const databases = new WalDatabases(tree, abilities);
+    const databases = new WalDatabases(tree, abilities, (file) => filter?.isPinned(file) === true);
     // A pinned database retains its WAL, so its `WalTracker` suffices. Without reliable timestamps, nothing would reveal
     // a write through a short mapping (J9).
     const tracks_journals = filter === undefined && abilities.timestamps !== 'unreliable';

@@ -23,14 +23,16 @@ const SUFFIX = '-wal';
 export class WalDatabases {
   readonly #tree: Tree;
   readonly #abilities: Abilities;
+  readonly #isPinned: (main: LocalFile) => boolean;
   /** By their WAL. */
   readonly #known = new Map<LocalFile, Database>();
   /** The main files in which a narrowed comparison has missed a write. No tracker applies to them again (D17). */
   readonly distrusted = new WeakSet<LocalFile>();
 
-  constructor(tree: Tree, abilities: Abilities) {
+  constructor(tree: Tree, abilities: Abilities, isPinned: (main: LocalFile) => boolean) {
     this.#tree = tree;
     this.#abilities = abilities;
+    this.#isPinned = isPinned;
   }
 
   /** Returns the database whose main file or WAL `file` is. */
@@ -45,7 +47,11 @@ export class WalDatabases {
     if (this.distrusted.has(main)) return undefined;
     let database = this.#known.get(wal);
     if (database?.main !== main) {
-      const tracker = new WalTracker(() => `${this.#tree.pathOf(main) ?? ''}-shm`, this.#abilities);
+      const tracker = new WalTracker(
+        () => `${this.#tree.pathOf(main) ?? ''}-shm`,
+        () => this.#isPinned(main),
+        this.#abilities,
+      );
       database = { main, wal, tracker, delta: new WalDelta() };
       this.#known.set(wal, database);
     }

@@ -32,6 +32,7 @@
 import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import type { Work } from '../common/work.js';
 import { FrameChain } from '../sqlite/frame-chain.js';
+import { hasConnection } from '../sqlite/locks.js';
 import {
   FRAME,
   FRAME_HEADER_BYTES,
@@ -83,6 +84,9 @@ interface Sample {
   readonly stamp_after: string;
   /** How often a writer had closed the database. */
   readonly closes: number;
+  /** Whether the database had a connection between the two stamps, and whether paxosd holds one for the whole epoch. */
+  readonly has_connection: boolean;
+  readonly is_pinned: boolean;
 }
 
 /** The frames of a sample's generation that follow those which the sample counts. */
@@ -108,6 +112,7 @@ class Pages {
 
 export class WalTracker {
   readonly #index_path: () => string;
+  readonly #isPinned: () => boolean;
   readonly #abilities: Abilities;
   readonly #header = Buffer.alloc(WAL_HEADER_BYTES);
   /** The wal-index before the last scan. The store will hold its committed frames, with valid checksums. */
@@ -130,7 +135,8 @@ export class WalTracker {
    */
   is_current = false;
 
-  constructor(index_path: () => string, abilities: Abilities) {
+  constructor(index_path: () => string, isPinned: () => boolean, abilities: Abilities) {
+    this.#isPinned = isPinned;
     this.#index_path = index_path;
     // Unlike a store through a mapping, a truncation sets ctime on every file system.
     this.#abilities = abilities.timestamps === 'exact' ? abilities : { ...abilities, timestamps: 'coarse' };
@@ -293,10 +299,7 @@ export class WalTracker {
       (before.salts !== now.salts || before.copied < now.attempted || this.resets > 0);
     // The event of a close may be processed after the scan that found the reset, so it is checked here.
     const was_closed = (this.#closes_before_reset ?? this.#closes) !== this.#closes;
-    // Between a crash and the next connection, any program may write the database. The rebuilt wal-index then has the
-    // same salts, and looks as if a checkpoint had begun.
-    const was_reopened = before?.closes !== this.#closes && before?.stamp_before !== now?.stamp_after;
-    this.#is_complete &&= this.is_current && has_checkpoint && !was_closed && !was_reopened;
+    this.#is_complete &&= this.is_current && has_checkpoint && !was_closed && hasStayedOpen(before, now);
     if (!this.#is_complete) return undefined;
     const generations = [...this.#earlier, this.#pages];
     return {
@@ -332,6 +335,8 @@ export class WalTracker {
         changes,
         attempted,
         copied,
+        has_connection: hasConnection(fd),
+        is_pinned: this.#isPinned(),
         stamp_before: reveals_rebuild ? stampOf(stats) : undefined,
         stamp_after: stampOf(fstatSync(fd, { bigint: true })),
         closes: this.#closes,
@@ -358,6 +363,16 @@ function rangesOf(generations: readonly Pages[], page_size: number): Range[] {
     else ranges.push([start, start + page_size]);
   }
   return ranges;
+}
+
+/**
+ * Whether the database has had a connection at all times between two samples. After a crash any program may write it,
+ * and the wal-index that the next connection rebuilds has the same salts, and looks as if a checkpoint had begun.
+ */
+function hasStayedOpen(before: Sample, after: Sample): boolean {
+  if (!before.has_connection || !after.has_connection) return false;
+  // A gap would begin with a close, and end with a truncation of the wal-index.
+  return before.is_pinned || before.closes === after.closes || before.stamp_before === after.stamp_after;
 }
 
 /** The increase of SQLite's 32-bit commit counter between two samples. Undefined if it may have restarted. */

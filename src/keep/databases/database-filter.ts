@@ -81,6 +81,10 @@ export class DatabaseFilter implements CaptureFilter {
     });
   }
 
+  isPinned({ identity }: LocalFile): boolean {
+    return this.pins.some((pin) => pin.identity === identity);
+  }
+
   /** Call before the first attempt of each cut. */
   beginCut(): void {
     for (const pin of this.pins) pin.beginCut();

@@ -60,6 +60,11 @@ export class PinnedDatabase {
     return this.#files !== undefined;
   }
 
+  /** The identity of the main file, while it is pinned. */
+  get identity(): string | undefined {
+    return this.#files?.identity;
+  }
+
   attach(): 'attached' | 'switched' | KeepError {
     try {
       const files = attach(this.#path);

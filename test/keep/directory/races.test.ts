@@ -3,6 +3,7 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { FileReader } from '../../../src/keep/capture/file-reader.js';
 import { stopStamp } from '../../../src/keep/capture/program-files.js';
+import { Verifier } from '../../../src/keep/capture/verifier.js';
 import { WalTracker } from '../../../src/keep/capture/wal-tracker.js';
 import { FrameChain } from '../../../src/keep/sqlite/frame-chain.js';
 import { WalIndex } from '../../../src/keep/sqlite/wal-index.js';
@@ -11,6 +12,7 @@ import { needsPython } from '../../support/python.js';
 import { startProgram } from './stepped-program.js';
 import { usePair, type Pair } from './support.js';
 import { useFixedWalIndexStamp } from './wal-index-stamp.js';
+import { databaseOf, promote, withDatabases } from '../filter/support.js';
 
 /** Occupies the thread, so that the capture's slice or request ends. */
 function spend(ms: number): void {
@@ -99,6 +101,23 @@ describe('keep, directory: writes at chosen steps of a cut', () => {
     run(
       `assert sqlite3.connect('${await pair.exported()}/db').execute('select sum(n) from a').fetchall() == [(3,)]`,
     );
+  });
+
+  it('narrows the checkpoint of a pinned database that has a connection per request', async () => {
+    const pair = withDatabases(newPair());
+    const run = startProgram(pair, cleanUps);
+    const path = databaseOf(pair.primary);
+    const request = (script: string): void =>
+      run(`db = sqlite3.connect('${path}'); db.executescript('${script}'); db.close()`);
+    request('create table a(n)');
+    await promote(pair);
+    request('insert into a values(1)');
+    await pair.cut();
+    request('insert into a values(2); pragma wal_checkpoint');
+    let is_narrowed = false;
+    after(Verifier.prototype, 'noteNarrowed', () => (is_narrowed = true));
+    await pair.cut();
+    expect(is_narrowed).to.equal(true);
   });
 
   describe('compares only the checkpointed pages of a database', () => {

@@ -172,6 +172,19 @@ describe('keep, directory: a database in WAL mode loses no page', function () {
     await expectReplicated(pair, 'during the restore');
   });
 
+  it('if a restore spans a cut, and a connection opens before the restore closes the database', async () => {
+    const pair = newPair();
+    const take = await start(pair, ROWS.small);
+    const backup = fs.readFileSync(pair.primary.at('db'));
+    take(['commit', 'reconnect', 'commit', 'abandon the WAL']);
+    const fd = fs.openSync(pair.primary.at('db'), 'r+');
+    cleanUps.push(() => fs.closeSync(fd));
+    await pair.cut();
+    fs.writeSync(fd, backup);
+    take(['reconnect', 'commit']);
+    await expectReplicated(pair, 'after the restore');
+  });
+
   for (const [state, flags] of Object.entries({ 'no writer': 'r', 'a writer': 'r+' })) {
     it(`if a cut falls within the restore of an abandoned WAL, and the database has ${state}`, async () => {
       const pair = newPair();
