@@ -12,7 +12,8 @@ import { freePorts } from '../support/cluster-ports.js';
 import type { Program } from '../support/process.js';
 import { run, runWith, useSandbox, type Outcome } from './support.js';
 
-const QUICK = ['--heartbeat-ms', '50', '--leader-timeout-ms', '300', '--segment-bytes', '65536'];
+/** On busy cores, the TLS handshakes of many clients would outlast a short leader timeout. */
+const NODE_FLAGS = ['--leader-timeout-ms', '2000', '--segment-bytes', '65536'];
 
 /** The error that a node with a cluster key returns to an unauthenticated client. */
 const TOKEN_REQUIRED =
@@ -53,7 +54,16 @@ describe('paxosd --as', function () {
     [base = 0] = await freePorts(6);
     const ports = ['--base-port', String(base), '--http-base-port', String(base + 3)];
     const where = ['--data-dir', path('data'), '--key', path('cluster.key')];
-    cluster = launch(['cluster', '--nodes', String(nodes), ...ports, ...where, ...QUICK, '--app', 'kvapp']);
+    cluster = launch([
+      'cluster',
+      '--nodes',
+      String(nodes),
+      ...ports,
+      ...where,
+      ...NODE_FLAGS,
+      '--app',
+      'kvapp',
+    ]);
     const isReady = (): true | undefined => cluster.stdout.includes('Ctrl-C stops all nodes.') || undefined;
     await cluster.until('the startup message', isReady);
   }
@@ -113,7 +123,10 @@ describe('paxosd --as', function () {
   itSlow('authenticates clients and commands at the new leader after a failover', async () => {
     await start(3);
     const [servers, credentials] = [`${base},${base + 1},${base + 2}`, await fileOf('write')];
-    const clients = Array.from({ length: 20 }, () => new Client({ servers, credentials }));
+    const clients = Array.from(
+      { length: 20 },
+      () => new Client({ servers, credentials, timeout_ms: 60_000 }),
+    );
     try {
       const put = (value: string): Promise<unknown> =>
         Promise.all(
