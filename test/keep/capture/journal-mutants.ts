@@ -29,7 +29,7 @@ export const JOURNAL_MUTANTS: Readonly<Record<string, JournalMutant>> = {
     scenario: 'journal_replaced_during_cut',
   },
   unlocked_journal_held: {
-    patch: [['lock[0] !== F_UNLCK', 'true']],
+    patch: [['lockTypeOf(fd, range) !== F_UNLCK', 'true']],
     scenario: 'short_wal_restored_with_database',
   },
   missed_journal_skipped: {

@@ -23,6 +23,7 @@ const EARLY_SIZE: readonly SourcePatch[] = [
     'const stats = this.early;\n    const size =',
   ],
 ];
+const NO_SIZE_CHECK: SourcePatch = [' || size < frameOffset(sample.frames + 1, page_size)', ''];
 const NO_CHAIN: SourcePatch = [' || !chain.endsIn(sample.sums)', ''];
 
 export const CAPTURE_MUTANTS: Readonly<Record<string, CaptureMutant>> = {
@@ -68,7 +69,10 @@ export const CAPTURE_MUTANTS: Readonly<Record<string, CaptureMutant>> = {
   },
   wal_size_read_first: { patch: EARLY_SIZE, scenario: undefined },
   wal_chain_unverified: { patch: [NO_CHAIN], scenario: undefined },
-  wal_size_first_and_unverified: { patch: [...EARLY_SIZE, NO_CHAIN], scenario: 'frame_completed_during_cut' },
+  wal_size_first_and_unverified: {
+    patch: [...EARLY_SIZE, NO_CHAIN, NO_SIZE_CHECK],
+    scenario: 'frame_completed_during_cut',
+  },
   staging_completes_cut: {
     patch: [
       ["      outcome: 'partial',\n      chunks,", "outcome: is_backlog ? 'complete' : 'partial', chunks,"],
