@@ -248,11 +248,6 @@ describeWithMinio('continuous backup of running nodes', function () {
       };
       await eventually('a write', write);
       await caughtUp(await cluster.leader());
-      const listTimelines = async (): Promise<unknown> =>
-        (await succeed('backup', '--list', minio.url('kills'))).match(/^Timeline \S+/gm);
-      // On busy cores, several leaders may have begun a backup by now. The kills must add no timeline.
-      const timelines = await listTimelines();
-      expect(timelines).to.not.equal(null);
       const first_ms = Date.now();
       proxy.fault = () =>
         random.chance(0.15) ? random.pick(['drop-request', 'drop-response', 'truncate'] as const) : undefined;
@@ -265,7 +260,7 @@ describeWithMinio('continuous backup of running nodes', function () {
       }
       const last_ms = Date.now();
       await caughtUp(await cluster.leader());
-      expect(await listTimelines()).to.deep.equal(timelines);
+      expect((await succeed('backup', '--list', minio.url('kills'))).match(/^Timeline/gm)).to.have.length(1);
       for (let i = 0; i <= Math.max(4, KILLS / 2); i++) {
         const at_ms = i === 0 ? last_ms + 1 : first_ms + random.below(last_ms - first_ms);
         const file = join(cluster.directory, `restored-${i}.db`);
