@@ -80,6 +80,8 @@ export class ProgramData {
   readonly migration: Migration;
   /** The mode of the epoch in which this node was last promoted. */
   #epoch_mode: Mode = 'databases';
+  /** Whether this node was ineligible or lacked files when it last saw a primary serve. */
+  #was_unready = false;
 
   constructor(options: ProgramDataOptions) {
     const { replica_dir, files: paths, names, directory, is_shared, ports, program, peers, log } = options;
@@ -254,6 +256,7 @@ export class ProgramData {
   /** Called frequently. */
   pollMembers(): void {
     const { state, peers } = this.#options;
+    if (peers()?.primary !== undefined) this.#was_unready = this.#is_unready;
     if (peers()?.primary?.names === this.names.digests) this.names.confirm();
     if (this.#contents !== 'empty') return;
     const paths = this.#mode === 'directory' ? [] : this.#options.files;
@@ -368,7 +371,9 @@ export class ProgramData {
 
   /** Why this replica is not ready, although it would be promoted if it were the only candidate. */
   get checkout_wait(): Condition | undefined {
-    if (this.#is_primary || this.#options.peers()?.primary === undefined) return undefined;
+    if (this.#is_primary) return undefined;
+    // No wait begins while no primary serves: a former primary cannot follow its successor yet, but holds requests.
+    if (this.#options.peers()?.primary === undefined && !this.#was_unready) return undefined;
     // A primary commits its files before it serves, so a replica without that commit counts as behind. With
     // `--keep FILE`, that includes the time until the program creates its first database.
     const behind: Condition = { code: 'catching-up', text: 'its replica is catching up' };
@@ -383,6 +388,15 @@ export class ProgramData {
       case 'directory':
         return this.#directory?.checkout_wait;
     }
+  }
+
+  get #is_unready(): boolean {
+    return (this.ineligible ?? this.checkout_wait) !== undefined;
+  }
+
+  /** Whether this node is ineligible or lacks files, as it did when it last saw a primary serve. */
+  get is_still_unready(): boolean {
+    return this.#was_unready && this.#is_unready;
   }
 
   /** Another process has the program's port or files. */

@@ -891,6 +891,8 @@ export class ProgramManager {
   /** Whether the proxy queues requests until there is a new primary. The node then stays ready for its load balancer. */
   get #holdsRequests(): boolean {
     if (!this.#proxy.is_holding || this.#peers?.primary !== undefined) return false;
+    // A pause or a failover must not make a node ready, because a rolling restart would then continue.
+    if (this.#data.is_still_unready) return false;
     return this.#peers?.members.some(({ is_present, is_failing }) => is_present && !is_failing) === true;
   }
 

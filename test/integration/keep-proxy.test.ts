@@ -196,6 +196,28 @@ describe('integration: the proxy in HTTP mode', function () {
     expect(await moved).to.include({ code: 0 });
   });
 
+  itSlow('does not make an ineligible replica ready during move-program', async () => {
+    const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
+    const [, target, replica] = await roles(await startMachines(all, '--pre-start', 'sleep 1'));
+    replica.node.process.signal('SIGTERM');
+    await replica.node.process.ended;
+    await replica.start(
+      '--front-mode',
+      'http',
+      '--keep',
+      join(replica.directory, 'surplus.db'),
+      '--keep-renamed',
+    );
+    await replica.node.until(
+      'the mismatch',
+      ({ kept, reason }) => kept?.runs_on !== null && reason?.includes('--keep names 2') === true,
+    );
+    const moved = all.command('move-program', target.node.name);
+    const { ready } = await replica.node.until('the switchover', ({ kept }) => kept?.runs_on === null);
+    expect(await moved).to.include({ code: 0 });
+    expect(ready).to.equal(false);
+  });
+
   for (const has_key of [true, false]) {
     itSlow(`forwards requests ${has_key ? 'encrypted with' : 'in plain text without'} a key`, async () => {
       const all = await cluster({ nodes: 3, starting: [] });
