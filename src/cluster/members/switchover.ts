@@ -46,8 +46,10 @@ const STEADY_MS = 3_000;
 export class SwitchoverMonitor {
   readonly #wanted: number;
   readonly #start_ms: number;
-  /** Since when the target has been serving. */
-  #since_ms: number | undefined;
+  /** How long the current run has served on the target. Pauses do not count, because a paused program cannot exit. */
+  #served_ms = 0;
+  /** The time of the previous poll, if the target was serving then. */
+  #serving_at_ms: number | undefined;
 
   constructor(options: { readonly wanted: number; readonly now_ms: number }) {
     this.#wanted = options.wanted;
@@ -70,15 +72,16 @@ export class SwitchoverMonitor {
     }
     const primary = primaryAmong(members)?.node;
     const waited_ms = now_ms - this.#start_ms;
+    if (this.#serving_at_ms !== undefined) this.#served_ms += now_ms - this.#serving_at_ms;
+    this.#serving_at_ms = primary === this.#wanted ? now_ms : undefined;
     if (primary === this.#wanted) {
-      this.#since_ms ??= now_ms;
-      if (now_ms - this.#since_ms < STEADY_MS) return undefined;
+      if (this.#served_ms < STEADY_MS) return undefined;
       return target.problem === undefined
         ? { ok: true, member: primary }
         : failed(`${name} is now the primary, but ${target.problem}`);
     }
     // Under load, a primary may pause its program more often than every `STEADY_MS`.
-    if (target.health !== 'paused') this.#since_ms = undefined;
+    if (target.health !== 'paused') this.#served_ms = 0;
     if (primary !== undefined && waited_ms > STOP_MS) {
       return failed(`the switchover did not complete: the primary is member ${primary}`);
     }

@@ -120,10 +120,20 @@ describe('a new primary that often pauses its program under load', () => {
       const monitor = new SwitchoverMonitor({ wanted: 2, now_ms: 0 });
       monitor.poll([running], 0);
       monitor.poll([interruption], 2_000);
-      return monitor.poll([running], 3_000);
+      monitor.poll([running], 3_000);
+      return monitor.poll([running], 4_000);
     };
     expect(outcomeWith(paused)).to.eql({ ok: true, member: 2 });
     expect(outcomeWith(replica(2, { health: 'starting' }))).to.equal(undefined);
+  });
+
+  it('must serve for 3 s in total, however long its pauses are', () => {
+    const monitor = new SwitchoverMonitor({ wanted: 2, now_ms: 0 });
+    for (let now_ms = 0; now_ms < 40_000; now_ms += 4_000) {
+      expect(monitor.poll([running], now_ms)).to.equal(undefined);
+      expect(monitor.poll([paused], now_ms + 300)).to.equal(undefined);
+    }
+    expect(monitor.poll([running], 40_000)).to.eql({ ok: true, member: 2 });
   });
 
   it('records one start of the program', () => {
