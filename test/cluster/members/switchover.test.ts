@@ -108,6 +108,21 @@ describe('a switchover to an excluded member', () => {
       peers.attach({} as never);
       expect(await peers.move(2)).to.eql({ ok: false, text: `member 2 cannot become the primary: ${cause}` });
     });
+
+    it(`has an unknown outcome if the member is excluded meanwhile because ${cause}`, async () => {
+      const state = { config: { self: 0 }, learner: { membership: { members: [member(1), member(2)] } } };
+      const target = { is_present: true, keeps: replica(2) };
+      const peers = new ReplicationPeers({
+        state,
+        peers: { peerState: () => target },
+        now_ms: () => 0,
+      } as never);
+      const excluded = { exclusion: 'too-slow', is_present: false, keeps: replica(2, report) };
+      peers.attach({ moveTo: () => Object.assign(target, excluded) } as never);
+      const outcome = await peers.move(2);
+      expect(outcome).to.include({ ok: false, is_timeout: true });
+      expect(outcome).to.have.property('text').that.includes(cause);
+    });
   }
 });
 
