@@ -138,7 +138,9 @@ function withoutSpace({ list, reports }: ProblemInputs): Problem[] {
 function withoutEligibleReplica({ members, answering, may_fail, pair, broken_links }: MemberList): Problem[] {
   const has_spare_voter = answering > quorumSize(members.filter(({ role }) => role === 'voter').length);
   if (may_fail !== 0 || !has_spare_voter || pair !== undefined || broken_links !== undefined) return [];
-  if (!members.some(({ runs_program }) => runs_program)) return [];
+  if (!members.some(({ runs_program, program }) => runs_program === true || program?.health === 'paused')) {
+    return [];
+  }
   const advice =
     'A new replica becomes eligible once it has all files. The state of each member shows the cause.';
   return [{ text: 'Too few nodes are eligible as primary, so one failure could stop the service.', advice }];

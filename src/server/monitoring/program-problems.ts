@@ -11,10 +11,14 @@ function programsIn(reports: Reports): MemberProgram[] {
 }
 
 /** Reports a managed program that is not running. */
-export function withoutProgram({ leader }: MemberList, reports: Reports): Problem[] {
+export function withoutProgram({ leader, members }: MemberList, reports: Reports): Problem[] {
   const programs = programsIn(reports);
   if (leader === null || programs.length === 0 || programs.some(({ runs_on }) => runs_on !== null)) return [];
-  const advice = describeFirstCopy(programs) ?? describeReasons(programs) ?? describeWait(programs);
+  const advice =
+    describeFirstCopy(programs) ??
+    describeReasons(programs) ??
+    describePause(members) ??
+    describeWait(programs);
   return [{ text: 'The program is not running on any node, so its clients are waiting.', advice }];
 }
 
@@ -39,6 +43,12 @@ function describeReasons(programs: readonly MemberProgram[]): string | undefined
       `${ids.length > 1 ? 'nodes' : 'node'} ${listed(ids.sort((a, b) => a - b))}: ${problem}`,
   );
   return reasons.length === 0 ? undefined : `Reported reasons: ${reasons.join('; ')}.`;
+}
+
+function describePause(members: MemberList['members']): string | undefined {
+  const paused = members.find(({ program }) => program?.health === 'paused');
+  if (paused === undefined) return undefined;
+  return `Node ${paused.id} has paused it until a majority responds. If this persists, check the nodes’ load, disks and network.`;
 }
 
 function describeWait(programs: readonly MemberProgram[]): string {

@@ -130,6 +130,19 @@ describe('monitoring: StatusCollector', () => {
     ]);
   });
 
+  it('names a paused primary, and still reports that it has no eligible replica', async () => {
+    const members = ADDRESSES.map((address, i): MemberStatus => ({
+      ...{ id: i + 1, address: formatAddress(address), role: 'voter', presence: 'here', state: 'follows' },
+      ...{ behind: 0, last_heard_ms_ago: 1, release: '0.5.0' },
+      ...(i === 1 && { program: { health: 'paused', pid: 7 } }),
+    }));
+    const kept = { program: 'notes', file: 'data.db', runs_on: null };
+    const report = JSON.stringify({ ...reportOf(2), kept });
+    const { troubles } = await collectorWith({ 2: report }, { members, may_fail: 0 }).collect();
+    expect(troubles.map(({ code }) => code)).to.eql(['program-stopped', 'no-failover']);
+    expect(troubles[0]?.advice).to.include('Node 2 has paused it');
+  });
+
   it('shows the next alarm, and reports overdue or undeliverable alarms', async () => {
     const next_ms = Date.now() + 60_000;
     const [, time = ''] = new Date(next_ms).toISOString().slice(0, -5).split('T');
