@@ -250,8 +250,12 @@ function movedFrom(
   if (before === undefined) return { from: null, after_ms: null };
   const there = members.find(({ node }) => node === before.member);
   // A different session means that the node has restarted and has not run the program since.
-  const has_ended = there?.session === before.session && there.runs === 0;
-  const is_over = has_ended || before.member === self;
+  const is_same_session = there?.session === before.session;
+  // A primary whose last report is a pause has not stopped its program in an orderly way.
+  if (is_same_session && there.health === 'paused') {
+    return { from: before.member, after_ms: Math.round(there.idle_ms) };
+  }
+  const is_over = (is_same_session && there.runs === 0) || before.member === self;
   return { from: before.member, after_ms: is_over ? null : Math.round(now_ms - before.last_seen_ms) };
 }
 

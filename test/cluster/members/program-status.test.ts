@@ -64,6 +64,14 @@ describe('the status of a replicated program', () => {
     expect(watch.since_ms(2)).to.equal(500);
   });
 
+  it('reports the failover time if the primary fails while its program is paused', () => {
+    const { poll, moves } = watching();
+    poll(0, member(1, { runs: 1 }), member(2));
+    poll(50, member(1, { health: 'paused' }), member(2));
+    poll(2_000, member(1, { health: 'paused', idle_ms: 600 }), member(2, { runs: 2 }));
+    expect(moves).to.eql([{ from: 1, after_ms: 600 }]);
+  });
+
   it('reports no failover time after an orderly stop, and reports each new start', () => {
     const { poll, moves } = watching();
     poll(0, member(1, { runs: 1 }), member(2));
