@@ -15,7 +15,9 @@ describe('the proxy with paced uploads', () => {
       primary.is_withholding = true;
       rig.client(entry).write(Buffer.alloc(total));
       for (let round = 1; round <= 3; round++) {
+        // A piece ends with a whole read, so the program can have this many bytes before the piece has ended.
         await eventually('a piece', () => received >= round * PACED_BYTES || undefined);
+        await eventually('the wait for replication', () => primary.withheld[0]);
         expect(received).to.be.below((round + 1) * PACED_BYTES);
         expect(primary.withheld).to.have.length(1);
         primary.is_withholding = round < 3;
