@@ -157,13 +157,16 @@ describe('the proxy in TCP mode', () => {
   it('releases a response of one buffer size with a single confirmation', async () => {
     const size = MAX_BUFFER_BYTES / 2;
     const port = await rig.tcpProgram((socket) => socket.write(Buffer.alloc(size)));
-    const { primary } = await rig.cluster('on the primary', port);
-    primary.is_withholding = true;
+    // `buffered_bytes` includes an overhead for each read, so it can exceed `size` before the last read.
+    let withheld_bytes = 0;
+    const onOutput = (bytes: number, send: () => void): void => {
+      withheld_bytes += bytes;
+      primary.gate.add(send);
+    };
+    const { primary } = await rig.cluster('on the primary', port, { onOutput });
     const client = rig.client(primary).resume();
-    await eventually(
-      'the response to be read',
-      () => primary.proxy.limits.buffered_bytes > size || undefined,
-    );
+    await eventually('the response to be read', () => withheld_bytes === size || undefined);
+    expect(primary.proxy.limits.buffered_bytes).to.be.above(size);
     primary.gate.release(Infinity);
     await eventually('the response', () => client.bytesRead === size || undefined);
   });
