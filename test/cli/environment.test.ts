@@ -19,7 +19,7 @@ describe('a node with settings in its environment', function () {
 
   it('is never given a start command that overrides them', async () => {
     expect(init_output).to.include(' start ').and.not.include('--data-dir');
-    await launch(['start'], env).logged('started');
+    await launch(['start'], env).logged('leading');
     const { stdout } = await runWith(env, 'add', free_address);
     expect(stdout).to.include('PAXOSD_').and.not.include('--data-dir');
   });
