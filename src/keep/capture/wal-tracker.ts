@@ -371,8 +371,8 @@ function rangesOf(generations: readonly Pages[], page_size: number): Range[] {
  */
 function hasStayedOpen(before: Sample, after: Sample): boolean {
   if (!before.has_connection || !after.has_connection) return false;
-  // A gap would begin with a close, and end with a truncation of the wal-index.
-  return before.is_pinned || before.closes === after.closes || before.stamp_before === after.stamp_after;
+  // A gap would end with a truncation of the wal-index. Its start is invisible if the last connection was read-only.
+  return before.is_pinned || before.stamp_before === after.stamp_after;
 }
 
 /** The increase of SQLite's 32-bit commit counter between two samples. Undefined if it may have restarted. */

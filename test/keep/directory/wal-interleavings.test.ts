@@ -30,6 +30,8 @@ const STEPS = {
   'reconnect with psow=0': `db.close(); ${connect('psow=0')}`,
   // A read-only connection cannot checkpoint, so closing it last leaves the files as a crash does.
   'abandon the WAL': `writer = db; ${connect('mode=ro')}; writer.close(); db.close()`,
+  'connect a reader': connect('mode=ro'),
+  disconnect: 'db.close()',
   'limit the WAL': sql('pragma journal_size_limit=0'),
   'enable sync': sql('pragma synchronous=full'),
   'disable sync': sql('pragma synchronous=off'),
@@ -180,6 +182,20 @@ describe('keep, directory: a database in WAL mode loses no page', function () {
     const fd = fs.openSync(pair.primary.at('db'), 'r+');
     cleanUps.push(() => fs.closeSync(fd));
     await pair.cut();
+    fs.writeSync(fd, backup);
+    take(['reconnect', 'commit']);
+    await expectReplicated(pair, 'after the restore');
+  });
+
+  it('if the only connection at the cut before a restore is read-only', async () => {
+    const pair = newPair();
+    const take = await start(pair, ROWS.small);
+    const backup = fs.readFileSync(pair.primary.at('db'));
+    take(['commit', 'reconnect', 'commit', 'abandon the WAL', 'connect a reader']);
+    const fd = fs.openSync(pair.primary.at('db'), 'r+');
+    cleanUps.push(() => fs.closeSync(fd));
+    await pair.cut();
+    take(['disconnect']);
     fs.writeSync(fd, backup);
     take(['reconnect', 'commit']);
     await expectReplicated(pair, 'after the restore');
