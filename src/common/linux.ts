@@ -85,6 +85,8 @@ export const libc = {
   mmap: bind<[address: 0, bytes: number, protection: number, flags: number, fd: number, offset: number]>(
     'intptr_t mmap(intptr_t, size_t, int, int, int, int64_t)',
   ),
+  /** Sets the lowest bit of one byte in `pages` for each page of a mapping that is in memory. */
+  mincore: bind<[address: number, bytes: number, pages: Uint8Array]>('int mincore(intptr_t, size_t, void *)'),
   mallopt: bind<[parameter: number, value: number]>('int mallopt(int, int)'),
   mallocTrim: bind<[padding_bytes: number]>('int malloc_trim(size_t)'),
   munmap: bind<[address: number, bytes: number]>('int munmap(intptr_t, size_t)'),

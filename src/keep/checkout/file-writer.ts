@@ -41,7 +41,7 @@ import { PIECE_BYTES } from '../store/contents.js';
 import type { Inode } from '../store/inode-table.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
-import { contentOf, isReusable, MIXED } from '../fs/compare.js';
+import { contentOf, identifyContent, MIXED } from '../fs/compare.js';
 import { openFile, readAt, stampOf } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
 
@@ -132,15 +132,15 @@ export class FileWriter {
 
   /** A file with an unknown history may have unreplicated writes, so it is reused only if it compares equal (D8). */
   *#compare(file: LocalFile, path: string, stats: BigIntStats, inode: Inode): Work<boolean> {
-    const content = contentOf(file.id, inode);
+    if (Number(stats.size) !== inode.size) return false;
+    let content: string | undefined;
     try {
-      if (Number(stats.size) !== inode.size || !(yield* isReusable(path, this.#store, file.id))) {
-        return false;
-      }
+      content = yield* identifyContent(path, this.#store, file.id);
     } catch (error) {
       if (hasCode(error, 'EACCES')) return false;
       throw error;
     }
+    if (content === undefined) return false;
     const after = this.#tree.locate(file);
     if (after === undefined || stampOf(after.stats) !== file.stamp) return false;
     file.content = content;

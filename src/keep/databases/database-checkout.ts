@@ -36,7 +36,7 @@ import { dropSuperJournal } from '../checkout/super-journals.js';
 import { haveEqualCommits } from '../sqlite/committed-state.js';
 import { inodeOfDatabase, nameOf, storedFiles, SUFFIXES, type Suffix } from '../store/database-layout.js';
 import type { Commit, Store } from '../store/store.js';
-import { contentOf, isReusable, MIXED, needsReplacement } from '../fs/compare.js';
+import { identifyContent, MIXED, needsReplacement } from '../fs/compare.js';
 import type { DatabaseTree } from './database-tree.js';
 import { DatabaseLock } from './database-lock.js';
 import type { Displaced } from '../checkout/displaced.js';
@@ -207,10 +207,8 @@ export class DatabaseCheckout implements Updater {
     const was_uncompared = this.#uncompared.delete(local.file);
     if (!was_uncompared || this.#isCurrent(examined)) return;
     if (inode?.size !== Number(local.stats.size)) return;
-    const content = contentOf(id, inode);
-    if (yield* isReusable(this.#tree.pathOf(local.file) ?? '', this.#store, id)) {
-      local.file.content = content;
-    }
+    const content = yield* identifyContent(this.#tree.pathOf(local.file) ?? '', this.#store, id);
+    if (content !== undefined) local.file.content = content;
   }
 
   /** Empties the path of a database. `unproven` are its files that may have other contents than the log. */

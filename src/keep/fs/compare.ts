@@ -6,11 +6,11 @@
 import { closeSync } from 'node:fs';
 import { isDiskError } from '../../common/errors.js';
 import { nextData, nextRead } from '../../common/holes.js';
-import { libc } from '../../common/linux.js';
 import type { Work } from '../common/work.js';
 import { PIECE_BYTES } from '../store/contents.js';
 import type { Inode } from '../store/inode-table.js';
 import type { Store } from '../store/store.js';
+import { evictFromCache } from './page-cache.js';
 import { openFile, readAt } from './paths.js';
 
 /** The `LocalFile.content` of a file that has only replicated bytes, but not those of one version. */
@@ -20,10 +20,6 @@ export const MIXED = 'mixed';
 export function contentOf(id: number, { version, size }: Inode): string {
   return [id, version, size].join('/');
 }
-
-const POSIX_FADV_DONTNEED = 4;
-/** An eviction also starts the writeback of dirty pages, which can block, so a large file takes several steps. */
-const EVICTION_BYTES = 32 * 2 ** 20;
 
 const local = Buffer.allocUnsafeSlow(PIECE_BYTES);
 const stored = Buffer.allocUnsafeSlow(PIECE_BYTES);
@@ -86,29 +82,15 @@ export function* needsReplacement(...args: Parameters<typeof differs>): Work<boo
 }
 
 /**
- * Whether a file with an unknown history equals inode `id` on the disk. After a failed writeback, Linux retains the
- * lost pages in its cache as clean ones, and may have reported the error to an earlier process. They are therefore
- * evicted first. Dirty pages stay, and the next flush reports their errors.
+ * Returns the `LocalFile.content` of a file that has an unknown history and the size of inode `id`, or undefined if it
+ * may have other bytes. A file that equals the store only in the page cache is MIXED, so it is redundant but not reused.
  */
-export function* isReusable(path: string, store: Store, id: number): Work<boolean> {
-  const is_evicted = yield* evictCleanPages(path, store.table.get(id)?.size ?? 0);
-  return is_evicted && !(yield* needsReplacement(path, store, id));
-}
-
-function* evictCleanPages(path: string, size: number): Work<boolean> {
-  let fd: number | undefined;
-  try {
-    fd = openFile(path);
-    if (fd === undefined) return false;
-    for (let offset = 0; offset < size; offset += EVICTION_BYTES) {
-      if (libc.fadvise(fd, offset, EVICTION_BYTES, POSIX_FADV_DONTNEED) !== 0) return false;
-      yield;
-    }
-    return true;
-  } catch (error) {
-    if (isDiskError(error)) return false;
-    throw error;
-  } finally {
-    if (fd !== undefined) closeSync(fd);
-  }
+export function* identifyContent(path: string, store: Store, id: number): Work<string | undefined> {
+  const inode = store.table.get(id);
+  if (inode === undefined) return undefined;
+  const { size } = inode;
+  const content = contentOf(id, inode);
+  const is_evicted = yield* evictFromCache(path, size);
+  if (yield* needsReplacement(path, store, id)) return undefined;
+  return is_evicted ? content : MIXED;
 }

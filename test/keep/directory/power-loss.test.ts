@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { libc } from '../../../src/common/linux.js';
 import { whyUnavailable } from '../capture/file-systems.js';
 import { describeTree, Pair, type Machine } from './support.js';
 
@@ -31,6 +32,16 @@ os.fsync(fd)
 size = os.fstatvfs(fd).f_bsize
 os.pwrite(os.open(sys.argv[2], os.O_WRONLY), bytes(size), block * size)`;
   run('python3', '-c', code, path, image);
+}
+
+/** Keeps a page in the cache, as a backup program that maps the file would. Returns a function that unmaps it. */
+function mapFirstPage(path: string): () => void {
+  const [PROT_READ, MAP_SHARED] = [1, 1];
+  const fd = fs.openSync(path, 'r');
+  const address = libc.mmap(0, 1, PROT_READ, MAP_SHARED, fd, 0);
+  fs.closeSync(fd);
+  libc.strnlen(address, 1);
+  return () => void libc.munmap(address, 1);
 }
 
 for (const file_system of ['ext4', 'xfs'] as const) {
@@ -98,24 +109,28 @@ for (const file_system of ['ext4', 'xfs'] as const) {
       expect(fs.readdirSync(machine.state)).to.not.include('before-1');
     });
 
-    it('loses no file whose writeback had failed before a restart of the replica process', async () => {
-      fs.writeFileSync(pair.primary.at('new'), 'upload');
-      const expected = await pair.replicated();
-      const known_path = join(machine.state, 'known');
-      const known = fs.readFileSync(known_path);
-      await machine.service.release();
-      // After a failed flush, the list of known files is not replaced.
-      fs.writeFileSync(known_path, known);
-      eraseFromImage(machine.at('new'), image);
-      machine.replica.store.contents.forget();
-      restart();
-      await machine.follow();
-      await machine.service.release();
-      run('sync', '-f', volume);
-      await losePower();
-      await pair.promote(machine);
-      expect(describeTree(machine.path)).to.deep.equal(expected);
-    });
+    for (const is_mapped of [false, true]) {
+      const file = is_mapped ? 'mapped file' : 'file';
+      it(`loses no ${file} whose writeback had failed before a restart of the replica process`, async () => {
+        fs.writeFileSync(pair.primary.at('new'), 'upload');
+        const expected = await pair.replicated();
+        const known_path = join(machine.state, 'known');
+        const known = fs.readFileSync(known_path);
+        await machine.service.release();
+        // After a failed flush, the list of known files is not replaced.
+        fs.writeFileSync(known_path, known);
+        eraseFromImage(machine.at('new'), image);
+        machine.replica.store.contents.forget();
+        restart();
+        const unmap = is_mapped ? mapFirstPage(machine.at('new')) : undefined;
+        await machine.follow().finally(unmap);
+        await machine.service.release();
+        run('sync', '-f', volume);
+        await losePower();
+        await pair.promote(machine);
+        expect(describeTree(machine.path)).to.deep.equal(expected);
+      });
+    }
 
     for (const role of ['primary', 'replica']) {
       it(`restores the acknowledged writes that a ${role} has not flushed`, async () => {
