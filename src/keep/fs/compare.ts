@@ -92,5 +92,7 @@ export function* identifyContent(path: string, store: Store, id: number): Work<s
   const content = contentOf(id, inode);
   const is_evicted = yield* evictFromCache(path, size);
   if (yield* needsReplacement(path, store, id)) return undefined;
+  // A commit may have shortened or deleted the inode meanwhile, which ends the comparison early.
+  if ((store.table.get(id)?.size ?? 0) < size) return undefined;
   return is_evicted ? content : MIXED;
 }

@@ -1,0 +1,39 @@
+import { expect } from 'chai';
+import * as fs from 'node:fs';
+import { PIECE_BYTES } from '../../../src/keep/store/contents.js';
+import { runSliced } from '../../../src/keep/common/work.js';
+import { contentOf, identifyContent } from '../../../src/keep/fs/compare.js';
+import { usePair } from './support.js';
+
+describe('keep, directory: a local file with an unknown history', () => {
+  const newPair = usePair();
+  const replicated = Buffer.alloc(8 * PIECE_BYTES, 'a');
+
+  /** Replicates a file, and starts to compare it with a new local file that has these bytes. */
+  async function startComparison(bytes: Buffer) {
+    const pair = newPair();
+    await pair.promote();
+    fs.writeFileSync(pair.primary.at('file'), replicated);
+    await pair.cut();
+    fs.writeFileSync(pair.replica.at('file'), bytes);
+    const { store } = pair.replica.replica;
+    const id = store.table.child(1, 'file')!;
+    const content = contentOf(id, store.table.get(id)!);
+    return { pair, content, comparison: identifyContent(pair.replica.at('file'), store, id) };
+  }
+
+  it('is reused if it is equal, although it was not flushed yet', async () => {
+    const { content, comparison } = await startComparison(replicated);
+    expect(await runSliced(comparison)).to.equal(content);
+  });
+
+  for (const [verb, change] of Object.entries({ deletes: fs.rmSync, truncates: fs.truncateSync })) {
+    it(`is not redundant if a commit ${verb} the replicated file before the comparison finds the difference`, async () => {
+      const { pair, comparison } = await startComparison(Buffer.from(replicated).fill('b', 7 * PIECE_BYTES));
+      expect(comparison.next().done).to.equal(false);
+      change(pair.primary.at('file'));
+      await pair.cut();
+      expect(await runSliced(comparison)).to.equal(undefined);
+    });
+  }
+});
