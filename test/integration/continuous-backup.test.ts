@@ -19,7 +19,8 @@ import {
 import { itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { LOOPBACK } from '../support/cluster-ports.js';
-import type { TestNode } from '../support/cluster.js';
+import { STABLE_PRIMARY_FLAGS, type TestNode } from '../support/cluster.js';
+import type { ProxiedRequest } from '../support/fault-proxy.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
 import { eventually } from '../support/process.js';
 import { SeededRandom } from '../support/random.js';
@@ -216,6 +217,22 @@ describeWithMinio('continuous backup of running nodes', function () {
     await follower.until('compaction', (status) => (status.snapshots?.log_from ?? 0) > uploaded);
   });
 
+  itSlow('starts another timeline if the leader fails during the first upload, and restores it', async () => {
+    const proxy = await minio.proxy();
+    const isSegment = ({ method, url }: ProxiedRequest): boolean => method === 'PUT' && url.includes('/log/');
+    proxy.fault = (request) => (isSegment(request) ? 'hang' : undefined);
+    const flags = ['--backup-to', minio.url('unfinished', proxy), ...STABLE_PRIMARY_FLAGS];
+    const cluster = await clusters({ nodes: 3, flags, env: S3_ENV });
+    await eventually('the first segment', () => proxy.requests.find(isSegment));
+    await (await cluster.leader()).kill();
+    proxy.fault = () => undefined;
+    const { timeline, problems } = await caughtUp(await cluster.leader());
+    expect(problems).to.deep.equal([]);
+    const listing = await succeed('backup', '--list', minio.url('unfinished'));
+    expect(listing).to.include('its first upload has not finished').and.not.include('CONFLICT');
+    expect(await succeed('backup', '--check', minio.url('unfinished'))).to.include(timeline);
+  });
+
   itSlow(
     `restores exactly the acknowledged writes at random times, after ${KILLS} leader kills`,
     async function (this: Mocha.Context) {
@@ -235,9 +252,10 @@ describeWithMinio('continuous backup of running nodes', function () {
       for (const [i, node] of cluster.nodes.entries()) {
         programs.set(node, await installNotes(cluster, `n${i}`));
       }
-      const start = (node: TestNode): Promise<void> =>
-        node.start(...programs.get(node)!.flags, '--keep-renamed');
-      await Promise.all(cluster.nodes.map(start));
+      const start = (node: TestNode, ...more: string[]): Promise<void> =>
+        node.start(...programs.get(node)!.flags, '--keep-renamed', ...more);
+      // An election during the first upload would leave an unfinished timeline, as the previous test shows.
+      await Promise.all(cluster.nodes.map((node) => start(node, ...STABLE_PRIMARY_FLAGS)));
       const writes: { text: string; sent_ms: number; acknowledged_ms: number }[] = [];
       const write = async (): Promise<true | undefined> => {
         const one = { text: `w${writes.length}`, sent_ms: Date.now(), acknowledged_ms: Infinity };
@@ -260,7 +278,8 @@ describeWithMinio('continuous backup of running nodes', function () {
       }
       const last_ms = Date.now();
       await caughtUp(await cluster.leader());
-      expect((await succeed('backup', '--list', minio.url('kills'))).match(/^Timeline/gm)).to.have.length(1);
+      const listing = await succeed('backup', '--list', minio.url('kills'));
+      expect(listing.match(/^Timeline/gm), listing).to.have.length(1);
       for (let i = 0; i <= Math.max(4, KILLS / 2); i++) {
         const at_ms = i === 0 ? last_ms + 1 : first_ms + random.below(last_ms - first_ms);
         const file = join(cluster.directory, `restored-${i}.db`);
