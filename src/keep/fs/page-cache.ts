@@ -3,9 +3,14 @@
  *
  * After a failed writeback, Linux retains the lost pages in its cache as clean ones, and may have reported the error to
  * an earlier process. A request for their eviction is only advice: dirty and mapped pages stay. The result is therefore
- * checked with `mincore`.
+ * checked with `mincore`, with two exceptions:
+ *
+ * - On tmpfs, the cache is the only copy.
+ * - Linux reveals nothing about a file that the caller neither owns nor may write. No write of the node or its program
+ *   can have failed there, and the node may be unable to replace the file.
  */
-import { closeSync, fdatasyncSync, statfsSync } from 'node:fs';
+import { accessSync, closeSync, constants, fdatasyncSync, fstatSync, statfsSync } from 'node:fs';
+import { hasCode } from '../../common/errors.js';
 import { libc } from '../../common/linux.js';
 import type { Work } from '../common/work.js';
 import { openFile, raw } from './paths.js';
@@ -19,14 +24,14 @@ const MIN_PAGE_BYTES = 4_096;
 /** An eviction also starts the writeback of dirty pages, which can block, so a large file takes several steps. */
 const STEP_BYTES = 32 * 2 ** 20;
 
-/** Returns false unless the first `size` bytes of the file have provably left the cache, or there is no disk. */
+/** Returns false if the cache may still hide a failed writeback in the first `size` bytes of the file. */
 export function* evictFromCache(path: string, size: number): Work<boolean> {
   let fd: number | undefined;
   try {
     fd = openFile(path);
     if (fd === undefined) return false;
     if (yield* evictCleanPages(fd, size)) return true;
-    if (statfsSync(raw(path)).type === TMPFS_MAGIC) return true;
+    if (statfsSync(raw(path)).type === TMPFS_MAGIC || isForeignAndReadOnly(path, fd)) return true;
     fdatasyncSync(fd);
     return yield* evictCleanPages(fd, size);
   } catch {
@@ -34,6 +39,16 @@ export function* evictFromCache(path: string, size: number): Work<boolean> {
     return false;
   } finally {
     if (fd !== undefined) closeSync(fd);
+  }
+}
+
+function isForeignAndReadOnly(path: string, fd: number): boolean {
+  if (fstatSync(fd).uid === process.getuid?.()) return false;
+  try {
+    accessSync(raw(path), constants.W_OK);
+    return false;
+  } catch (error) {
+    return hasCode(error, 'EACCES');
   }
 }
 

@@ -1,8 +1,10 @@
 import { expect } from 'chai';
 import * as fs from 'node:fs';
+import { join } from 'node:path';
 import { PIECE_BYTES } from '../../../src/keep/store/contents.js';
 import { runSliced } from '../../../src/keep/common/work.js';
 import { contentOf, identifyContent } from '../../../src/keep/fs/compare.js';
+import { runToEnd } from '../../support/process.js';
 import { usePair } from './support.js';
 
 describe('keep, directory: a local file with an unknown history', () => {
@@ -25,6 +27,25 @@ describe('keep, directory: a local file with an unknown history', () => {
   it('is reused if it is equal, although it was not flushed yet', async () => {
     const { content, comparison } = await startComparison(replicated);
     expect(await runSliced(comparison)).to.equal(content);
+  });
+
+  it('counts as evicted from the cache if it is read-only and belongs to another user', async function () {
+    if (process.getuid?.() !== 0) this.skip();
+    const { path: cwd } = newPair().replica;
+    fs.writeFileSync(join(cwd, 'file'), 'configuration');
+    fs.chmodSync(join(cwd, 'file'), 0o644);
+    fs.chmodSync(cwd, 0o755);
+    const script = `
+      import { runSliced } from '${new URL('../../../src/keep/common/work.js', import.meta.url).href}';
+      import { evictFromCache } from '${new URL('../../../src/keep/fs/page-cache.js', import.meta.url).href}';
+      for (const user of ['root', 'nobody']) {
+        process.setuid(user);
+        console.log(String(await runSliced(evictFromCache('file', 1))));
+      }`;
+    const { stdout, stderr } = await runToEnd([process.execPath, '--input-type=module', '-e', script], {
+      cwd,
+    });
+    expect(stdout, stderr).to.equal('true\ntrue\n');
   });
 
   for (const [verb, change] of Object.entries({ deletes: fs.rmSync, truncates: fs.truncateSync })) {
