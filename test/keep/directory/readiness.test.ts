@@ -1,51 +1,28 @@
 import { expect } from 'chai';
-import { join } from 'node:path';
-import { NO_EPOCH } from '../../../src/keep/common/log-entries.js';
-import { ProgramData, type ProgramDataOptions } from '../../../src/keep/program-data.js';
+import { writeFileSync } from 'node:fs';
+import { setImmediate as turn } from 'node:timers/promises';
+import { FileWriter } from '../../../src/keep/checkout/file-writer.js';
 import { usePair } from './support.js';
 
-describe('keep, directory: a node without a complete checkout, while no primary serves', () => {
+describe('keep, directory: a replica that reports that it is ready', () => {
   const newPair = usePair();
-  const epochs = { ...NO_EPOCH, has_files: true, has_tree: true };
-  const SELF = 2;
-  let primary: { node: number } | undefined;
-  let data: ProgramData;
 
-  beforeEach(() => {
-    const { top } = newPair();
-    data = new ProgramData({
-      replica_dir: join(top, 'node', 'kept'),
-      files: [],
-      names: [],
-      directory: { path: join(top, 'files'), patterns: [], is_source: false },
-      state: () => ({
-        epochs,
-        node: SELF,
-        primary: primary?.node === SELF ? { stage: 'running' } : undefined,
-      }),
-      peers: () => ({ primary }),
-      log: () => undefined,
-    } as unknown as ProgramDataOptions);
-  });
-  afterEach(() => data.close());
-
-  function serveAndStop(node: number): void {
-    primary = { node };
-    data.pollMembers();
-    primary = undefined;
-    data.pollMembers();
-  }
-
-  it('does not become ready if it was a replica', () => {
-    serveAndStop(1);
-    expect(data.checkout_wait?.code).to.equal('checkout-incomplete');
-    expect(data.is_still_unready).to.equal(true);
-  });
-
-  it('stays ready if it was the primary', () => {
-    serveAndStop(1);
-    serveAndStop(SELF);
-    expect(data.checkout_wait).to.equal(undefined);
-    expect(data.is_still_unready).to.equal(false);
+  it('examines none of its files at the promotion', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    await pair.promote();
+    // A directory with at most 500 files is verified at each promotion.
+    for (let i = 0; i < 600; i++) writeFileSync(primary.at(`file-${i}`), 'data');
+    await pair.cut();
+    await replica.service.follow(replica.settings);
+    while (!(await replica.service.status({ pids: [], entry: 0 })).is_ready) await turn();
+    const update = Reflect.get(FileWriter.prototype, 'update');
+    let examined = 0;
+    FileWriter.prototype.update = function (node) {
+      examined++;
+      return update.call(this, node);
+    };
+    await pair.promote(replica).finally(() => (FileWriter.prototype.update = update));
+    expect(examined).to.equal(0);
   });
 });
