@@ -142,9 +142,8 @@ export class MemberRequests {
     const leader = knownLeader(state);
     if (leader === undefined) return { ok: false, code: 'no-leader', text: whyNoLeader(members.list()) };
     if (leader !== state.config.self) return { ok: false, is_elsewhere: true };
-    const health = stops_member ? this.#interruptionOf(name) : undefined;
-    if (health !== undefined) {
-      const text = `cannot ${verb} the primary without a switchover: its program is not serving at the moment (${health}). Try again, or stop that node first`;
+    if (stops_member && this.#isPausedPrimary(name)) {
+      const text = `cannot ${verb} the primary without a switchover: it has paused its program. Try again`;
       return { ok: false, text };
     }
     return command();
@@ -166,17 +165,12 @@ export class MemberRequests {
     return primary !== undefined && primary.node === this.#memberNamed(name)?.id && replication.voters > 1;
   }
 
-  /**
-   * Returns the program's condition if this member is a primary that does not serve at the moment, as during a pause
-   * or a start. A failed primary does not count: it may never serve again, and must remain removable.
-   */
-  #interruptionOf(name: string): string | undefined {
+  /** Whether `#needsSwitchover` would be true if this member had not paused its program. */
+  #isPausedPrimary(name: string): boolean {
     const { status, primary, members, voters } = this.#options.replication;
-    if (status === undefined || primary !== undefined || voters <= 1) return undefined;
+    if (status === undefined || primary !== undefined || voters <= 1) return false;
     const member = members.find(({ node }) => node === this.#memberNamed(name)?.id);
-    if (member?.is_present !== true) return undefined;
-    const has_failed = member.is_failing || member.health === 'failed' || member.health === 'unhealthy';
-    return has_failed ? undefined : member.health;
+    return member?.is_present === true && member.health === 'paused';
   }
 
   /** After a successful switchover, the client is redirected to the leader, which makes the change. */

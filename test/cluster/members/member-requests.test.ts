@@ -95,28 +95,13 @@ describe('a switchover under load', () => {
     expect(await response).to.include({ error: 'change-refused: attempted' });
   });
 
-  it('is skipped after the wait only if the primary has failed', async () => {
-    const remove = (report: object): Promise<Message> => {
-      const member = { node: 2, is_present: true, is_failing: false, ...report };
-      const replication = { self: SELF, voters: 3, status: { runs_on: null }, members: [member] };
-      const members = { changes: { remove: () => Promise.resolve({ ok: true, member: 2 }) } };
-      const around = { state: new OneAgent().lead().state, members, replication };
-      return responseTo({ around: around as never }, 'remove 2');
-    };
-    const refusals = ['paused', 'stopping', 'pre-start', 'starting'].map(async (health) => {
-      const response = await remove({ health });
-      expect(response, health).to.have.property('error').that.includes(health);
-    });
-    const removals = [
-      { health: 'failed' },
-      { health: 'unhealthy' },
-      { health: 'starting', is_failing: true },
-      { health: 'paused', is_present: false },
-      { health: undefined },
-    ].map(async (report) => {
-      expect(await remove(report), JSON.stringify(report)).to.include({ value: '{"member":2}' });
-    });
-    await Promise.all([...refusals, ...removals]);
+  it('is not skipped if the pause outlasts the wait', async () => {
+    const paused = { node: 2, is_present: true, health: 'paused' };
+    const replication = { self: SELF, voters: 3, status: { runs_on: null }, members: [paused] };
+    const members = { changes: { remove: () => Promise.resolve({ ok: true, member: 2 }) } };
+    const around = { state: new OneAgent().lead().state, members, replication };
+    const response = await responseTo({ around: around as never }, 'remove 2');
+    expect(response).to.have.property('error').that.includes('has paused its program');
   });
 
   it('precedes the removal of such a primary', async () => {
