@@ -3,7 +3,7 @@
  *
  * After a failed writeback, Linux retains the lost pages in its cache as clean ones, and may have reported the error to
  * an earlier process. A request for their eviction is only advice: dirty and mapped pages stay. The result is therefore
- * checked with `mincore`, with two exceptions:
+ * checked with `mincore`. Two cases need no eviction:
  *
  * - On tmpfs, the cache is the only copy.
  * - Linux reveals nothing about a file that the caller neither owns nor may write. No write of the node or its program
@@ -30,8 +30,8 @@ export function* evictFromCache(path: string, size: number): Work<boolean> {
   try {
     fd = openFile(path);
     if (fd === undefined) return false;
-    if (yield* evictCleanPages(fd, size)) return true;
     if (statfsSync(raw(path)).type === TMPFS_MAGIC || isForeignAndReadOnly(path, fd)) return true;
+    if (yield* evictCleanPages(fd, size)) return true;
     fdatasyncSync(fd);
     return yield* evictCleanPages(fd, size);
   } catch {

@@ -38,14 +38,17 @@ describe('keep, directory: a local file with an unknown history', () => {
     const script = `
       import { runSliced } from '${new URL('../../../src/keep/common/work.js', import.meta.url).href}';
       import { evictFromCache } from '${new URL('../../../src/keep/fs/page-cache.js', import.meta.url).href}';
-      for (const user of ['root', 'nobody']) {
-        process.setuid(user);
-        console.log(String(await runSliced(evictFromCache('file', 1))));
-      }`;
+      import { libc } from '${new URL('../../../src/common/linux.js', import.meta.url).href}';
+      const evict = async () => console.log(String(await runSliced(evictFromCache('file', 1))));
+      await evict();
+      process.setuid('nobody');
+      await evict();
+      libc.mincore = () => { throw new Error('blocked by a system call filter'); };
+      await evict();`;
     const { stdout, stderr } = await runToEnd([process.execPath, '--input-type=module', '-e', script], {
       cwd,
     });
-    expect(stdout, stderr).to.equal('true\ntrue\n');
+    expect(stdout, stderr).to.equal('true\ntrue\ntrue\n');
   });
 
   for (const [verb, change] of Object.entries({ deletes: fs.rmSync, truncates: fs.truncateSync })) {
