@@ -892,7 +892,7 @@ export class ProgramManager {
   get #holdsRequests(): boolean {
     if (!this.#proxy.is_holding || this.#peers?.primary !== undefined) return false;
     // A pause or a failover must not make a node ready, because a rolling restart would then continue.
-    if (this.#data.is_still_unready) return false;
+    if (this.#data.is_still_unready || this.#epoch_problem !== undefined) return false;
     return this.#peers?.members.some(({ is_present, is_failing }) => is_present && !is_failing) === true;
   }
 
