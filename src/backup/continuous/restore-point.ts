@@ -7,7 +7,7 @@ import { historiesOf, restorableFrom, type History } from './history.js';
 import type { Segment, Timeline } from './layout.js';
 import { findCrossing } from './point-in-time.js';
 import { getSegment } from './segment.js';
-import { isComplete, latestAmong, supersedes } from './succession.js';
+import { isComplete, latestAmong } from './succession.js';
 
 export interface RestorePoint {
   readonly history: History;
@@ -131,12 +131,13 @@ async function historyAt(
   at_ms: number,
 ): Promise<History> {
   const time = utcText(at_ms);
-  const started = histories.filter((one) => (restorableFrom(one) ?? Infinity) <= at_ms);
-  const covering = started.filter((one) => at_ms <= lastTime(one));
-  // A timeline that has begun before the last write of the one it replaces shows that a clock was wrong.
-  const possible = histories
-    .filter((one) => started.includes(one) || returnsTo(one, at_ms))
-    .filter((one) => covering.some((old) => one === old || supersedes(one, old)));
+  const covering = histories.filter((one) => hasStarted(one, at_ms) && at_ms <= lastTime(one));
+  const possible: History[] = [];
+  for (const one of histories) {
+    let is_possible = covering.includes(one);
+    for (const old of covering) is_possible ||= await competesAt(archive, one, old, at_ms);
+    if (is_possible) possible.push(one);
+  }
   if (possible.length > 1) throw refusal(`several timelines cover ${time}`, possible);
   if (possible[0] !== undefined) return possible[0];
   // After its last write, a history stays valid until entries are missing.
@@ -158,6 +159,24 @@ async function historyAt(
     throw refusal(`the backup has a gap at ${time}`, catalog.histories);
   }
   return history;
+}
+
+function hasStarted(history: History, at_ms: number): boolean {
+  return (restorableFrom(history) ?? Infinity) <= at_ms;
+}
+
+/** Whether a wrong clock makes `one` a candidate for a time that, by their periods, only `covering` includes. */
+async function competesAt(
+  archive: Archive,
+  one: History,
+  covering: History,
+  at_ms: number,
+): Promise<boolean> {
+  const has_returned = returnsTo(one, at_ms);
+  if (!has_returned && !hasStarted(one, at_ms)) return false;
+  const latest = await latestAmong(archive, [one, covering]);
+  // A timeline that has begun before the last write of the one it replaces shows that a clock was wrong.
+  return !latest.includes(covering) || (has_returned && latest.includes(one));
 }
 
 /** Whether the clock went back to `at_ms` or earlier after the timeline had started. */

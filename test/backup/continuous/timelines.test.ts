@@ -251,6 +251,20 @@ describe('continuous backup: timelines', () => {
       expect([timelines(), await restored()]).to.deep.equal([2, 'ab']);
     });
 
+    it('is not ignored by --at after a delayed upload, if its timeline began while the clock was ahead', async () => {
+      node.skew_ms = HOUR_MS;
+      await node.upload('a');
+      const deliver = await delaySegment(() => node.upload('b'));
+      node.first = (await node.save()).entry;
+      await node.upload('c');
+      deliver();
+      node.skew_ms = 0;
+      await node.upload('d');
+      const at_ms = (await node.state()).time_ms;
+      expect(await failure(restored({ at_ms }))).to.include('several timelines cover');
+      expect(await restored({ name: node.timeline })).to.equal('abcd');
+    });
+
     it("is kept if the expiry of a deposed leader's late segments is interrupted", async () => {
       const deposed = node;
       node = Object.assign(deposed.clone(), { was_interrupted: true });
