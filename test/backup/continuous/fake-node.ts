@@ -121,6 +121,7 @@ export class FakeNode implements UploadSource {
   uploader!: Uploader;
   maintenance!: Maintenance;
   #newest: LocalSnapshot | undefined;
+  #hashed: { log: Decree[]; count: number; last?: Decree; windows: HashWindow[] } | undefined;
 
   constructor(
     readonly store: MemoryStore,
@@ -321,10 +322,16 @@ export class FakeNode implements UploadSource {
 
   logHashes: UploadSource['logHashes'] = () => Promise.resolve(this.#windows.flatMap(({ hashes }) => hashes));
 
+  /** Hashes only the new entries, because the benchmark uploads 86,400 times. A test may replace or truncate the log. */
   get #windows(): HashWindow[] {
-    const windows: HashWindow[] = [];
-    for (const [entry, decree] of this.log.entries()) applyToHashes(windows, entry, decree);
-    return windows;
+    const { log } = this;
+    if (this.#hashed?.log !== log || this.#hashed.last !== log[this.#hashed.count - 1]) {
+      this.#hashed = { log, count: 0, windows: [] };
+    }
+    const hashed = this.#hashed;
+    for (const decree of log.slice(hashed.count)) applyToHashes(hashed.windows, hashed.count++, decree);
+    hashed.last = log.at(-1);
+    return hashed.windows;
   }
 
   readonly snapshot: UploadSource['snapshot'] = async (after, may_save) => {
