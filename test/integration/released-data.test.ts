@@ -185,53 +185,62 @@ describeRows(
   MINIO === undefined ? 'needs minio' : undefined,
 );
 
-describe('integration: data written by release 0.5.0 (test/journal/released/README.md)', function () {
-  this.timeout(TEST_TIMEOUT_MS);
-  needsPython();
-  const cluster = useClusters();
+for (const release of ['0.5.0', '0.6.0'] as const) {
+  describe(`integration: data written by release ${release} (test/journal/released/README.md)`, function () {
+    this.timeout(TEST_TIMEOUT_MS);
+    needsPython();
+    const cluster = useClusters();
 
-  it('opens with the state of an application', async () => {
-    const all = await cluster({ nodes: 0, app: 'kvapp', flags: ['--app-version', 'v1'] });
-    const node = await unpack(all, '0.5.0-app.tar.gz');
-    await start(node);
-    await put(all, [node], 'new');
-    await expectKeys(all, [node], 'first', 'last', 'new');
+    it('opens with the state of an application', async () => {
+      const all = await cluster({ nodes: 0, app: 'kvapp', flags: ['--app-version', 'v1'] });
+      const node = await unpack(all, `${release}-app.tar.gz`);
+      await start(node);
+      await put(all, [node], 'new');
+      await expectKeys(all, [node], 'first', 'last', 'new');
+    });
+
+    // Only release 0.5.0 held a database inside the directory open.
+    const usual_kind = release === '0.5.0' ? 'pinned' : 'attachments';
+    const directories = [
+      [it, 'attachments', false],
+      [it, usual_kind, true],
+      ...(release === '0.5.0'
+        ? ([
+            [itSlow, 'attachments', true],
+            [itSlow, 'pinned', false],
+          ] as const)
+        : []),
+    ] as const;
+    for (const [declare, kind, has_files] of directories) {
+      declare(`opens a directory ${has_files ? 'with' : 'without'} its working files (${kind})`, async () => {
+        const all = await cluster({ nodes: 0 });
+        const node = await unpack(all, `${release}-${kind}.tar.gz`);
+        expect(await readIdentity(node.directory)).to.include({ format: 5 });
+        const [machine] = await FilesMachine.on(all);
+        for (const suffix of has_files ? ['', '.paxosd'] : []) {
+          await rename(join(all.directory, `files${suffix}`), machine.path + suffix);
+        }
+        await start(node, ...(kind === 'pinned' ? machine.flagsWithDatabase() : machine.flags()));
+        await expectDirectory(all, machine);
+        expect(existsSync(`${machine.path}.paxosd/before-1`), 'files moved aside').to.equal(false);
+      });
+    }
+
+    for (const [declare, kind, title] of [
+      [itSlow, 'databases', 'after a shutdown'],
+      [it, 'wal', 'after a crash'],
+    ] as const) {
+      declare(`opens two databases ${title}`, async () => {
+        const all = await cluster({ nodes: 0 });
+        const node = await unpack(all, `${release}-${kind}.tar.gz`);
+        const count = Number(readFileSync(join(all.directory, 'expected.json'), 'utf8'));
+        const rows = Array.from({ length: count + 1 }, (_, i) => i);
+        const machine = await installMachine(TwoDatabases, node, join(all.directory, 'program'));
+        await start(node, ...machine.flags());
+        expect(await machine.rows()).to.deep.equal(rows.slice(0, -1));
+        for (const table of ['t', 'u']) await machine.sql(`insert into ${table} values (${count})`);
+        expect([await machine.rows(), await machine.sql('select v from u')]).to.deep.equal([rows, rows]);
+      });
+    }
   });
-
-  for (const [declare, kind, has_files] of [
-    [it, 'attachments', false],
-    [itSlow, 'attachments', true],
-    [itSlow, 'pinned', false],
-    [it, 'pinned', true],
-  ] as const) {
-    declare(`opens a directory ${has_files ? 'with' : 'without'} its working files (${kind})`, async () => {
-      const all = await cluster({ nodes: 0 });
-      const node = await unpack(all, `0.5.0-${kind}.tar.gz`);
-      expect(await readIdentity(node.directory)).to.include({ format: 5 });
-      const [machine] = await FilesMachine.on(all);
-      for (const suffix of has_files ? ['', '.paxosd'] : []) {
-        await rename(join(all.directory, `files${suffix}`), machine.path + suffix);
-      }
-      await start(node, ...(kind === 'pinned' ? machine.flagsWithDatabase() : machine.flags()));
-      await expectDirectory(all, machine);
-      expect(existsSync(`${machine.path}.paxosd/before-1`), 'files moved aside').to.equal(false);
-    });
-  }
-
-  for (const [declare, kind, title] of [
-    [itSlow, 'databases', 'after a shutdown'],
-    [it, 'wal', 'after a crash'],
-  ] as const) {
-    declare(`opens two databases ${title}`, async () => {
-      const all = await cluster({ nodes: 0 });
-      const node = await unpack(all, `0.5.0-${kind}.tar.gz`);
-      const count = Number(readFileSync(join(all.directory, 'expected.json'), 'utf8'));
-      const rows = Array.from({ length: count + 1 }, (_, i) => i);
-      const machine = await installMachine(TwoDatabases, node, join(all.directory, 'program'));
-      await start(node, ...machine.flags());
-      expect(await machine.rows()).to.deep.equal(rows.slice(0, -1));
-      for (const table of ['t', 'u']) await machine.sql(`insert into ${table} values (${count})`);
-      expect([await machine.rows(), await machine.sql('select v from u')]).to.deep.equal([rows, rows]);
-    });
-  }
-});
+}

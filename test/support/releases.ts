@@ -17,6 +17,7 @@ export const RELEASES = {
   '0.3.0': '788ea381',
   '0.4.0': '99065b87',
   '0.5.0': '82bc6c04',
+  '0.6.0': '8ba8635e',
 } as const;
 
 export type Release = keyof typeof RELEASES;

@@ -100,6 +100,7 @@ export const DIRECTORIES: readonly Procedure[] = [
   installDirectory,
   installDirectoryRelease('0.4.0'),
   installDirectoryRelease('0.5.0'),
+  installDirectoryRelease('0.6.0'),
   installDirectoryWithWitness,
   uploadLargeFiles,
   migrateToDirectory,
