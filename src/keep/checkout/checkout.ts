@@ -48,6 +48,10 @@ import {
 import { dirname } from 'node:path';
 import { errorCode, hasCode, isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
+import { WHOLE_FILE } from '../../journal/native-lock.js';
+import { describeProcesses, processesWithOpen } from '../../process/processes.js';
+import { KeepError } from '../common/errors.js';
+import { isRangeLocked } from '../sqlite/locks.js';
 import type { Work } from '../common/work.js';
 import { WAL_VERSION } from '../sqlite/wal-index.js';
 import type { Inode } from '../store/inode-table.js';
@@ -64,6 +68,7 @@ import {
   list,
   lstat,
   nameTooLong,
+  openFile,
   PATH_MAX,
   raw,
   shown,
@@ -509,8 +514,9 @@ export class Checkout {
 
   /** Deletes a file only if it is proven to have replicated contents, or holds no data. */
   #remove(path: string, stats: BigIntStats, { relative, is_foreign }: Origin): void {
-    const is_redundant =
-      typeOf(stats) === undefined || this.#contentAt(stats) !== undefined || isLeftoverMemory(path, stats);
+    const is_memory = isLeftoverMemory(path, stats);
+    if (is_memory) requireUnused(path);
+    const is_redundant = typeOf(stats) === undefined || this.#contentAt(stats) !== undefined || is_memory;
     if (is_redundant) this.#changeName(stats, () => unlinkSync(raw(path)));
     else this.#options.displaced.move(path, stats, this.#tree.path + relative, relative, !is_foreign);
   }
@@ -723,6 +729,19 @@ function isWritable(directory: string): boolean {
   } catch {
     return false;
   }
+}
+
+/** A connection that lost its shared memory would no longer coordinate with the program, and could delete its commits. */
+function requireUnused(path: string): void {
+  const fd = openFile(path);
+  if (fd === undefined) return;
+  try {
+    if (!isRangeLocked(fd, WHOLE_FILE)) return;
+  } finally {
+    closeSync(fd);
+  }
+  const users = describeProcesses(processesWithOpen(shown(path)));
+  throw new KeepError('in-use', `cannot replace ${shown(path)}: it is open in ${users}. Stop that process`);
 }
 
 /** A wal-index that SQLite has truncated has at most this size. */
