@@ -431,19 +431,21 @@ export class ProgramData {
   }
 
   /** The fields of the node's status. `bytes` is absent until the log has a tree. */
-  get status(): Pick<ProgramReport, 'file' | 'set_aside' | 'directory' | 'volume_problem'> & {
+  get status(): Pick<ProgramReport, 'file' | 'set_aside' | 'in_use' | 'directory' | 'volume_problem'> & {
     readonly bytes?: number;
   } {
     const shown_directory = this.#configured_mode === 'directory' ? this.#directory?.shown_path : undefined;
     const file = shown_directory ?? this.#options.names.join(', ');
     const volume_problem = this.#volumes.problem;
+    const lines = this.#dataOf(this.#mode).in_use;
+    const in_use = lines.length > 0 ? lines : undefined;
     const status = this.#directory?.status;
     if (status !== undefined) {
       const { bytes, ...directory } = status;
-      return { file, volume_problem, bytes, directory };
+      return { file, volume_problem, in_use, bytes, directory };
     }
     const stored = this.#contents === 'databases' && { bytes: this.#databases.bytes };
-    return { file, volume_problem, set_aside: this.#active_databases?.set_aside, ...stored };
+    return { file, volume_problem, in_use, set_aside: this.#active_databases?.set_aside, ...stored };
   }
 
   get copy(): ProgramReport['copy'] {

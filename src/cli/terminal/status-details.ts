@@ -71,6 +71,7 @@ export function warningsOf(node: AgentStatus, isReachable: (peer: string) => boo
   return [
     ...(task ? [`${node.address} is ${task.what}: ${amountText(task)}${left}`] : []),
     ...setAsideOf(node),
+    ...(node.kept?.in_use ?? []).map((line) => `${node.address}: ${line}`),
     ...directoryWarningsOf(node),
     ...securityWarningsOf(node, isReachable),
   ];

@@ -80,6 +80,8 @@ export interface ProgramReport {
   readonly holds_requests?: true | undefined;
   /** Absent if there are none. */
   readonly set_aside?: SetAside | undefined;
+  /** One line for each replaced file that another process still has open on this node. Absent if there are none. */
+  readonly in_use?: readonly string[] | undefined;
   /** Absent unless a directory is replicated. */
   readonly directory?: DirectoryReport | undefined;
   /** Absent unless this node is copying all the data. */
@@ -282,6 +284,7 @@ export function keptStatus(
     epoch,
     starts,
     ...(set_aside && { set_aside }),
+    ...(report.in_use && { in_use: report.in_use }),
     ...(report.directory && { directory: report.directory }),
     ...(report.copy && { copy: report.copy }),
     ...(report.volume_problem !== undefined && { volume_problem: report.volume_problem }),

@@ -25,6 +25,7 @@
  * Invariants:
  *
  * - Only a redundant file is deleted, and only a proven file is updated in place (D8).
+ * - A file that another process has open is never changed, and leaves only through `FileUsers.remove` (D18, D19).
  * - A name or file whose update fails stays marked, so the next pass retries it.
  * - Nothing outside the directory and the node's state directory is written. Paths consist of validated names below
  *   directories whose identity was just checked, and symbolic links are never followed (D9).
@@ -46,29 +47,23 @@ import {
   type BigIntStats,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { errorCode, hasCode, isDiskError } from '../../common/errors.js';
+import { errorCode, hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import { WHOLE_FILE } from '../../journal/native-lock.js';
-import { describeProcesses, processesWithOpen } from '../../process/processes.js';
-import { KeepError } from '../common/errors.js';
-import { isRangeLocked } from '../sqlite/locks.js';
 import type { Work } from '../common/work.js';
-import { WAL_VERSION } from '../sqlite/wal-index.js';
 import type { Inode } from '../store/inode-table.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
-import { MIXED, needsReplacement } from '../fs/compare.js';
+import { MIXED } from '../fs/compare.js';
+import { isLeftoverMemory } from './companions.js';
 import type { Displaced } from './displaced.js';
+import type { FileUsers } from './file-users.js';
 import { FileWriter } from './file-writer.js';
-import { isLmdbLock } from '../fs/ignore.js';
 import {
-  headOf,
   identityOf,
   equalsIgnoringCtime,
   list,
   lstat,
   nameTooLong,
-  openFile,
   PATH_MAX,
   raw,
   shown,
@@ -86,6 +81,7 @@ export interface CheckoutOptions {
   readonly store: Store;
   readonly known: KnownFiles;
   readonly displaced: Displaced;
+  readonly users: FileUsers;
   /** The byte path of a private directory on the same file system. */
   readonly work_path: string;
   readonly log: Log;
@@ -132,7 +128,7 @@ export class Checkout {
     this.#options = options;
     this.#tree = tree;
     this.#store = store;
-    this.#writer = new FileWriter(tree, store);
+    this.#writer = new FileWriter(options);
     this.#unmovable = new Unmovable(tree, options.log);
     mkdirSync(raw(work_path), { recursive: true, mode: OWNER_ACCESS });
     // An interrupted pass has left these entries. Their origin is unknown, so they count as foreign.
@@ -195,6 +191,7 @@ export class Checkout {
       yield;
     }
     this.#throwFailure();
+    yield* this.#options.users.sweep();
   }
 
   #throwFailure(): void {
@@ -363,6 +360,7 @@ export class Checkout {
       // The capture needs these watches, and adding them at the promotion would delay it.
       tree.watches.add(file, path);
       tree.dirty_files.add(file);
+      this.#options.users.noteOpened(file);
     } else {
       this.#classified.add(file);
     }
@@ -514,11 +512,15 @@ export class Checkout {
 
   /** Deletes a file only if it is proven to have replicated contents, or holds no data. */
   #remove(path: string, stats: BigIntStats, { relative, is_foreign }: Origin): void {
-    const is_memory = isLeftoverMemory(path, stats);
-    if (is_memory) requireUnused(path);
-    const is_redundant = typeOf(stats) === undefined || this.#contentAt(stats) !== undefined || is_memory;
-    if (is_redundant) this.#changeName(stats, () => unlinkSync(raw(path)));
-    else this.#options.displaced.move(path, stats, this.#tree.path + relative, relative, !is_foreign);
+    const is_redundant =
+      typeOf(stats) === undefined || this.#contentAt(stats) !== undefined || isLeftoverMemory(path, stats);
+    const { users, displaced } = this.#options;
+    const remove = (): void => {
+      if (is_redundant) this.#changeName(stats, () => unlinkSync(raw(path)));
+      else displaced.move(path, stats, this.#tree.path + relative, relative, !is_foreign);
+    };
+    if (stats.isFile()) users.remove(path, remove);
+    else remove();
   }
 
   /**
@@ -657,23 +659,9 @@ export class Checkout {
     }
   }
 
-  /**
-   * Compares one file with the store, whose contents the caller has just verified, and schedules its replacement if it
-   * differs. This finds damage that changes no timestamp (D10).
-   */
   *audit(id: number): Work {
     const file = this.#tree.byId(id);
-    const path = file && this.#tree.pathOf(file);
-    if (file === undefined || path === undefined) return;
-    if (!(yield* needsReplacement(path, this.#store, id, () => this.#writer.isCurrent(file)))) return;
-    if (this.#tree.locate(file) === undefined) return;
-    this.#options.log(
-      'warn',
-      'keep-damaged',
-      `${shown(path)} is unreadable or differs from the replica; replacing it`,
-    );
-    file.content = undefined;
-    this.#scheduleReplacement(file);
+    if (file !== undefined && (yield* this.#writer.isDamaged(file))) this.#scheduleReplacement(file);
   }
 
   /**
@@ -728,37 +716,5 @@ function isWritable(directory: string): boolean {
     return true;
   } catch {
     return false;
-  }
-}
-
-/** A connection that lost its shared memory would no longer coordinate with the program, and could delete its commits. */
-function requireUnused(path: string): void {
-  const fd = openFile(path);
-  if (fd === undefined) return;
-  try {
-    if (!isRangeLocked(fd, WHOLE_FILE)) return;
-  } finally {
-    closeSync(fd);
-  }
-  const users = describeProcesses(processesWithOpen(shown(path)));
-  throw new KeepError('in-use', `cannot replace ${shown(path)}: it is open in ${users}. Stop that process`);
-}
-
-/** A wal-index that SQLite has truncated has at most this size. */
-const EMPTY_INDEX_BYTES = 3;
-
-/** SQLite and LMDB rebuild their shared memory. A leftover one may describe writes that were rolled back. */
-function isLeftoverMemory(path: string, stats: BigIntStats): boolean {
-  if (!stats.isFile()) return false;
-  try {
-    if (isLmdbLock(path)) return true;
-    if (!path.endsWith('-shm')) return false;
-    const version = headOf(path, 4).readUInt32LE();
-    // The fourth byte of the version is 0, so a truncated wal-index still has all of it.
-    return version === WAL_VERSION || (version === 0 && stats.size <= EMPTY_INDEX_BYTES);
-  } catch (error) {
-    // The caller retains the file.
-    if (hasCode(error, 'EACCES') || isDiskError(error)) return false;
-    throw error;
   }
 }

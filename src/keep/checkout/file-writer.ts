@@ -21,6 +21,8 @@
  *
  * - An unknown file is never written to, because it may have data that the log lacks (D8).
  * - A file with more hard links than the tree has names for it is never written to (D9).
+ * - A file is written only inside its `WriteGuard`, where its stamp is checked and renewed. A stamp therefore never
+ *   includes the write of another process (D18).
  * - A copy yields, so commits can arrive during it. The file becomes current only if none has changed it meanwhile.
  */
 import {
@@ -33,17 +35,20 @@ import {
   type BigIntStats,
 } from 'node:fs';
 import { checksumOfBlocks } from '../../common/block-checksum.js';
-import { hasCode } from '../../common/errors.js';
+import { hasCode, isDiskError } from '../../common/errors.js';
 import { writeFullySync } from '../../common/file-io.js';
 import { changedRuns, nextRead } from '../../common/holes.js';
-import type { Work } from '../common/work.js';
+import type { Log } from '../../common/logging.js';
+import { runSlice, type Work } from '../common/work.js';
 import { PIECE_BYTES } from '../store/contents.js';
 import type { Inode } from '../store/inode-table.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
-import { contentOf, identifyContent, MIXED } from '../fs/compare.js';
-import { openFile, readAt, stampOf } from '../fs/paths.js';
+import { comparePiece, contentOf, identifyContent, MIXED } from '../fs/compare.js';
+import { openFile, readAt, shown, stampOf } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
+import type { FileUsers } from './file-users.js';
+import type { WriteGuard } from './write-guard.js';
 
 /** How a local file differs from the store: the pieces in `offsets`, and everything from `from` on. */
 interface Delta {
@@ -51,6 +56,13 @@ interface Delta {
   readonly offsets: Set<number>;
   /** True until a commit changes the file, even if only its attributes. */
   is_empty: boolean;
+}
+
+export interface FileWriterOptions {
+  readonly tree: Tree;
+  readonly store: Store;
+  readonly users: FileUsers;
+  readonly log: Log;
 }
 
 /** The unit in which overwritten data is copied. */
@@ -65,19 +77,29 @@ const present = Buffer.allocUnsafeSlow(PATCH_BYTES);
 export class FileWriter {
   readonly #tree: Tree;
   readonly #store: Store;
+  readonly #users: FileUsers;
+  readonly #log: Log;
   readonly #deltas = new WeakMap<LocalFile, Delta>();
   /** The files whose attributes the file system has rounded. Setting them again would never end. */
   readonly #rounded = new WeakSet<LocalFile>();
 
-  constructor(tree: Tree, store: Store) {
+  constructor({ tree, store, users, log }: FileWriterOptions) {
     this.#tree = tree;
     this.#store = store;
+    this.#users = users;
+    this.#log = log;
   }
 
   /** The checkout has created this file, which is empty. */
   created(file: LocalFile): void {
     // It may have the identity of the file that it replaces.
     this.#tree.unflushable.delete(file.identity);
+    this.#users.noteCreated(file);
+    this.#rewrite(file);
+  }
+
+  /** Makes the next update copy the whole file, which has only replicated bytes. */
+  #rewrite(file: LocalFile): void {
     file.content = MIXED;
     this.#deltas.set(file, { from: 0, offsets: new Set(), is_empty: false });
     this.#tree.dirty_files.add(file);
@@ -98,14 +120,18 @@ export class FileWriter {
     this.#deltas.set(file, delta);
   }
 
+  #needsNewInode(file: LocalFile): boolean {
+    return this.#tree.unflushable.has(file.identity) || this.#users.isAbandoned(file);
+  }
+
   /** Whether the file is known to equal the store. */
   isCurrent(file: LocalFile): boolean {
-    if (this.#tree.unflushable.has(file.identity)) return false;
+    if (this.#needsNewInode(file)) return false;
     const inode = this.#store.table.get(file.id);
     return inode !== undefined && !this.#deltas.has(file) && file.content === contentOf(file.id, inode);
   }
 
-  /** Returns false if the file must be replaced instead. */
+  /** Returns false if the file must be replaced instead. A file that another process has open may stay marked. */
   *update(file: LocalFile): Work<boolean> {
     const found = this.#tree.locate(file);
     const inode = this.#store.table.get(file.id);
@@ -121,7 +147,7 @@ export class FileWriter {
       const is_equal = yield* this.#compare(file, path, stats, inode);
       if (!is_equal) return false;
     }
-    if (this.#tree.unflushable.has(file.identity)) return false;
+    if (this.#needsNewInode(file)) return false;
     // The additional hard link may be outside the directory, where a write would be visible too (D9).
     if (stats.nlink > file.links.length) return false;
     if (this.#deltas.has(file)) return yield* this.#write(file, path, constants.O_RDWR);
@@ -150,16 +176,70 @@ export class FileWriter {
   *#write(file: LocalFile, path: string, flags: number): Work<boolean> {
     const fd = unlessDenied(() => openFile(path, flags));
     if (fd === undefined) return false;
+    const guard = this.#users.guard(path, fd);
+    let is_updated: boolean;
     try {
       if (!file.is(fstatSync(fd, { bigint: true }))) return false;
-      return yield* this.#writeOpen(file, fd);
+      is_updated = yield* this.#writeGuarded(file, path, fd, guard);
     } finally {
+      if (guard.needs_comparison) {
+        file.content = undefined;
+        this.#deltas.delete(file);
+      }
       closeSync(fd);
+      guard.close();
+    }
+    if (!guard.needs_comparison) return is_updated;
+    this.#users.countConflict(path);
+    return yield* this.update(file);
+  }
+
+  /** Runs `#patch` in slices. Between two of them, another process can open the file and write to it. */
+  *#writeGuarded(file: LocalFile, path: string, fd: number, guard: WriteGuard): Work<boolean> {
+    const patch = this.#patch(file, fd);
+    let is_copying = false;
+    try {
+      while (yield* this.#users.enter(file, guard, is_copying)) {
+        const result = this.#runSlice(file, fd, guard, patch);
+        if (result.done === true) return result.value;
+        is_copying = true;
+        yield;
+      }
+    } finally {
+      patch.return(false);
+    }
+    if (is_copying) this.#rewrite(file);
+    const is_postponed = this.#users.postpone(file, path);
+    if (is_postponed) this.#tree.dirty_files.add(file);
+    return is_postponed;
+  }
+
+  /** The caller has entered the guard, and this leaves it. */
+  #runSlice(
+    file: LocalFile,
+    fd: number,
+    guard: WriteGuard,
+    patch: Work<boolean>,
+  ): IteratorResult<undefined, boolean> {
+    const stampNow = (): string => stampOf(fstatSync(fd, { bigint: true }));
+    try {
+      // The outdated stamp remains, so that the file counts as unknown from now on.
+      if (stampNow() !== file.stamp) return { done: true, value: false };
+      try {
+        const result = runSlice(patch);
+        // With coarse timestamps, a foreign write in this tick would otherwise leave the stamp unchanged.
+        if (file.content === MIXED) unlessDenied(() => futimesSync(fd, 0, 0));
+        return result;
+      } finally {
+        file.stamp = stampNow();
+      }
+    } finally {
+      guard.leave();
     }
   }
 
   /** After an error the file is MIXED and has no delta, so the next pass replaces it. */
-  *#writeOpen(file: LocalFile, fd: number): Work<boolean> {
+  *#patch(file: LocalFile, fd: number): Work<boolean> {
     const delta = this.#deltas.get(file);
     // The store may change during the copy. Those changes are collected for the next update.
     const next: Delta = { from: Infinity, offsets: new Set(), is_empty: true };
@@ -181,7 +261,41 @@ export class FileWriter {
       return is_written;
     } finally {
       if (next.is_empty || !is_written) this.#deltas.delete(file);
-      file.stamp = stampOf(fstatSync(fd, { bigint: true }));
+    }
+  }
+
+  /**
+   * Compares a file with the store, whose contents the caller has just verified. This finds damage that changes no
+   * timestamp (D10). Returns true if the file must be replaced.
+   */
+  *isDamaged(file: LocalFile): Work<boolean> {
+    let next: ReturnType<typeof comparePiece> = 0;
+    while (typeof next === 'number') {
+      next = this.#auditPiece(file, next);
+      if (typeof next === 'number') yield;
+    }
+    const found = next === 'different' ? this.#tree.locate(file) : undefined;
+    // A file with another stamp was written by another process, and its event causes an update.
+    if (found === undefined || stampOf(found.stats) !== file.stamp) return false;
+    const text = `${shown(found.path)} is unreadable or differs from the replica; replacing it`;
+    this.#log('warn', 'keep-damaged', text);
+    file.content = undefined;
+    return true;
+  }
+
+  /** A scrub is slow, and an open descriptor would postpone the updates, so each piece opens the file again. */
+  #auditPiece(file: LocalFile, offset: number): ReturnType<typeof comparePiece> {
+    const path = this.#tree.pathOf(file);
+    let fd: number | undefined;
+    try {
+      fd = path === undefined ? undefined : openFile(path);
+      if (fd === undefined || !file.is(fstatSync(fd, { bigint: true }))) return 'equal';
+      return comparePiece(fd, this.#store, file.id, offset, () => this.isCurrent(file));
+    } catch (error) {
+      if (isDiskError(error)) return 'different';
+      throw error;
+    } finally {
+      if (fd !== undefined) closeSync(fd);
     }
   }
 

@@ -39,7 +39,7 @@ export interface Updater {
   close?(): void;
 }
 
-export interface CheckoutSchedulerOptions extends Pick<CheckoutOptions, 'tree' | 'known'> {
+export interface CheckoutSchedulerOptions extends Pick<CheckoutOptions, 'tree' | 'known' | 'users'> {
   readonly checkout: Updater;
   readonly marker: MarkerWriter;
   readonly onFull: () => void;
@@ -68,6 +68,7 @@ export class CheckoutScheduler {
     options.tree.onEvent = (is_relevant) => {
       if (is_relevant) this.schedule();
     };
+    options.tree.onOpened = (file) => options.users.noteOpened(file);
     this.schedule(0);
   }
 
@@ -91,11 +92,22 @@ export class CheckoutScheduler {
     }, delay_ms).unref();
   }
 
-  /** Resolves when the directory equals the store, which must not be changing. Rejects if a pass fails. */
+  /**
+   * Resolves when the directory equals the store, which must not be changing, and no other process uses its files.
+   * Rejects if a pass fails.
+   */
   async settle(): Promise<void> {
-    this.checkout.retryUnmovable();
-    do await this.#runPass();
-    while (!this.checkout.is_current);
+    const { users } = this.#options;
+    users.is_promoting = true;
+    try {
+      // A pass that has already begun may have passed over a file in use.
+      await this.#pass;
+      this.checkout.retryUnmovable();
+      do await this.#runPass();
+      while (!this.checkout.is_current);
+    } finally {
+      users.is_promoting = false;
+    }
   }
 
   #runPass(): Promise<void> {
@@ -145,6 +157,7 @@ export class CheckoutScheduler {
   stop(): void {
     this.#stopped.abort();
     clearTimeout(this.#timer);
+    this.#options.tree.onOpened = () => undefined;
     this.checkout.close?.();
   }
 }

@@ -8,20 +8,19 @@
  * Normally a commit has only appended frames to the WAL, and `FileWriter` copies them. In general, `#updateDatabase`
  * takes these steps for a database that differs from the store:
  *
- * 1. Take SQLite's exclusive lock. If another process holds a lock on the database, the pass fails and is retried.
- * 2. Compare the files whose history is unknown with the store. A file is *proven* if it is empty, or known to have
+ * 1. Compare the files whose history is unknown with the store. A file is *proven* if it is empty, or known to have
  *    only replicated contents.
- * 3. If a file is still unproven, remove the whole database from its path (`#displace`).
- * 4. Update, create or delete each file, and admit readers again.
+ * 2. If a file is still unproven, remove the whole database from its path (`#displace`).
+ * 3. Update, create or delete each file.
  *
- * Step 3 has three outcomes. A database with the same commits as the store is deleted. One whose unproven files changed
+ * Step 2 has three outcomes. A database with the same commits as the store is deleted. One whose unproven files changed
  * while this node was watching, before this checkout began, has only unacknowledged commits beyond the log, and becomes
  * `DATABASE.discarded`. Any other may be the user's only copy, and becomes `DATABASE.before-N`.
  *
  * Invariants:
  *
  * - An unproven file is never written to, and leaves its path only together with the rest of its database (D8).
- * - Contents change only after `DatabaseLock.excludeOthers`, so no connection sees a file that is being written.
+ * - A file that another process has open is never changed, and leaves only through `FileUsers.remove` (D18, D19).
  * - After a pass that fails or cannot finish a file, `is_current` is false, so another pass follows.
  */
 import { closeSync, lchownSync, openSync, rmSync, statSync, unlinkSync, type BigIntStats } from 'node:fs';
@@ -36,10 +35,11 @@ import { dropSuperJournal } from '../checkout/super-journals.js';
 import { haveEqualCommits } from '../sqlite/committed-state.js';
 import { inodeOfDatabase, nameOf, storedFiles, SUFFIXES, type Suffix } from '../store/database-layout.js';
 import type { Commit, Store } from '../store/store.js';
-import { identifyContent, MIXED, needsReplacement } from '../fs/compare.js';
+import { identifyContent, MIXED } from '../fs/compare.js';
 import type { DatabaseTree } from './database-tree.js';
-import { DatabaseLock } from './database-lock.js';
+import { ReaderLock } from './reader-lock.js';
 import type { Displaced } from '../checkout/displaced.js';
+import type { FileUsers } from '../checkout/file-users.js';
 import { FileWriter } from '../checkout/file-writer.js';
 import type { Updater } from '../checkout/scheduler.js';
 import { equalsIgnoringCtime, identityOf, shown, stampOf, toBytePath } from '../fs/paths.js';
@@ -52,6 +52,7 @@ export interface DatabaseCheckoutOptions {
   readonly store: Store;
   readonly known: KnownFiles;
   readonly displaced: Pick<Displaced, 'wasWatched' | 'countSetAside'>;
+  readonly users: FileUsers;
   readonly marker: Pick<MarkerWriter, 'suspend'>;
   readonly log: Log;
 }
@@ -69,7 +70,7 @@ export class DatabaseCheckout implements Updater {
   readonly #tree: DatabaseTree;
   readonly #store: Store;
   readonly #writer: FileWriter;
-  readonly #locks: readonly DatabaseLock[];
+  readonly #locks: readonly ReaderLock[];
   /** The status of the first main file that was found at each path, whose owner the next one gets. */
   readonly #found: (BigIntStats | undefined)[] = [];
   /** The files that were found, and have been neither compared nor written since. */
@@ -81,8 +82,8 @@ export class DatabaseCheckout implements Updater {
     this.#options = options;
     this.#tree = tree;
     this.#store = store;
-    this.#writer = new FileWriter(tree, store);
-    this.#locks = tree.databases.map((path) => new DatabaseLock(path));
+    this.#writer = new FileWriter(options);
+    this.#locks = tree.databases.map((path) => new ReaderLock(path));
   }
 
   get is_current(): boolean {
@@ -116,7 +117,9 @@ export class DatabaseCheckout implements Updater {
     tree.dirty_files.clear();
     let is_done = false;
     try {
-      for (const [number, lock] of this.#locks.entries()) yield* this.#updateDatabase(number, lock);
+      for (const lock of this.#locks) lock.release();
+      for (const number of tree.databases.keys()) yield* this.#updateDatabase(number);
+      yield* this.#options.users.sweep();
       this.has_all_names = true;
       is_done = true;
       this.#options.marker.suspend(false);
@@ -127,28 +130,30 @@ export class DatabaseCheckout implements Updater {
       throw error;
     } finally {
       if (!is_done) this.#markAll();
+      for (const lock of this.#locks) lock.take();
     }
   }
 
-  *#updateDatabase(number: number, lock: DatabaseLock): Work {
-    try {
-      if (this.#examineAll(number).every((examined) => this.#isCurrent(examined))) {
-        // Only attributes can differ, and setting them needs no lock.
-        for (const { local } of this.#examineAll(number)) {
-          if (local !== undefined) yield* this.#update(local.file);
-        }
-        return;
-      }
-      lock.excludeOthers();
-      for (const examined of this.#examineAll(number)) yield* this.#compare(examined);
-      const unproven = this.#examineAll(number).flatMap(({ local }) =>
-        local && !isProven(local) ? local.stats : [],
-      );
-      if (unproven.length > 0) yield* this.#displace(number, unproven);
-      for (const suffix of SUFFIXES) yield* this.#write(number, suffix, lock);
-    } finally {
-      lock.admitReaders();
+  *#updateDatabase(number: number): Work {
+    const { users } = this.#options;
+    if (users.is_promoting) {
+      // A leftover wal-index describes earlier files, and may belong to another user than the program's.
+      const index = `${this.#tree.databases[number]}-shm`;
+      users.remove(toBytePath(index), () => rmSync(index, { force: true }));
     }
+    if (this.#examineAll(number).every((examined) => this.#isCurrent(examined))) {
+      // Only attributes can differ.
+      for (const { local } of this.#examineAll(number)) {
+        if (local !== undefined) yield* this.#update(local.file);
+      }
+      return;
+    }
+    for (const examined of this.#examineAll(number)) yield* this.#compare(examined);
+    const unproven = this.#examineAll(number).flatMap(({ local }) =>
+      local && !isProven(local) ? local.stats : [],
+    );
+    if (unproven.length > 0) yield* this.#displace(number, unproven);
+    for (const suffix of SUFFIXES) yield* this.#write(number, suffix);
   }
 
   /** The files and the store can change whenever a pass yields, so each step examines them again. */
@@ -192,6 +197,7 @@ export class DatabaseCheckout implements Updater {
     const file = tree.add(id, stats);
     tree.setName(tree.root, name, file);
     tree.watches.add(file, tree.pathOf(file) ?? '', true);
+    this.#options.users.noteOpened(file);
     return file;
   }
 
@@ -213,20 +219,22 @@ export class DatabaseCheckout implements Updater {
 
   /** Empties the path of a database. `unproven` are its files that may have other contents than the log. */
   *#displace(number: number, unproven: readonly BigIntStats[]): Work {
-    const { displaced, marker, log } = this.#options;
+    const { displaced, users, marker, log } = this.#options;
     const path = this.#tree.databases[number] ?? '';
     // A placeholder (legacy/placeholder.ts) holds no data.
     const is_placeholder = unproven.length === 1 && isPlaceholder(path);
     const is_redundant = is_placeholder || (yield* this.#hasCommitsOfStore(number));
-    if (is_redundant) {
-      removeDatabase(path);
-    } else if (unproven.every((stats) => displaced.wasWatched(stats))) {
-      discardDatabase(path, log);
-    } else {
-      marker.suspend(true);
-      displaced.countSetAside(toBytePath(path), setAsidePaths(path).length);
-      setAsideDatabase(path, log);
-    }
+    users.remove(toBytePath(path), () => {
+      if (is_redundant) {
+        removeDatabase(path);
+      } else if (unproven.every((stats) => displaced.wasWatched(stats))) {
+        discardDatabase(path, log);
+      } else {
+        marker.suspend(true);
+        displaced.countSetAside(toBytePath(path), setAsidePaths(path).length);
+        setAsideDatabase(path, log);
+      }
+    });
   }
 
   /** Whether the database differs from the store only by a checkpoint, or by frames without a commit. */
@@ -261,7 +269,7 @@ export class DatabaseCheckout implements Updater {
   /**
    * Updates one file in place if possible. Otherwise deletes it if it is proven, and creates it if the store has it.
    */
-  *#write(number: number, suffix: Suffix, lock: DatabaseLock): Work {
+  *#write(number: number, suffix: Suffix): Work {
     const { id, local } = this.#examine(number, suffix);
     if (local?.file.content !== undefined && id !== undefined) {
       const is_updated = yield* this.#writer.update(local.file);
@@ -274,14 +282,11 @@ export class DatabaseCheckout implements Updater {
         this.#markAll();
         return;
       }
-      unlinkSync(examined.path);
+      this.#options.users.remove(toBytePath(examined.path), () => unlinkSync(examined.path));
       this.#tree.forget(examined.local.file);
     }
     if (examined.id === undefined) return;
-    const file = this.#create(number, examined, examined.id);
-    // A lock belongs to a file, so a new main file must be locked again.
-    lock.excludeOthers();
-    yield* this.#update(file);
+    yield* this.#update(this.#create(number, examined, examined.id));
   }
 
   /** A file that cannot be updated is replaced by the next pass. */
@@ -301,35 +306,14 @@ export class DatabaseCheckout implements Updater {
     return file;
   }
 
-  /**
-   * Compares one file with the store, whose contents the caller has just verified, and schedules its replacement if it
-   * differs. This finds damage that changes no timestamp (D10).
-   */
   *audit(id: number): Work {
     const file = this.#tree.byId(id);
-    const path = file && this.#tree.pathOf(file);
-    if (file === undefined || path === undefined) return;
-    if (!(yield* needsReplacement(path, this.#store, id, () => this.#writer.isCurrent(file)))) return;
-    const stats = this.#tree.locate(file)?.stats;
-    if (stats === undefined || stampOf(stats) !== file.stamp) return;
-    this.#options.log(
-      'warn',
-      'keep-damaged',
-      `${shown(path)} is unreadable or differs from the replica; replacing it`,
-    );
-    file.content = undefined;
-    this.#markAll();
+    if (file !== undefined && (yield* this.#writer.isDamaged(file))) this.#markAll();
   }
 
-  /**
-   * Prepares the databases for the program. A leftover wal-index describes earlier files, so it is deleted. Throws if
-   * another process has a database open, because that process would continue to use it.
-   */
   restrict(modes: readonly number[] = []): void {
     const tree = this.#tree;
     for (const [number, path] of tree.databases.entries()) {
-      this.#locks[number]?.excludeOthers();
-      rmSync(`${path}-shm`, { force: true });
       dropSuperJournal(toBytePath(`${path}-journal`));
       if (!this.#store.has_root) {
         prepareConversion(tree, number, path, this.#found[number]?.mode ?? modes[number]);

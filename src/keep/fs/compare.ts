@@ -55,15 +55,10 @@ export function* differs(
   const fd = openFile(path);
   if (fd === undefined) return true;
   try {
-    const seek = (at: number): number => Math.min(nextData(fd, at), store.contents.nextData(id, at));
     for (let offset = 0; ;) {
-      const size = store.table.get(id)?.size ?? 0;
-      const length = Math.min(PIECE_BYTES, size - offset);
-      if (length <= 0) return false;
-      const bytes = store.contents.read(id, stored.subarray(0, length), offset);
-      const is_different = isComparable(fd) && !readAt(fd, local.subarray(0, length), offset).equals(bytes);
-      if (is_different && isComparable(fd)) return true;
-      offset = nextRead(bytes, offset, size, seek);
+      const next = comparePiece(fd, store, id, offset, isComparable);
+      if (typeof next === 'string') return next === 'different';
+      offset = next;
       yield;
     }
   } finally {
@@ -71,8 +66,25 @@ export function* differs(
   }
 }
 
+/** One step of `differs`. Returns its result, or the offset of the next piece. */
+export function comparePiece(
+  fd: number,
+  store: Store,
+  id: number,
+  offset: number,
+  isComparable: (fd: number) => boolean = () => true,
+): number | 'equal' | 'different' {
+  const size = store.table.get(id)?.size ?? 0;
+  const length = Math.min(PIECE_BYTES, size - offset);
+  if (length <= 0) return 'equal';
+  const bytes = store.contents.read(id, stored.subarray(0, length), offset);
+  const is_different = isComparable(fd) && !readAt(fd, local.subarray(0, length), offset).equals(bytes);
+  if (is_different && isComparable(fd)) return 'different';
+  return nextRead(bytes, offset, size, (at) => Math.min(nextData(fd, at), store.contents.nextData(id, at)));
+}
+
 /** Like `differs`, for a replica: a file that its disk cannot deliver must be replaced too. */
-export function* needsReplacement(...args: Parameters<typeof differs>): Work<boolean> {
+function* needsReplacement(...args: Parameters<typeof differs>): Work<boolean> {
   try {
     return yield* differs(...args);
   } catch (error) {

@@ -38,9 +38,9 @@ export function commonAbilities(a: Abilities, b: Abilities): Abilities {
   };
 }
 
-const F_SETLEASE = 1_024;
+export const F_SETLEASE = 1_024;
 const F_RDLCK = 0;
-const F_UNLCK = 2;
+export const F_UNLCK = 2;
 const PROT_READ_WRITE = 3;
 const MAP_SHARED = 1;
 /** The flags of `sync_file_range` that write every dirty page and wait for it. */
@@ -53,7 +53,7 @@ const SECOND_NS = 1_000_000_000n;
 const TIMESTAMP_ATTEMPTS = 3;
 
 /** A writer that opens a file during its lease sends SIGIO, which would terminate the process. */
-function ignoreLeaseBreaks(): void {
+export function ignoreLeaseBreaks(): void {
   if (process.listenerCount('SIGIO') === 0) process.on('SIGIO', () => undefined);
 }
 
@@ -138,8 +138,13 @@ export function coarseClock(): bigint {
 
 /** Blocks until the clock has passed the timestamps of all earlier changes, which takes at most 10 ms. */
 export function awaitTick(): void {
-  const never_set = new Int32Array(new SharedArrayBuffer(4));
-  for (const before_ns = coarseClock(); coarseClock() === before_ns;) Atomics.wait(never_set, 0, 0, 1);
+  for (const before_ns = coarseClock(); coarseClock() === before_ns;) sleepSync(1);
+}
+
+const never_set = new Int32Array(new SharedArrayBuffer(4));
+
+export function sleepSync(ms: number): void {
+  Atomics.wait(never_set, 0, 0, ms);
 }
 
 /** Whether every change after `now_ns` gives a file another ctime than `ctime_ns`, which it had at that time. */

@@ -114,6 +114,8 @@ export class Tree {
   has_overflowed = false;
   /** Called for each event that may be a change, with false if it concerns an ignored path. */
   onEvent: (is_relevant: boolean) => void = () => undefined;
+  /** Called instead while there is no capture, for each file that was opened or whose events may be missing. */
+  onOpened: (file: LocalFile) => void = () => undefined;
 
   constructor(path: string, ignore: IgnoreRules) {
     const stats = lstat(path);
@@ -274,13 +276,18 @@ export class Tree {
   protected note(file: LocalFile | undefined, mask: number, name: string): void {
     if (file === undefined) this.#noteOverflow();
     else if (file.entries !== undefined) this.onEvent(this.#noteName(file, mask, name));
-    else if (mask === IN.open) this.opened?.set(file, this.opened.get(file) === true);
+    else if (mask === IN.open) this.#noteOpened(file, false);
     else {
       const is_write = (mask & (IN.modify | IN.attrib)) !== 0;
       if (is_write || this.opened === undefined) this.dirty_files.add(file);
       else this.opened.set(file, true);
       this.onEvent(true);
     }
+  }
+
+  #noteOpened(file: LocalFile, may_have_changed: boolean): void {
+    if (this.opened === undefined) this.onOpened(file);
+    else this.opened.set(file, may_have_changed || this.opened.get(file) === true);
   }
 
   /** Returns false for an ignored path. */
@@ -301,7 +308,7 @@ export class Tree {
   #noteOverflow(): void {
     this.has_overflowed = true;
     this.markSubtree(this.root);
-    for (const file of this.files) if (file.type === 'file') this.opened?.set(file, true);
+    for (const file of this.files) if (file.type === 'file') this.#noteOpened(file, true);
     this.onEvent(true);
   }
 

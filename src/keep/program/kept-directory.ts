@@ -455,6 +455,10 @@ export class KeptDirectory implements KeptData {
     };
   }
 
+  get in_use(): readonly string[] {
+    return this.#status?.in_use ?? [];
+  }
+
   get copy(): CopyProgress | undefined {
     return this.#status && this.#copies.progress;
   }

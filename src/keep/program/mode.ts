@@ -45,5 +45,7 @@ export interface KeptData extends Lockable {
   readonly ineligible: Condition | undefined;
   /** Set until a replica's files have been equal to its store. A promotion would first have to complete them. */
   readonly checkout_wait: Condition | undefined;
+  /** One line for each replaced file that another process still has open. */
+  readonly in_use: readonly string[];
   readonly copy: CopyProgress | undefined;
 }

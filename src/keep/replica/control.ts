@@ -45,6 +45,8 @@ export interface DirectoryStatus {
   readonly problem?: string | undefined;
   /** See `CheckoutScheduler.is_conflict`. */
   readonly is_conflict?: boolean | undefined;
+  /** See `RetiredFiles.notes`. */
+  readonly in_use: readonly string[];
   /** On the primary: the files that are expensive to compare, and the progress of a large cut. */
   readonly costly: readonly string[];
   readonly staged_bytes: number;

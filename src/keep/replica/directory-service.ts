@@ -37,6 +37,7 @@ import { DatabaseCheckout } from '../databases/database-checkout.js';
 import { DatabaseFilter, type DatabaseState } from '../databases/database-filter.js';
 import { DatabaseTree } from '../databases/database-tree.js';
 import { Displaced } from '../checkout/displaced.js';
+import { FileUsers } from '../checkout/file-users.js';
 import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '../fs/file-system.js';
 import { CheckoutScheduler } from '../checkout/scheduler.js';
 import { IgnoreRules } from '../fs/ignore.js';
@@ -78,6 +79,7 @@ interface Session {
   readonly tree: Tree;
   readonly marker: MarkerWriter;
   readonly displaced: Displaced;
+  readonly users: FileUsers;
   scheduler: CheckoutScheduler | undefined;
   primary: Primary | undefined;
   /** When the known files were last saved, in Unix time, and whether any has changed since. */
@@ -126,7 +128,7 @@ const PROGRAM_LEASE_MS = 6_000;
 const APPLY_MS = 50;
 const APPLYING = 'the replica process is saving a snapshot or applying earlier changes';
 
-/** How long a promotion waits for another process, such as a backup, to close a database. */
+/** How long a promotion waits for another process to end its write transaction. */
 const CLOSE_MS = 3_000;
 const CLOSE_RETRY_MS = 20;
 
@@ -267,17 +269,28 @@ export class DirectoryService implements Methods, ReplicaListener {
     this.#has_known_databases = filter !== undefined;
     if (is_own) loadKnownFiles(known, state_path);
     const displaced = new Displaced(state_path, tree, earlier, this.#log);
+    const users = this.#newUsers(settings, tree);
     const scheduler =
       is_replacing || !this.#canCheckOut(settings)
         ? undefined
-        : this.#newScheduler(settings, { tree, known, marker, displaced });
+        : this.#newScheduler(settings, { tree, known, marker, displaced, users });
     const unsaved = { saved_ms: 0, flushed_ms: 0, is_unsaved: true, saving: undefined };
-    return { settings, tree, marker, displaced, scheduler, primary: undefined, ...unsaved };
+    return { settings, tree, marker, displaced, users, scheduler, primary: undefined, ...unsaved };
+  }
+
+  /** The databases of `--keep FILE` may be on several file systems, and may have retired files before a migration. */
+  #newUsers({ state_path, databases, filter }: DirectorySettings, tree: Tree): FileUsers {
+    return new FileUsers({
+      tree,
+      state_paths: [state_path, ...databases.map((path) => `${path}.paxosd`)],
+      test_paths: filter === undefined ? [state_path] : databases.map((path) => dirname(path)),
+      log: this.#log,
+    });
   }
 
   #newScheduler(
     settings: DirectorySettings,
-    parts: Pick<Session, 'tree' | 'marker' | 'displaced'> & { readonly known: KnownFiles },
+    parts: Pick<Session, 'tree' | 'marker' | 'displaced' | 'users'> & { readonly known: KnownFiles },
   ): CheckoutScheduler {
     const { replica, onDamaged } = this.#options;
     const { tree } = parts;
@@ -309,6 +322,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       try {
         if (scheduler !== undefined) await this.#prepare();
         if (replica.epochs.epoch !== settings.epoch || session !== this.#session || session.primary) break;
+        session.users.retired.requireLocks();
         scheduler?.checkout.restrict(settings.filter?.modes);
         scheduler?.stop();
         return session;
@@ -427,7 +441,10 @@ export class DirectoryService implements Methods, ReplicaListener {
   async #prepare(): Promise<void> {
     const { store } = this.#options.replica;
     const tree = this.#session?.tree;
-    for (const file of tree?.unwatchedFiles() ?? []) tree?.dirty_files.add(file);
+    for (const file of tree?.unwatchedFiles() ?? []) {
+      tree?.dirty_files.add(file);
+      this.#session?.users.noteOpened(file);
+    }
     await this.settle();
     if (store.bytes > MAX_VERIFIED.bytes || store.table.size > MAX_VERIFIED.files) return;
     await runSliced(
@@ -550,8 +567,19 @@ export class DirectoryService implements Methods, ReplicaListener {
     if (primary === undefined && Date.now() - session.saved_ms > interval_ms) void this.#save(session);
     for (const pin of primary?.filter?.pins ?? []) pin.checkGrowth(this.#log);
     tree.watches.readLimit();
+    this.#pollRetired(session);
     primary?.processes.poll(pids);
     primary?.capture.poll();
+  }
+
+  #pollRetired({ users }: Session): void {
+    try {
+      users.retired.releaseUnused();
+      users.retired.requireLocks();
+    } catch (error) {
+      // The next poll retries, and a promotion reports the error.
+      this.#log('debug', 'keep-in-use', describeError(error));
+    }
   }
 
   #statusOf(session: Session | undefined): DirectoryStatus {
@@ -566,6 +594,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       is_ready: primary !== undefined || scheduler?.is_ready === true,
       problem: scheduler?.problem,
       is_conflict: scheduler?.is_conflict,
+      in_use: session?.users.retired.notes ?? [],
       costly: primary?.capture.costs.warnings ?? [],
       staged_bytes: primary?.capture.staged_bytes ?? 0,
       copy: session && copyProgress(session, store, this.#isInStore(session.settings)),
@@ -650,7 +679,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     const session = this.#session;
     if (session === undefined) return;
     this.#session = undefined;
-    const { tree, scheduler, primary, marker } = session;
+    const { tree, scheduler, primary, marker, users } = session;
     if (primary !== undefined) this.#ended = session;
     try {
       // This marks the files that an abandoned attempt has not finished.
@@ -659,6 +688,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       scheduler?.stop();
     } finally {
       tree.close();
+      users.retired.close();
     }
     // The program of an epoch that has ended is being killed.
     if (primary !== undefined && this.#isInStore(session.settings)) marker.touch();

@@ -3,7 +3,7 @@
  * ranges, so these numbers must equal SQLite's.
  */
 import { libc } from '../../common/linux.js';
-import { tryLockRange, unlockRange, type ByteRange } from '../../journal/native-lock.js';
+import { tryLockRange, unlockRange, WHOLE_FILE, type ByteRange } from '../../journal/native-lock.js';
 
 /**
  * SQLite's lock range in the main file (`os.h`, "PENDING_BYTE"). Every connection in WAL mode holds a shared
@@ -16,6 +16,7 @@ export const BEFORE_SHARED: ByteRange = { offset: 0x40000000, length: 2 };
 export const ALL_OF_DATABASE: ByteRange = { offset: 0x40000000, length: 512 };
 
 /** SQLite's locks in the `-shm` file (walformat.html, "WAL Locks"). */
+export const WAL_WRITE = byte(120);
 const CHECKPOINT = byte(121);
 /** The first read slot. A checkpoint needs it exclusively to write to the main file. */
 export const READ_FILE = byte(123);
@@ -23,6 +24,7 @@ export const READ_FILE = byte(123);
 export const OPEN = byte(128);
 
 const F_GETLK = 5;
+const F_OFD_GETLK = 36;
 const F_RDLCK = 0n;
 const F_WRLCK = 1n;
 const F_UNLCK = 2n;
@@ -47,14 +49,19 @@ export function isRangeLocked(fd: number, range: ByteRange): boolean {
   return lockTypeOf(fd, range) !== F_UNLCK;
 }
 
+/** Whether any part of the file has a lock that was not taken through `fd`. This takes no lock. */
+export function hasForeignLock(fd: number): boolean {
+  return lockTypeOf(fd, WHOLE_FILE, F_OFD_GETLK) !== F_UNLCK;
+}
+
 /** Whether a connection uses this wal-index. The first one's lock is exclusive until it has truncated the file. */
 export function hasConnection(shm: number): boolean {
   return lockTypeOf(shm, OPEN) === F_RDLCK;
 }
 
-function lockTypeOf(fd: number, { offset, length }: ByteRange): bigint | undefined {
+function lockTypeOf(fd: number, { offset, length }: ByteRange, command = F_GETLK): bigint | undefined {
   // `struct flock`: the type together with SEEK_SET, the range, and a process id.
   const lock = BigInt64Array.of(F_WRLCK, BigInt(offset), BigInt(length), 0n);
-  libc.fcntlLock(fd, F_GETLK, lock);
+  libc.fcntlLock(fd, command, lock);
   return lock[0];
 }

@@ -76,6 +76,7 @@ function keptIn(value: unknown): SelfReport['kept'] {
     held_back: quantilesIn(kept['held_back']) ?? null,
     response_time: quantilesIn(kept['response_time']),
     problem: textOrNull(kept['problem']),
+    ...(kept['in_use'] !== undefined && { in_use: texts(kept['in_use']) }),
     ...(typeof kept['missed_write'] === 'string' && { missed_write: kept['missed_write'] }),
   };
 }

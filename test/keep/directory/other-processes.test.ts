@@ -1,22 +1,265 @@
 import { expect } from 'chai';
+import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import {
+  appendFileSync,
+  closeSync,
+  existsSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
+import { join } from 'node:path';
 import { describeError } from '../../../src/common/errors.js';
+import { libc } from '../../../src/common/linux.js';
+import { F_SETLEASE } from '../../../src/keep/fs/file-system.js';
+import { eventually } from '../../support/process.js';
 import { needsPython } from '../../support/python.js';
-import { useSqlite } from '../support.js';
-import { usePair } from './support.js';
+import { query, withDatabases } from '../filter/support.js';
+import { useSqlite, type SqlProgram } from '../support.js';
+import { usePair, type Machine, type Pair } from './support.js';
 
-describe('keep, a replicated directory that another process has open', function () {
+const failureOf = (work: Promise<unknown>): Promise<string> => work.then(() => 'no failure', describeError);
+
+const notesOn = async ({ service }: Machine): Promise<readonly string[]> =>
+  (await service.status({ pids: [], entry: 0 })).in_use;
+
+/** Restarts the replica process, which ends all its locks. */
+async function restart(pair: Pair, machine: Machine): Promise<void> {
+  await machine.service.release();
+  machine.start();
+  for (const [entry, value] of pair.log.entries()) machine.replica.handle(value, 1, entry);
+}
+
+/** Makes every request for a lease fail, as on a file system without leases. */
+function useNoLeases(): void {
+  const { fcntl } = libc;
+  beforeEach(() => {
+    libc.fcntl = (fd, command, argument) => {
+      if (command === F_SETLEASE) throw Object.assign(new Error('EINVAL'), { code: 'EINVAL' });
+      return fcntl(fd, command, argument);
+    };
+  });
+  afterEach(() => {
+    libc.fcntl = fcntl;
+  });
+}
+
+describe('keep, a database that another process has open', function () {
   needsPython();
   this.timeout(60_000);
   const [sqlite, newPair] = [useSqlite(), usePair()];
+  const databaseOn = (machine: Machine): string => machine.databases[0] ?? machine.at('app.db');
 
-  it('is not promoted while a connection uses the shared memory of a database', async () => {
+  /** Returns a pair whose database has the row 0 on both machines. */
+  async function started(mode: string, journal_mode: string, ignore: string[] = []): Promise<Pair> {
+    const pair = mode === 'FILE' ? withDatabases(newPair()) : newPair();
+    for (const machine of pair.machines) machine.ignore = ignore;
+    const path = databaseOn(pair.primary);
+    await sqlite.program.runAll(path, `pragma journal_mode=${journal_mode}`, 'create table t (v)');
+    await sqlite.program.close(path);
+    await pair.promote();
+    await insert(pair, 0);
+    await pair.replica.follow();
+    return pair;
+  }
+
+  /** The program's write, with a connection per request. */
+  async function insert(pair: Pair, value: number): Promise<void> {
+    const path = databaseOn(pair.primary);
+    await sqlite.program.run(path, `insert into t values (${value})`, { timeout_s: 0 });
+    await sqlite.program.close(path);
+    await pair.cut();
+  }
+
+  async function openShell(machine: Machine, ...statements: string[]): Promise<SqlProgram> {
+    const shell = sqlite.another();
+    for (const sql of [...statements, 'select * from t']) {
+      await shell.run(databaseOn(machine), sql, { timeout_s: 0 });
+    }
+    return shell;
+  }
+
+  /** The shell tries to write and exits, while the program has committed one row and is committing another. */
+  async function expectHarmless(pair: Pair, shell: SqlProgram, rows: number[]): Promise<void> {
+    const path = databaseOn(pair.primary);
+    await sqlite.program.run(path, 'insert into t values (8)', { timeout_s: 0 });
+    await sqlite.program.runAll(path, 'pragma synchronous=off', 'begin', 'insert into t values (9)');
+    const write = shell.run(path, "insert into t values ('by hand')");
+    expect(await failureOf(write)).to.include('database is locked');
+    await shell.close(path);
+    await sqlite.program.run(path, 'commit');
+    await pair.cut();
+    await pair.replica.follow();
+    const found = await query(sqlite.program, pair, databaseOn(pair.replica), 'select v from t');
+    expect(found).to.deep.equal([...rows, 8, 9]);
+    await sqlite.program.close(path);
+  }
+
+  for (const mode of ['DIR', 'FILE']) {
+    for (const journal_mode of ['wal', 'delete']) {
+      describe(`with --keep ${mode} and journal_mode=${journal_mode}`, () => {
+        it('is promoted beside a shell that was opened on the replica', async () => {
+          const pair = await started(mode, journal_mode);
+          const shell = await openShell(pair.replica);
+          await insert(pair, 1);
+          await pair.promote(pair.replica);
+          await expectHarmless(pair, shell, [0, 1]);
+        });
+
+        it('is promoted beside a read transaction, although the database has not changed', async () => {
+          const pair = await started(mode, journal_mode);
+          await openShell(pair.replica, 'begin');
+          await pair.promote(pair.replica);
+          await insert(pair, 1);
+          await pair.replica.follow();
+          const found = await query(sqlite.program, pair, databaseOn(pair.replica), 'select v from t');
+          expect(found).to.deep.equal([0, 1]);
+        });
+
+        it('returns to a former primary whose shell has outlived a restart of the node', async () => {
+          const pair = await started(mode, journal_mode);
+          const [first, second] = pair.machines;
+          const shell = await openShell(first);
+          await pair.cut();
+          await pair.promote(second);
+          await insert(pair, 1);
+          await first.follow();
+          await restart(pair, first);
+          await pair.promote(first);
+          await expectHarmless(pair, shell, [0, 1]);
+        });
+
+        it('reports the shell, and frees the old file when it has exited', async () => {
+          const pair = await started(mode, journal_mode);
+          const { replica } = pair;
+          const shell = await openShell(replica);
+          await replica.follow();
+          expect((await notesOn(replica)).join()).to.match(
+            /^process \d+ has an outdated copy of \S+\.db open/,
+          );
+          await shell.kill();
+          expect(await notesOn(replica)).to.deep.equal([]);
+          expect(readdirSync(join(replica.state, 'retired'))).to.deep.equal([]);
+        });
+      });
+    }
+
+    it(`refuses the promotion only while a write transaction is open, with --keep ${mode}`, async () => {
+      const pair = await started(mode, 'delete');
+      const { replica } = pair;
+      const shell = await openShell(replica, 'begin immediate');
+      expect(await failureOf(replica.follow())).to.match(/open in process \d+, and .* write transaction/);
+      await shell.run(databaseOn(replica), 'rollback');
+      await pair.promote(replica);
+      await expectHarmless(pair, shell, [0]);
+    });
+
+    describe(`with --keep ${mode} and without leases`, () => {
+      useNoLeases();
+
+      it('finds a connection by its locks, and warns', async () => {
+        const pair = await started(mode, 'wal');
+        const shell = await openShell(pair.replica);
+        await insert(pair, 1);
+        await pair.promote(pair.replica);
+        expect(pair.primary.logged.join()).to.include('keep-in-use: cannot take a lease');
+        await expectHarmless(pair, shell, [0, 1]);
+      });
+    });
+  }
+
+  it('separates the shell from a wal-index that is ignored', async () => {
+    const pair = await started('DIR', 'wal', ['*-shm']);
+    const shell = await openShell(pair.replica);
+    await insert(pair, 1);
+    await pair.promote(pair.replica);
+    await expectHarmless(pair, shell, [0, 1]);
+  });
+});
+
+describe('keep, a file that another process has open on a replica', function () {
+  this.timeout(60_000);
+  const newPair = usePair();
+
+  async function started(contents: Buffer | string): Promise<Pair> {
     const pair = newPair();
-    const { primary, replica } = pair;
-    await sqlite.program.runAll(primary.at('app.db'), 'pragma journal_mode=wal', 'create table t (v)');
-    await sqlite.program.close(primary.at('app.db'));
+    writeFileSync(pair.primary.at('data'), contents);
     await pair.promote();
     await pair.replicated();
-    await sqlite.another().run(replica.at('app.db'), 'select * from t');
-    expect(await pair.promote(replica).then(() => 'promoted', describeError)).to.match(/is open in process/);
+    return pair;
+  }
+
+  it('is not changed under a reader, and is updated in place once the reader has left', async () => {
+    const pair = await started('a');
+    const { primary, replica } = pair;
+    const { ino } = statSync(replica.at('data'));
+    const reader = openSync(replica.at('data'), 'r');
+    appendFileSync(primary.at('data'), 'b');
+    writeFileSync(primary.at('later'), 'x');
+    await pair.cut();
+    const sizeOf = (name: string): number | undefined =>
+      statSync(replica.at(name), { throwIfNoEntry: false })?.size;
+    await eventually('a pass', () => sizeOf('later') === 1 || undefined);
+    expect(sizeOf('data')).to.equal(1);
+    closeSync(reader);
+    await eventually('the update', () => sizeOf('data') === 2 || undefined);
+    expect(statSync(replica.at('data')).ino).to.equal(ino);
+  });
+
+  it('does not take a write during its own update for replicated data', async () => {
+    const contents = randomBytes(1 << 20);
+    const pair = await started(contents);
+    const { primary, replica } = pair;
+    const writer = openSync(replica.at('data'), 'r+');
+    appendFileSync(primary.at('data'), 'end');
+    await pair.cut();
+    // The checkout reads the store after it has checked the file's stamp, and before it takes the new one.
+    const { contents: store } = replica.replica.store;
+    const read = store.read.bind(store);
+    store.read = (...args) => {
+      writeSync(writer, 'foreign', 0);
+      return read(...args);
+    };
+    await replica.follow();
+    store.read = read;
+    closeSync(writer);
+    expect(readFileSync(replica.at('data')).equals(readFileSync(primary.at('data')))).to.equal(true);
+  });
+
+  it('gives the files of LMDB new inodes together', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    writeFileSync(primary.at('data.mdb'), 'pages');
+    await pair.promote();
+    await pair.replicated();
+    writeFileSync(replica.at('lock.mdb'), Buffer.from('dec0efbe', 'hex'));
+    const fds = [openSync(replica.at('lock.mdb'), 'r+'), openSync(replica.at('data.mdb'), 'r')];
+    const { ino } = statSync(replica.at('data.mdb'));
+    await pair.promote(replica);
+    expect(existsSync(replica.at('lock.mdb'))).to.equal(false);
+    expect(statSync(replica.at('data.mdb')).ino).to.not.equal(ino);
+    for (const fd of fds) closeSync(fd);
+  });
+
+  it('is promoted beside a reader that opens each replacement at once', async () => {
+    const pair = await started(randomBytes(24 << 20));
+    const { primary, replica } = pair;
+    const tail = spawn('tail', ['-F', '-c', '1', replica.at('data')], {
+      stdio: ['ignore', 'pipe', 'ignore'],
+    });
+    try {
+      await once(tail.stdout, 'data');
+      appendFileSync(primary.at('data'), 'end');
+      await pair.cut();
+      await pair.promote(replica);
+      expect(readFileSync(replica.at('data')).equals(readFileSync(primary.at('data')))).to.equal(true);
+    } finally {
+      tail.kill();
+    }
   });
 });

@@ -153,23 +153,21 @@ describe('keep, the databases of --keep FILE', function () {
     });
   }
 
-  it('lets a process read on a replica, and changes no file while it has the database open', async () => {
-    const { pair, path, copy } = await started();
+  it('lets a process read on a replica without a checkpoint', async () => {
+    const { pair, copy } = await started();
+    const { ino } = statSync(copy);
     expect(await sqlite.program.run(copy, 'select v from t')).to.deep.equal([['a'], ['b']]);
-    await run(path, "insert into t values ('c')");
-    await pair.cut();
-    expect(await failureOf(pair.replica.follow())).to.match(/it is open in process \d+/);
-    expect(await pair.replica.service.status({ pids: [], entry: 0 })).to.include({ is_conflict: true });
     await sqlite.program.close(copy);
     await pair.replica.follow();
-    expect(await values(pair, copy)).to.deep.equal(['a', 'b', 'c']);
+    expect(statSync(copy).ino).to.equal(ino);
     expect(suffixesOn(pair.replica)).to.deep.equal([]);
   });
 
-  it('sets aside what another process has written, if the node restarts before that process exits', async () => {
+  it('sets aside what another process is writing, if the node restarts before that process exits', async () => {
     const { pair, copy } = await started();
-    await sqlite.program.run(copy, "insert into t values ('by hand')");
+    await sqlite.program.runAll(copy, 'pragma locking_mode=exclusive', "insert into t values ('by hand')");
     expect(await failureOf(pair.replica.follow())).to.include('it is open');
+    expect(await pair.replica.service.status({ pids: [], entry: 0 })).to.include({ is_conflict: true });
     await pair.replica.service.release();
     await sqlite.program.close(copy);
     await pair.replica.follow();

@@ -324,6 +324,10 @@ export class KeptDatabases implements KeptData {
     return { code: 'checkout-incomplete', text: this.conflict ?? writing };
   }
 
+  get in_use(): readonly string[] {
+    return this.#status?.in_use ?? [];
+  }
+
   get copy(): CopyProgress | undefined {
     return this.#status && this.#copies.progress;
   }
