@@ -82,6 +82,8 @@ export class ProgramData {
   #epoch_mode: Mode = 'databases';
   /** Whether this node was ineligible or lacked files when it last saw a primary serve. */
   #was_unready = false;
+  /** The last value that the capture has received with `pause`. */
+  #is_paused = false;
 
   constructor(options: ProgramDataOptions) {
     const { replica_dir, files: paths, names, directory, is_shared, ports, program, peers, log } = options;
@@ -223,6 +225,7 @@ export class ProgramData {
     }
     const is_promoted = await this.epoch_data.promote(epoch, legacy.settings);
     if (is_promoted) this.#eligibility.reset();
+    this.#is_paused = false;
     return is_promoted;
   }
 
@@ -256,11 +259,20 @@ export class ProgramData {
   /** Called frequently. */
   pollMembers(): void {
     const { state, peers } = this.#options;
+    this.#reportPause();
     if (peers()?.primary !== undefined) this.#was_unready = this.#is_unready;
     if (peers()?.primary?.names === this.names.digests) this.names.confirm();
     if (this.#contents !== 'empty') return;
     const paths = this.#mode === 'directory' ? [] : this.#options.files;
     this.#initial.poll(paths, state().primary === undefined);
+  }
+
+  /** A file that changes while the program is paused may be the user's only copy (fs/state-directory.ts). */
+  #reportPause(): void {
+    const is_paused = this.#options.state().primary?.is_frozen;
+    if (is_paused === undefined || is_paused === this.#is_paused) return;
+    this.#is_paused = is_paused;
+    this.control.request('pause', { is_paused }).catch(() => undefined);
   }
 
   get #is_idle(): boolean {

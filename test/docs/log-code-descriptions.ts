@@ -111,7 +111,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'journal-segment': 'A journal segment was started.',
   'journal-torn': 'A torn, unacknowledged write was discarded during recovery.',
   'keep-aside':
-    'Files that may have unreplicated writes were moved to `before-N` or `discarded`, or discarded files were deleted for lack of space.',
+    'Files that may have unreplicated writes were moved to `before-N`, `unreplicated` or `discarded`, or discarded files were deleted for lack of space.',
   'keep-compares': 'A SQLite database is compared in full, for the given reason.',
   'keep-costly':
     'Responses are delayed, because a large file is compared or many files are checked before each.',

@@ -55,12 +55,13 @@ export function notReadyOf({ address, reason }: AgentStatus): string[] {
 
 /** Lists why a node is not ready, the state of its pair, and the members that it rejects. */
 function findingsOf(node: AgentStatus): string[] {
-  const { address, pair, peers } = node;
+  const { address, pair, peers, kept } = node;
   return [
     ...notReadyOf(node),
     // The reason of a waiting node already includes this text.
     ...(pair === undefined || pair.state === 'waiting' ? [] : [`${address}: ${pairText(pair) ?? ''}`]),
     ...peers.flatMap(({ refused }) => (refused ? [`${address} rejects a member: ${refused}`] : [])),
+    ...(kept?.directory?.discarded ?? []).map((path) => `${address}: a rollback has moved files to ${path}`),
   ];
 }
 

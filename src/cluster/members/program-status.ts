@@ -119,6 +119,8 @@ export interface DirectoryReport {
   readonly costly: readonly string[];
   /** The directories with files that this node has moved aside. */
   readonly set_aside: readonly string[];
+  /** The directories with files that a rollback has removed. Absent in releases up to 0.6.0. */
+  readonly discarded?: readonly string[];
 }
 
 /** The counters of this node's proxy that are exported as metrics. */

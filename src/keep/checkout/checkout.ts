@@ -20,7 +20,7 @@
  *   checkout began, or it is ignored. It may be the user's only copy, so it is set aside in `before-N`, where paxosd
  *   never deletes it.
  * - Any other file changed in one of those periods, so the log has all of its acknowledged writes. It moves to
- *   `discarded`, which the next rollback replaces (displaced.ts).
+ *   `discarded`, which the next rollback replaces, or to `unreplicated` if the log may never have had it (displaced.ts).
  *
  * Invariants:
  *
@@ -50,12 +50,12 @@ import { dirname } from 'node:path';
 import { errorCode, hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { Work } from '../common/work.js';
-import type { Inode } from '../store/inode-table.js';
+import { ROOT, type Inode } from '../store/inode-table.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
 import { MIXED } from '../fs/compare.js';
-import { isLeftoverMemory } from './companions.js';
-import type { Displaced } from './displaced.js';
+import { databaseOfJournal, isLeftoverMemory } from './companions.js';
+import type { Destination, Displaced } from './displaced.js';
 import type { FileUsers } from './file-users.js';
 import { FileWriter } from './file-writer.js';
 import {
@@ -98,6 +98,8 @@ interface Entry extends Link {
 interface Origin {
   readonly relative: string;
   readonly is_foreign: boolean;
+  /** Whether it, or a removed directory above it, changed after the last cut that is known to be replicated. */
+  readonly is_unsettled?: boolean;
 }
 
 /** On a replica the node needs these permissions on every directory. */
@@ -381,7 +383,11 @@ export class Checkout {
   #vacate(entry: Entry, stats: BigIntStats, before: LocalFile | undefined): void {
     const { directory, name, path, inode } = entry;
     const relative = path.slice(this.#tree.path.length);
-    const cause = this.#tryEvict(path, stats, { relative, is_foreign: this.#isForeignEntry(entry, stats) });
+    const cause = this.#tryEvict(path, stats, {
+      relative,
+      is_foreign: this.#isForeignEntry(entry, stats),
+      is_unsettled: this.#options.displaced.isUnsettled(stats),
+    });
     if (cause === undefined) return;
 
     const identity = identityOf(stats);
@@ -511,16 +517,27 @@ export class Checkout {
   }
 
   /** Deletes a file only if it is proven to have replicated contents, or holds no data. */
-  #remove(path: string, stats: BigIntStats, { relative, is_foreign }: Origin): void {
+  #remove(path: string, stats: BigIntStats, origin: Origin): void {
+    const { relative } = origin;
     const is_redundant =
       typeOf(stats) === undefined || this.#contentAt(stats) !== undefined || isLeftoverMemory(path, stats);
     const { users, displaced } = this.#options;
     const remove = (): void => {
       if (is_redundant) this.#changeName(stats, () => unlinkSync(raw(path)));
-      else displaced.move(path, stats, this.#tree.path + relative, relative, !is_foreign);
+      else displaced.move(path, stats, this.#tree.path + relative, relative, this.#destinationOf(origin));
     };
     if (stats.isFile()) users.remove(path, remove);
     else remove();
+  }
+
+  #destinationOf({ relative, is_foreign, is_unsettled }: Origin): Destination {
+    if (is_foreign) return 'set-aside';
+    if (is_unsettled !== true) return 'discarded';
+    // A journal is of no use without its database.
+    const names = (databaseOfJournal(relative) ?? relative).slice(1).split('/');
+    const { table } = this.#store;
+    const id = names.reduce((parent, name) => table.child(parent, name) ?? 0, ROOT);
+    return table.get(id)?.type === 'file' ? 'discarded' : 'unreplicated';
   }
 
   /**
@@ -627,7 +644,9 @@ export class Checkout {
         const is_watched = child !== undefined && !this.#isForeign(child);
         const is_ignored = this.#tree.ignore.matches(relative.slice(1), () => child?.isDirectory() === true);
         const is_foreign = origin.is_foreign || !is_watched || is_ignored;
-        yield* this.#dispose(`${path}/${name}`, { relative, is_foreign });
+        const is_unsettled =
+          origin.is_unsettled === true || (child !== undefined && this.#options.displaced.isUnsettled(child));
+        yield* this.#dispose(`${path}/${name}`, { relative, is_foreign, is_unsettled });
       }
       rmdirSync(raw(path));
     } else if (stats !== undefined) this.#remove(path, stats, origin);

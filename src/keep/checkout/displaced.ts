@@ -2,17 +2,20 @@
  * Retains the files that the checkout must remove from a replica's directory but cannot prove redundant (D8).
  *
  * Such a file may have bytes that the log lacks. Deleting it could destroy a user's only copy, but retaining every one
- * for ever would fill the disk, because each failover can leave some. They therefore have two destinations in the
+ * for ever would fill the disk, because each failover can leave some. They therefore have three destinations in the
  * node's state directory:
  *
  * - `discarded` is for files that last changed while this node watched the directory, before the current checkout
  *   began. For example, a primary crashes after its program has written to `app.db`, but before that write is
  *   replicated. No client has seen the write, so the file is retained only as a precaution. Each `Displaced` replaces
  *   the previous `discarded` when it first needs one, and reclaim-space.ts may delete from it earlier.
+ * - `unreplicated/N` is for those among them that changed after the last replicated cut, and whose path the cluster
+ *   lacks. Most are uploads that no client has seen acknowledged, but a user may have moved one in just before or after
+ *   the crash. Only the user deletes them.
  * - `before-N` is for all other files, which are *set aside*. For example, a user copies `notes.txt` into the
  *   directory while the node is stopped. A warning names the place, and only the user deletes it.
  *
- * `wasWatched` distinguishes the two by the file's ctime. The marker (fs/state-directory.ts) lists the periods in
+ * `wasWatched` and `isUnsettled` distinguish them by the file's ctime. The marker (fs/state-directory.ts) lists the periods in
  * which the node watched the directory. They count only under the same ignore patterns, because a file that was
  * ignored at the time was never replicated.
  *
@@ -21,7 +24,7 @@
  * - In doubt, as without a marker, a file is set aside and not discarded.
  * - A move never overwrites a file and never follows a symbolic link. If the name is taken in `discarded`, the file is
  *   set aside; if it is taken in `before-N`, another such directory is started.
- * - Nothing in `before-N` is ever deleted.
+ * - Nothing in `before-N` or `unreplicated` is ever deleted.
  */
 import { mkdirSync, readdirSync, renameSync, rmdirSync, type BigIntStats } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -48,6 +51,15 @@ export function setAsideDirectories(state_path: string): string[] {
   return names.filter((name) => /^before-\d+$/.test(name)).map((name) => join(state_path, name));
 }
 
+/** Returns the directories with files that a rollback has removed, as far as they exist. */
+export function discardedDirectories(state_path: string): string[] {
+  return ['discarded', 'unreplicated']
+    .map((name) => join(state_path, name))
+    .filter((path) => pathExists(path));
+}
+
+export type Destination = 'discarded' | 'unreplicated' | 'set-aside';
+
 export class Displaced {
   readonly #state_path: string;
   readonly #tree: Tree;
@@ -56,7 +68,10 @@ export class Displaced {
   /** The watched files whose ctime the checkout has changed, by adding or removing one of their names. */
   readonly #renamed = new Set<string>();
   #discarded: string | undefined;
+  #unreplicated: string | undefined;
   #set_aside: string | undefined;
+  /** The marker may end in the future, but no program writes from now on. Timestamps have fractions of milliseconds. */
+  readonly #began_ms = Date.now() + 1;
   /** How often files were set aside since this node became a replica. */
   #set_aside_count = 0;
   /** Whether a promotion is waiting for this checkout. */
@@ -75,9 +90,15 @@ export class Displaced {
     const { ctimeMs } = stats;
     if (this.#renamed.has(identityOf(stats))) return true;
     return (
+      ctimeMs <= this.#began_ms &&
       this.#marker?.ignore === this.#tree.ignore.key &&
       this.#marker.periods.some(([since_ms, until_ms]) => ctimeMs >= since_ms && ctimeMs <= until_ms)
     );
+  }
+
+  /** Whether the last change to a file or directory may never have reached the log. */
+  isUnsettled({ ctimeMs }: BigIntStats): boolean {
+    return ctimeMs >= (this.#marker?.settled_ms ?? 0);
   }
 
   /**
@@ -100,11 +121,10 @@ export class Displaced {
   }
 
   /** `origin` is the file's absolute path in the replicated directory, and `relative` its path below it. */
-  move(path: string, stats: BigIntStats, origin: string, relative: string, is_discarded: boolean): void {
-    if (is_discarded) {
+  move(path: string, stats: BigIntStats, origin: string, relative: string, to: Destination): void {
+    if (to !== 'set-aside') {
       this.noteRenamed(stats);
-      this.#discarded ??= this.#newDiscarded();
-      const is_moved = moveInto(this.#discarded, relative, path);
+      const is_moved = moveInto(this.#directoryFor(to), relative, path);
       if (is_moved) return;
     }
     this.#setAside(path, origin, relative);
@@ -125,6 +145,24 @@ export class Displaced {
     moveInto(this.#set_aside, relative, path);
     const text = `moving files that differ from the cluster's to ${this.#set_aside}, starting with ${shown(origin)}. They may be outdated, so do not overwrite the primary's files with them. Compare them, and add only the data that is missing`;
     this.#log('warn', 'keep-aside', text);
+  }
+
+  #directoryFor(destination: 'discarded' | 'unreplicated'): string {
+    if (destination === 'discarded') {
+      this.#discarded ??= this.#newDiscarded();
+      return this.#discarded;
+    }
+    this.#unreplicated ??= this.#newUnreplicated();
+    return this.#unreplicated;
+  }
+
+  #newUnreplicated(): string {
+    let number = 1;
+    const pathOf = (): string => join(this.#state_path, 'unreplicated', String(number));
+    while (pathExists(pathOf())) number++;
+    const text = `moving new files that may never have been replicated, such as unacknowledged uploads, to ${pathOf()}. Delete them if they are not needed`;
+    this.#log('info', 'keep-aside', text);
+    return pathOf();
   }
 
   #newDiscarded(): string {

@@ -65,8 +65,8 @@ export class CheckoutScheduler {
   constructor(options: CheckoutSchedulerOptions) {
     this.#options = options;
     this.checkout = options.checkout;
-    options.tree.onEvent = (is_relevant) => {
-      if (is_relevant) this.schedule();
+    options.tree.onEvent = (kind) => {
+      if (kind !== 'ignored') this.schedule();
     };
     options.tree.onOpened = (file) => options.users.noteOpened(file);
     this.schedule(0);
@@ -123,6 +123,7 @@ export class CheckoutScheduler {
       await turn();
       marker.touch();
     };
+    const began_ms = Date.now();
     try {
       await turn();
       tree.watches.drain();
@@ -133,6 +134,9 @@ export class CheckoutScheduler {
       if (error instanceof DamagedReplicaError) onDamaged(error);
       // A KeepError may be caused by the ENOSPC with which inotify reports its limit.
       if (isOutOfSpace(error) && !(error instanceof KeepError)) this.#options.onFull();
+      // Another process may be writing to the files. If the marker covered this time, the next session would take
+      // those writes for unacknowledged ones, and discard them.
+      if (error instanceof KeepError && !this.is_stopped) marker.suspend(true);
       this.problem = describeError(error);
       this.is_conflict = error instanceof KeepError && error.code === 'in-use';
       throw error;
@@ -146,6 +150,8 @@ export class CheckoutScheduler {
     this.is_ready ||= this.#was_complete || this.checkout.is_current;
     this.#was_complete = true;
     known.clear();
+    marker.noteSettled(began_ms);
+    marker.suspend(false);
     marker.coverAll();
   }
 

@@ -122,12 +122,6 @@ export class DatabaseCheckout implements Updater {
       yield* this.#options.users.sweep();
       this.has_all_names = true;
       is_done = true;
-      this.#options.marker.suspend(false);
-    } catch (error) {
-      // Another process may be writing to a database. If the marker covered this time, the next session would
-      // take those writes for unacknowledged commits, and discard them.
-      if (error instanceof KeepError) this.#options.marker.suspend(true);
-      throw error;
     } finally {
       if (!is_done) this.#markAll();
       for (const lock of this.#locks) lock.take();

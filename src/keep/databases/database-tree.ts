@@ -113,6 +113,6 @@ export class DatabaseTree extends Tree {
     if (local_name === '') this.unlisted.add(this.root);
     else if (name === undefined) return;
     else this.markName(this.root, name, true);
-    this.onEvent(true);
+    this.onEvent('change');
   }
 }

@@ -14,12 +14,13 @@
  *
  * While the directory changes, the marker's last period ends slightly in the future (`touch`). After an orderly stop it
  * ends at that time (`end`). While the directory may have the only copy of a file, the marker has no periods
- * (`suspend`).
+ * (`suspend`). A paused program writes nothing, so a change during a pause is the user's. The last period then ends at
+ * the pause, until that change is replicated (`noteChange`).
  *
  * Invariants:
  *
  * - A missing record is safe: more files are compared or set aside. A record that claims too much is not, so a marker
- *   that must shrink through `suspend` or `limitDirectoryMarker` is deleted if it cannot be written.
+ *   that must shrink is deleted if it cannot be written.
  * - Each record is flushed under a temporary name and then renamed, so a crash leaves the old or the new one.
  * - A file is flushed before `known` lists it, and `known` is deleted durably before the program starts. After a power
  *   failure, a stamp could otherwise be on disk without its contents, or contents without their stamp.
@@ -100,6 +101,10 @@ export interface DirectoryMarker {
   readonly ignore: string;
   /** The periods in which the node watched the directory, in Unix time. */
   readonly periods: readonly (readonly [since_ms: number, until_ms: number])[];
+  /** Every change before this time has been replicated or undone. Absent up to release 0.6.0. */
+  readonly settled_ms?: number;
+  /** Whether the user has changed a file after the last period, which therefore must not be extended. */
+  readonly is_limited?: true;
   /** If this is absent, the directory may have writes that the store lacks. See legacy/missed-writes.ts. */
   readonly version?: 2;
 }
@@ -145,7 +150,7 @@ function removeDirectoryMarker(state_path: string): void {
 export function extendDirectoryMarker(state_path: string): void {
   const marker = readDirectoryMarker(state_path);
   const last = marker?.periods.at(-1);
-  if (marker === undefined || last === undefined || last[1] >= Date.now()) return;
+  if (marker === undefined || marker.is_limited || last === undefined || last[1] >= Date.now()) return;
   const periods = marker.periods.with(-1, [last[0], Date.now()]);
   writeDirectoryMarker(state_path, { ...marker, periods }, 'marker.extended');
 }
@@ -175,7 +180,12 @@ export class MarkerWriter {
   #earlier: DirectoryMarker['periods'];
   #since_ms = Date.now() - TICK_MS;
   #until_ms = 0;
+  #settled_ms: number;
   #is_suspended = false;
+  /** Since when the program is paused. */
+  #paused_ms: number | undefined;
+  /** Present from a change during a pause until it is replicated: the start of that pause, and the latest such change. */
+  #limit: { readonly end_ms: number; readonly changed_ms: number } | undefined;
   owner: Pick<DirectoryMarker, 'journal' | 'entry'>;
 
   constructor(
@@ -188,6 +198,7 @@ export class MarkerWriter {
     this.#tree = tree;
     this.#ignore = earlier?.ignore ?? tree.ignore.key;
     this.owner = owner;
+    this.#settled_ms = earlier?.settled_ms ?? 0;
     this.#earlier = earlier?.periods.slice(1 - MAX_PERIODS) ?? [];
   }
 
@@ -206,11 +217,37 @@ export class MarkerWriter {
     if (is_suspended === this.#is_suspended) return;
     this.#is_suspended = is_suspended;
     this.#until_ms = Date.now() + LEASE_MS;
+    if (is_suspended) this.#shrink();
+    else this.#write();
+  }
+
+  /** Writes a marker that covers less. The previous one must not remain, or return after a power failure. */
+  #shrink(): void {
     const is_written = this.#write();
-    if (!is_suspended) return;
-    // The previous marker must not remain, or return after a power failure.
     if (is_written) flushFileSync(this.#state_path);
     else removeDirectoryMarker(this.#state_path);
+  }
+
+  /** Slow disks pause the program often, so this writes nothing until a file changes. */
+  notePause(is_paused: boolean): void {
+    this.#paused_ms = is_paused ? (this.#paused_ms ?? Date.now()) : undefined;
+  }
+
+  /** A file or a name has changed on the primary. */
+  noteChange(): void {
+    if (this.#paused_ms === undefined) return;
+    const was_limited = this.#limit !== undefined;
+    this.#limit = { end_ms: this.#limit?.end_ms ?? this.#paused_ms, changed_ms: Date.now() };
+    if (!was_limited) this.#shrink();
+  }
+
+  /** Every change before `time_ms` has been replicated or undone. */
+  noteSettled(time_ms: number): void {
+    this.#settled_ms = time_ms - TICK_MS;
+    if (this.#limit === undefined || time_ms <= this.#limit.changed_ms) return;
+    this.#limit = undefined;
+    this.#until_ms = 0;
+    this.touch();
   }
 
   /** The directory is changing now. */
@@ -221,11 +258,14 @@ export class MarkerWriter {
   }
 
   #write(): boolean {
+    const until_ms = Math.min(this.#until_ms, this.#limit?.end_ms ?? Infinity);
     const marker: DirectoryMarker = {
       ...this.owner,
       top: this.#tree.identity,
       ignore: this.#ignore,
-      periods: this.#is_suspended ? [] : [...this.#earlier, [this.#since_ms, this.#until_ms]],
+      periods: this.#is_suspended ? [] : [...this.#earlier, [this.#since_ms, until_ms]],
+      settled_ms: this.#settled_ms,
+      ...(this.#limit && { is_limited: true }),
       version: 2,
     };
     return writeDirectoryMarker(this.#state_path, marker, 'marker.new');

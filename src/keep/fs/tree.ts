@@ -112,8 +112,8 @@ export class Tree {
   unflushable = new Set<string>();
   /** Set when events were lost. */
   has_overflowed = false;
-  /** Called for each event that may be a change, with false if it concerns an ignored path. */
-  onEvent: (is_relevant: boolean) => void = () => undefined;
+  /** Called for each event that may be a change. `close`: a writer has closed the file, or its watch has ended. */
+  onEvent: (kind: 'change' | 'close' | 'ignored') => void = () => undefined;
   /** Called instead while there is no capture, for each file that was opened or whose events may be missing. */
   onOpened: (file: LocalFile) => void = () => undefined;
 
@@ -275,13 +275,14 @@ export class Tree {
   /** Turns an inotify event into marks. `file` is undefined after an overflow. */
   protected note(file: LocalFile | undefined, mask: number, name: string): void {
     if (file === undefined) this.#noteOverflow();
-    else if (file.entries !== undefined) this.onEvent(this.#noteName(file, mask, name));
+    else if (file.entries !== undefined)
+      this.onEvent(this.#noteName(file, mask, name) ? 'change' : 'ignored');
     else if (mask === IN.open) this.#noteOpened(file, false);
     else {
       const is_write = (mask & (IN.modify | IN.attrib)) !== 0;
       if (is_write || this.opened === undefined) this.dirty_files.add(file);
       else this.opened.set(file, true);
-      this.onEvent(true);
+      this.onEvent(is_write ? 'change' : 'close');
     }
   }
 
@@ -309,7 +310,7 @@ export class Tree {
     this.has_overflowed = true;
     this.markSubtree(this.root);
     for (const file of this.files) if (file.type === 'file') this.#noteOpened(file, true);
-    this.onEvent(true);
+    this.onEvent('change');
   }
 
   close(): void {

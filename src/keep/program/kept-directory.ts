@@ -24,7 +24,7 @@ import type {
   ReplicationReport,
 } from '../../cluster/members/program-status.js';
 import { contentsOf, type Epochs, type LogContents } from '../common/log-entries.js';
-import { setAsideDirectories } from '../checkout/displaced.js';
+import { discardedDirectories, setAsideDirectories } from '../checkout/displaced.js';
 import { IgnoreRules, journalPatterns } from '../fs/ignore.js';
 import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../fs/paths.js';
 import {
@@ -468,7 +468,8 @@ export class KeptDirectory implements KeptData {
     if (!this.#is_replicated || this.#status === undefined) return undefined;
     const { files, bytes, watches, max_watches, costly } = this.#status;
     const set_aside = forStatus(() => setAsideDirectories(this.volume.directory), []);
-    return { path: this.#options.path, files, bytes, watches, max_watches, costly, set_aside };
+    const discarded = forStatus(() => discardedDirectories(this.volume.directory), []);
+    return { path: this.#options.path, files, bytes, watches, max_watches, costly, set_aside, discarded };
   }
 }
 

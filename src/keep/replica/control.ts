@@ -65,6 +65,8 @@ export interface Methods {
   /** Returns the store's files of each database of `--keep FILE`. Slow, because it completes their lazy copies. */
   storedFiles(request: object): Promise<(DatabaseFiles | null)[]>;
   cut(request: CutRequest): Promise<Cut>;
+  /** Reports whether the program is paused because the log has not confirmed its epoch. */
+  pause(request: { readonly is_paused: boolean }): Promise<true>;
   isLatest(request: object): Promise<boolean>;
   /** Stops using the directory, after the program has exited. */
   release(request: object): Promise<true>;

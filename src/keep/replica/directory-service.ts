@@ -97,6 +97,8 @@ interface Primary {
   readonly processes: ProgramProcesses;
   /** The number of chunks handed to the node. */
   chunks: number;
+  /** When the last complete cut was requested, in Unix time. */
+  complete_ms: number;
   /** Whether the log has yet to accept the local files that replace the store's (`mayReplaceStore`). */
   is_adopting: boolean;
   /** The events since the last cut. */
@@ -384,6 +386,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       filter,
       processes,
       chunks: 0,
+      complete_ms: 0,
       is_adopting: capture.is_replacing && this.#isInStore(settings),
       events: 0,
       is_idle: false,
@@ -392,11 +395,32 @@ export class DirectoryService implements Methods, ReplicaListener {
     };
     session.scheduler = undefined;
     session.primary = primary;
-    tree.onEvent = (is_relevant) => {
+    tree.onEvent = (kind) => {
       // Until the first commit, every file in the directory is the user's only copy.
       if (scheduler !== undefined || this.#isInStore(settings)) marker.touch();
-      if (is_relevant) this.#noteEvent(primary);
+      if (kind === 'change') this.#noteChange(session, primary);
+      if (kind !== 'ignored') this.#noteEvent(primary);
     };
+  }
+
+  #noteChange({ marker }: Session, primary: Primary): void {
+    try {
+      marker.noteChange();
+    } catch (error) {
+      this.#fail(primary, error);
+    }
+  }
+
+  pause({ is_paused }: Parameters<Methods['pause']>[0]): Promise<true> {
+    return new Promise((resolve) => {
+      const session = this.#session;
+      if (session?.primary !== undefined) {
+        // The queued events precede this request.
+        session.tree.watches.drain();
+        session.marker.notePause(is_paused);
+      }
+      resolve(true);
+    });
   }
 
   /** A program can write far more than a batch while one is read, so it is paused before the cut begins. */
@@ -502,6 +526,8 @@ export class DirectoryService implements Methods, ReplicaListener {
       primary.is_adopting = false;
       logAdoptionComplete(this.#log);
     }
+    if (primary.complete_ms > 0) this.#session?.marker.noteSettled(primary.complete_ms);
+    const requested_ms = Date.now();
     primary.events = 0;
     primary.is_idle = !request.has_output;
     const cut = await this.#guard(primary.capture.cut(request)).catch((error: unknown) => {
@@ -509,6 +535,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     });
     if (primary !== this.#primary) throw new Error('the epoch has ended');
     primary.chunks += cut.chunks.length;
+    if (cut.outcome === 'complete') primary.complete_ms = requested_ms;
     const session = this.#session;
     if (session && this.#isInStore(session.settings)) session.marker.suspend(primary.capture.has_only_copies);
     return cut;

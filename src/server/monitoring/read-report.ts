@@ -102,6 +102,7 @@ function directoryIn(value: unknown): DirectoryReport | undefined {
     max_watches: numberOrNull(directory['max_watches']),
     costly: texts(directory['costly']),
     set_aside: texts(directory['set_aside']),
+    ...(directory['discarded'] !== undefined && { discarded: texts(directory['discarded']) }),
   };
 }
 
