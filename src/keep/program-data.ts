@@ -26,6 +26,7 @@ import { InitialDatabases } from './databases/node/initial-database.js';
 import { KeptDatabases, type KeptDatabasesOptions } from './databases/node/kept-databases.js';
 import { KeptDirectory, type KeptDirectoryOptions } from './program/kept-directory.js';
 import type { EpochState, Marker } from './program/marker.js';
+import { LastRole } from './program/last-role.js';
 import { whyInsideOtherNode } from './program/nested-paths.js';
 import type { Program } from './program/supervisor.js';
 import { VolumeMonitor, type Volume } from './program/volume-monitor.js';
@@ -84,6 +85,7 @@ export class ProgramData {
   #was_unready = false;
   /** The last value that the capture has received with `pause`. */
   #is_paused = false;
+  readonly #last_role = new LastRole();
 
   constructor(options: ProgramDataOptions) {
     const { replica_dir, files: paths, names, directory, is_shared, ports, program, peers, log } = options;
@@ -224,9 +226,11 @@ export class ProgramData {
       if (!is_restored) return false;
     }
     const is_promoted = await this.epoch_data.promote(epoch, legacy.settings);
-    if (is_promoted) this.#eligibility.reset();
+    if (!is_promoted) return false;
+    this.#eligibility.reset();
+    this.#last_role.notePromoted(epoch);
     this.#is_paused = false;
-    return is_promoted;
+    return true;
   }
 
   /** Records the state of the epoch for `paxosd copy`. */
@@ -234,8 +238,13 @@ export class ProgramData {
     if (!this.#volumes.is_stalled) void this.epoch_data.record(state);
   }
 
-  /** Ends the use of the files, once the program has exited. */
+  /** Ends the use of the files when the node stops, once the program has exited. */
   async release(): Promise<void> {
+    const { is_shared, log } = this.#options;
+    if (this.#contents !== 'empty' && !is_shared) {
+      log('info', 'keep-stopped', this.#last_role.describe(this.#shown_files));
+    }
+    await unlessUnavailable(this.control.request('finish', {}), true);
     await unlessUnavailable(this.control.request('release', {}), true);
   }
 
@@ -260,6 +269,7 @@ export class ProgramData {
   pollMembers(): void {
     const { state, peers } = this.#options;
     this.#reportPause();
+    this.#last_role.notePrimary(peers()?.primary);
     if (peers()?.primary !== undefined) this.#was_unready = this.#is_unready;
     if (peers()?.primary?.names === this.names.digests) this.names.confirm();
     if (this.#contents !== 'empty') return;
@@ -442,12 +452,16 @@ export class ProgramData {
     };
   }
 
+  get #shown_files(): string {
+    const shown_directory = this.#configured_mode === 'directory' ? this.#directory?.shown_path : undefined;
+    return shown_directory ?? this.#options.names.join(', ');
+  }
+
   /** The fields of the node's status. `bytes` is absent until the log has a tree. */
   get status(): Pick<ProgramReport, 'file' | 'set_aside' | 'in_use' | 'directory' | 'volume_problem'> & {
     readonly bytes?: number;
   } {
-    const shown_directory = this.#configured_mode === 'directory' ? this.#directory?.shown_path : undefined;
-    const file = shown_directory ?? this.#options.names.join(', ');
+    const file = this.#shown_files;
     const volume_problem = this.#volumes.problem;
     const lines = this.#dataOf(this.#mode).in_use;
     const in_use = lines.length > 0 ? lines : undefined;

@@ -147,6 +147,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-not':
     'The program wrote a file that is not replicated, or a `--keep` database is missing or very large.',
   'keep-room': 'A volume has free space again, or could not be checked.',
+  'keep-stopped':
+    "The node has stopped. The message states whether its copy of the program's files is current.",
   'keep-in-use':
     'Another process has a replicated file open, and keeps an outdated copy of it; or such processes cannot be detected.',
   'keep-ineligible': 'This node cannot become the primary, for the reason given.',

@@ -110,6 +110,17 @@ export class CheckoutScheduler {
     }
   }
 
+  /**
+   * Writes the commits that have arrived, before the node stops. Unlike `settle`, it replaces no file in use, because
+   * the time might not suffice to write it again.
+   */
+  async finish(): Promise<void> {
+    await this.#pass;
+    // The second pass creates the files that the first has found in need of a replacement.
+    await this.#runPass();
+    await this.#runPass();
+  }
+
   #runPass(): Promise<void> {
     this.#pass ??= this.#update().finally(() => {
       this.#pass = undefined;

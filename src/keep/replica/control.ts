@@ -68,6 +68,8 @@ export interface Methods {
   /** Reports whether the program is paused because the log has not confirmed its epoch. */
   pause(request: { readonly is_paused: boolean }): Promise<true>;
   isLatest(request: object): Promise<boolean>;
+  /** On a replica that is stopping: writes the commits that it has received, as far as time allows. */
+  finish(request: object): Promise<true>;
   /** Stops using the directory, after the program has exited. */
   release(request: object): Promise<true>;
   status(request: { readonly pids: readonly number[]; readonly entry: number }): Promise<DirectoryStatus>;

@@ -134,6 +134,9 @@ const APPLYING = 'the replica process is saving a snapshot or applying earlier c
 const CLOSE_MS = 3_000;
 const CLOSE_RETRY_MS = 20;
 
+/** How long a stopping replica may write its files. The node needs the rest of its time to save their state. */
+const FINISH_MS = 3_000;
+
 export class DirectoryService implements Methods, ReplicaListener {
   readonly #options: DirectoryServiceOptions;
   readonly #log: Log;
@@ -687,6 +690,14 @@ export class DirectoryService implements Methods, ReplicaListener {
       }
       current.scheduler.schedule();
     }
+  }
+
+  async finish(): Promise<true> {
+    this.#options.replica.finish();
+    // The node reports in any case that a replica's files may be outdated.
+    const finishing = this.#session?.scheduler?.finish().catch(() => undefined);
+    await Promise.race([finishing, pause(FINISH_MS, undefined, { ref: false })]);
+    return true;
   }
 
   async release(): Promise<true> {

@@ -165,7 +165,10 @@ describe('keep, the databases of --keep FILE', function () {
 
   it('sets aside what another process is writing, if the node restarts before that process exits', async () => {
     const { pair, copy } = await started();
-    await sqlite.program.runAll(copy, 'pragma locking_mode=exclusive', "insert into t values ('by hand')");
+    await pair.replica.service.release();
+    await sqlite.program.runAll(copy, 'pragma locking_mode=exclusive', 'begin exclusive');
+    expect(await failureOf(pair.replica.follow())).to.include('it is open');
+    await sqlite.program.runAll(copy, "insert into t values ('by hand')", 'commit');
     expect(await failureOf(pair.replica.follow())).to.include('it is open');
     expect(await pair.replica.service.status({ pids: [], entry: 0 })).to.include({ is_conflict: true });
     await pair.replica.service.release();

@@ -1,0 +1,35 @@
+/**
+ * Explains, when a node stops, whether its copy of the program's files is current. A user who removes paxosd must start
+ * the program from the files of the last primary, because a replica may never have received the last writes. The
+ * primary moves by itself, and no node answers afterwards, so each one logs what it knows.
+ */
+import type { ReplicationMember } from '../../cluster/members/program-status.js';
+import { formatAddress } from '../../core/types/address.js';
+
+export class LastRole {
+  /** The epoch in which this node was last promoted; 0 if it was not since its start. */
+  #promoted_epoch = 0;
+  /** The latest primary that this node has seen serve. */
+  #primary: ReplicationMember | undefined;
+
+  notePromoted(epoch: number): void {
+    this.#promoted_epoch = epoch;
+  }
+
+  notePrimary(primary: ReplicationMember | undefined): void {
+    if (primary !== undefined && primary.runs >= (this.#primary?.runs ?? 0)) this.#primary = primary;
+  }
+
+  /** `files` names the replicated paths. */
+  describe(files: string): string {
+    const primary = this.#primary;
+    if (this.#promoted_epoch > 0 && this.#promoted_epoch >= (primary?.runs ?? 0)) {
+      return `stopped as the primary of epoch ${this.#promoted_epoch}. The data in ${files} is current, and becomes outdated only if another node is the primary in a later epoch`;
+    }
+    const source =
+      primary === undefined
+        ? 'the node that was the primary in the latest epoch'
+        : `${formatAddress(primary.address)}, the primary of epoch ${primary.runs}, or of a later primary`;
+    return `stopped as a replica, so the data in ${files} may be outdated. To run the program without paxosd, use the data of ${source}`;
+  }
+}
