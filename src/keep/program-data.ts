@@ -26,6 +26,7 @@ import { InitialDatabases } from './databases/node/initial-database.js';
 import { KeptDatabases, type KeptDatabasesOptions } from './databases/node/kept-databases.js';
 import { KeptDirectory, type KeptDirectoryOptions } from './program/kept-directory.js';
 import type { EpochState, Marker } from './program/marker.js';
+import { forStatus } from './program/for-status.js';
 import { LastRole } from './program/last-role.js';
 import { whyInsideOtherNode } from './program/nested-paths.js';
 import type { Program } from './program/supervisor.js';
@@ -388,7 +389,15 @@ export class ProgramData {
       this.#contents === 'empty' ? conditionIf('initial-database-failed', this.#initial.problem) : undefined;
     const machine =
       primary === undefined ? (this.#directory?.ineligible ?? this.#eligibility.ineligible) : undefined;
-    return this.mismatch ?? initial ?? machine ?? replica;
+    return this.mismatch ?? initial ?? machine ?? replica ?? conditionIf('foreign-copy', this.#foreign_copy);
+  }
+
+  /** Why a new cluster must not start from the files on this machine. */
+  get #foreign_copy(): string | undefined {
+    const peers = this.#options.peers();
+    if (this.#contents !== 'empty' || peers === undefined || peers.primary !== undefined) return undefined;
+    const isMemberJournal = (journal: string): boolean => peers.isMemberJournal(journal);
+    return forStatus(() => this.#dataOf(this.#configured_mode).whyForeign(isMemberJournal), undefined);
   }
 
   /** Why this replica is not ready, although it would be promoted if it were the only candidate. */

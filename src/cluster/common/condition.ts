@@ -37,6 +37,7 @@ export const CONDITION_CODES = [
   'keep-mismatch',
   'program-missing',
   'initial-database-failed',
+  'foreign-copy',
   'checkout-failed',
   'checkout-incomplete',
   'epoch-unreadable',

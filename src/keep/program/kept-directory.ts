@@ -62,6 +62,7 @@ import { CopyMonitor } from './copy-monitor.js';
 import { whyContainsOtherNode, whyInsideOtherNode } from './nested-paths.js';
 import { isLockedByCluster, openLockedForCluster } from './sharing-lock.js';
 import { forStatus } from './for-status.js';
+import { foreignCopyText, isForeignCopy } from './foreign-copy.js';
 import type { Volume } from './volume-monitor.js';
 import type { Condition } from '../../cluster/common/condition.js';
 import type { EpochEnd, KeepFlags, KeptData } from './mode.js';
@@ -173,6 +174,14 @@ export class KeptDirectory implements KeptData {
     if (this.#options.is_shared) return 'empty';
     if (this.#options.is_source) return 'adopt';
     return this.#has_local_files ? 'files' : 'empty';
+  }
+
+  whyForeign(isMemberJournal: (journal: string) => boolean): string | undefined {
+    const is_foreign =
+      this.report === 'files' && isForeignCopy(rolePath(statePathOf(this.path)), isMemberJournal);
+    return is_foreign
+      ? foreignCopyText('restart this node with --keep-adopt to start from these')
+      : undefined;
   }
 
   /** Whether `command` names a file that this machine may still receive from the cluster. */

@@ -41,6 +41,8 @@ export interface KeptData extends Lockable {
   record(state: EpochState): Promise<void> | void;
   /** Ends the capture, once the program has exited. A stalled volume is not touched, because that would block the node. */
   endEpoch(end: EpochEnd, is_stalled: boolean): Promise<void>;
+  /** Why a new cluster must not start from these files (foreign-copy.ts). */
+  whyForeign(isMemberJournal: (journal: string) => boolean): string | undefined;
   /** Why the files cannot be brought up to date. */
   readonly ineligible: Condition | undefined;
   /** Set until a replica's files have been equal to its store. A promotion would first have to complete them. */
