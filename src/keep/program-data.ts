@@ -234,6 +234,13 @@ export class ProgramData {
     return true;
   }
 
+  /** Call on the primary before a switchover to `successor`. See program/pattern-change.ts. */
+  prepareSwitchover(successor: number): void {
+    if (!this.#is_primary || this.#epoch_mode !== 'directory') return;
+    const member = this.#options.peers()?.members.find(({ node }) => node === successor);
+    this.#directory?.adoptPatterns(member?.ignore);
+  }
+
   /** Records the state of the epoch for `paxosd copy`. */
   record(state: EpochState): void {
     if (!this.#volumes.is_stalled) void this.epoch_data.record(state);
@@ -271,7 +278,10 @@ export class ProgramData {
     const { state, peers } = this.#options;
     this.#reportPause();
     this.#last_role.notePrimary(peers()?.primary);
-    if (peers()?.primary !== undefined) this.#was_unready = this.#is_unready;
+    if (peers()?.primary !== undefined) {
+      this.#was_unready = this.#is_unready;
+      this.#directory?.notePrimary();
+    }
     if (peers()?.primary?.names === this.names.digests) this.names.confirm();
     if (this.#contents !== 'empty') return;
     const paths = this.#mode === 'directory' ? [] : this.#options.files;
@@ -445,19 +455,22 @@ export class ProgramData {
     );
   }
 
-  /** Whether it is still unknown which initial databases this replica has. */
+  /** Whether it is still unknown which initial databases this replica has, or whether the former primary returns. */
   get is_unsettled(): boolean {
-    return this.#contents === 'empty' && !this.#is_primary && !this.#initial.is_settled;
+    if (this.#is_primary) return false;
+    if (this.#contents === 'empty') return !this.#initial.is_settled;
+    return this.#directory?.awaits_former_primary === true;
   }
 
   /** The fields of this node's report to the other members. */
-  get report(): Pick<ReplicationReport, 'file' | 'names' | 'directory'> {
+  get report(): Pick<ReplicationReport, 'file' | 'names' | 'directory' | 'ignore'> {
     // Only the choice of the first primary needs the digests. Afterwards they are empty, and show only the number.
     const empty_digests = ','.repeat(this.#options.state().files - 1);
     return {
       file: this.#contents === 'empty' ? this.#initial.digests : empty_digests,
       names: this.names.digests,
       directory: this.migration.report(this.#is_primary),
+      ignore: this.#directory?.reported_patterns,
     };
   }
 

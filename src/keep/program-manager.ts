@@ -344,6 +344,7 @@ export class ProgramManager {
 
   /** Lets the requests in progress finish, and then moves the program. */
   #switchOver(to: Member): Promise<void> {
+    this.#data.prepareSwitchover(to.node);
     return this.#proxy.drain(() => this.#moveTo(to));
   }
 

@@ -150,6 +150,8 @@ const KEEPS = {
   health: optional(TEXT),
   /** `problem` is only a warning: the member expects that it can start the program. */
   is_warning: optional(FLAG),
+  /** The member's ignore patterns as a JSON array, if they differ from the cluster's. */
+  ignore: optional(TEXT),
 };
 
 /** The sender's access to the tiebreaker (spec.md, "Tiebreaker"). */

@@ -40,7 +40,7 @@ import { encodeAttached } from '../store/attached-chunks.js';
 import { encodeRecords, type ChangeRecord, type DataRecord } from '../store/records.js';
 import type { Store } from '../store/store.js';
 import type { Abilities } from '../fs/file-system.js';
-import { mayBecomeSharedMemory } from '../fs/ignore.js';
+import { mayBecomeSharedMemory, type IgnoreRules } from '../fs/ignore.js';
 import {
   abbreviatedPath,
   AccessError,
@@ -214,6 +214,8 @@ export class Capture {
    * unreplicated files as unacknowledged writes. While this is set, it must set them aside instead (D8).
    */
   has_only_copies = false;
+  /** The ignore rules that replace the tree's at the next request. */
+  next_rules: IgnoreRules | undefined;
 
   constructor(options: CaptureOptions) {
     const { tree, store, abilities, processes, filter, log } = options;
@@ -349,6 +351,7 @@ export class Capture {
     this.#proofs.applied();
     this.#is_applied = true;
     if (this.#cut === undefined) this.#checkShortcuts(request);
+    this.#applyNextRules();
     if (request.paused === undefined) this.#access.revoke(this.#scanner.attributes);
     let verdict: Verdict;
     try {
@@ -358,6 +361,14 @@ export class Capture {
       verdict = this.#recover(error);
     }
     return this.#conclude(verdict, request);
+  }
+
+  #applyNextRules(): void {
+    if (this.next_rules === undefined) return;
+    this.#abandon();
+    this.#tree.ignore = this.next_rules;
+    this.next_rules = undefined;
+    this.#tree.markSubtree(this.#tree.root);
   }
 
   /** Decides how a cut continues after an error of its reading phase. Rethrows any that is not known to be harmless. */

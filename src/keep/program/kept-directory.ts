@@ -60,6 +60,7 @@ import {
 import { discardedPath, MAX_SET_ASIDE } from '../databases/set-aside.js';
 import { CopyMonitor } from './copy-monitor.js';
 import { whyContainsOtherNode, whyInsideOtherNode } from './nested-paths.js';
+import { formatPatterns, parsePatterns, promotionDelayEnd } from './pattern-change.js';
 import { isLockedByCluster, openLockedForCluster } from './sharing-lock.js';
 import { forStatus } from './for-status.js';
 import { foreignCopyText, isForeignCopy } from './foreign-copy.js';
@@ -120,6 +121,8 @@ export class KeptDirectory implements KeptData {
   #logged: string | undefined;
   readonly #copies: CopyMonitor;
   #has_warned = false;
+  /** See `promotionDelayEnd`. */
+  #promotion_delay_end_ms = 0;
 
   constructor(options: KeptDirectoryOptions) {
     this.#options = options;
@@ -271,6 +274,7 @@ export class KeptDirectory implements KeptData {
     // A change since this process started is the user's. The primary of a shared directory renews the marker.
     limitDirectoryMarker(state_path, Math.floor(performance.timeOrigin));
     this.#is_claimed = true;
+    this.#promotion_delay_end_ms = promotionDelayEnd(rolePath(state_path), this.patterns.map(loggedPattern));
     for (const pattern of journalPatterns(this.patterns)) {
       const text = `--keep-ignore "${pattern}" matches the -wal or -journal files of databases that are replicated. These files hold commits, so they are replicated too. Remove the pattern, or ignore the databases as well`;
       this.#options.log('warn', 'keep-ignore', text);
@@ -445,15 +449,38 @@ export class KeptDirectory implements KeptData {
 
   /** Why a failover to this node would be slow, or would change which files are replicated. */
   get warning(): string | undefined {
-    const ignore = this.#status?.ignore.map(plainPattern);
-    if (
-      this.#is_replicated &&
-      ignore !== undefined &&
-      ignore.join() !== forStatus(() => this.patterns, ignore).join()
-    ) {
+    const ignore = this.#other_patterns;
+    if (ignore !== undefined) {
       return `its --keep-ignore patterns differ from the cluster's (${ignore.join(' ') || 'none'}), and replace them when it becomes the primary`;
     }
     return this.#is_replicated ? this.checkout_wait?.text : undefined;
+  }
+
+  /** The cluster's patterns, if they are known to differ from this node's. */
+  get #other_patterns(): string[] | undefined {
+    const ignore = this.#is_replicated ? this.#status?.ignore.map(plainPattern) : undefined;
+    return ignore && ignore.join() !== forStatus(() => this.patterns, ignore).join() ? ignore : undefined;
+  }
+
+  /** The `ignore` field of this node's report. */
+  get reported_patterns(): string | undefined {
+    return this.#other_patterns && forStatus(() => formatPatterns(this.patterns), undefined);
+  }
+
+  /** On the primary, adopts the patterns that its successor has reported. */
+  adoptPatterns(reported: string | undefined): void {
+    const ignore = parsePatterns(reported)?.map(loggedPattern);
+    // If the replica process is not running, the epoch ends without a last cut.
+    if (ignore !== undefined) this.#options.control.request('setPatterns', { ignore }).catch(() => undefined);
+  }
+
+  /** Whether this node leaves the first promotion after its start to the former primary. */
+  get awaits_former_primary(): boolean {
+    return performance.now() < this.#promotion_delay_end_ms;
+  }
+
+  notePrimary(): void {
+    this.#promotion_delay_end_ms = 0;
   }
 
   get checkout_wait(): Condition | undefined {

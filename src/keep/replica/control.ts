@@ -67,6 +67,8 @@ export interface Methods {
   cut(request: CutRequest): Promise<Cut>;
   /** Reports whether the program is paused because the log has not confirmed its epoch. */
   pause(request: { readonly is_paused: boolean }): Promise<true>;
+  /** On the primary: replaces the ignore patterns, from the next request for a cut on. */
+  setPatterns(request: { readonly ignore: readonly string[] }): Promise<true>;
   isLatest(request: object): Promise<boolean>;
   /** On a replica that is stopping: writes the commits that it has received, as far as time allows. */
   finish(request: object): Promise<true>;

@@ -559,6 +559,17 @@ export class DirectoryService implements Methods, ReplicaListener {
     return primary.failure;
   }
 
+  setPatterns({ ignore }: Parameters<Methods['setPatterns']>[0]): Promise<true> {
+    return new Promise((resolve) => {
+      const session = this.#session;
+      if (session?.primary !== undefined && session.settings.filter === undefined) {
+        session.primary.capture.next_rules = rulesOf(ignore, session.settings);
+        this.#noteEvent(session.primary);
+      }
+      resolve(true);
+    });
+  }
+
   inspect({ pin }: Parameters<Methods['inspect']>[0]): Promise<DatabaseState[]> {
     return new Promise((resolve) => resolve(this.#primary.filter?.inspect(pin) ?? []));
   }

@@ -1,0 +1,47 @@
+/**
+ * Makes a change of `--keep-ignore` take effect on the node that has the files.
+ *
+ * A new primary logs its own patterns. If it lacks one, its files at those paths become the cluster's. But only the
+ * previous primary has the files that the program was using, because they were ignored. Two rules give it precedence:
+ *
+ * - A replica whose patterns differ from the cluster's reports them. Before a switchover to it, the primary adopts
+ *   them, so its last cut includes the files that are no longer ignored.
+ * - If all nodes are restarted together, a former replica that has lost a pattern declines a promotion for a while, so
+ *   that the former primary is chosen.
+ *
+ * A failover can still apply the patterns elsewhere. The former primary then sets its files aside.
+ */
+import { readMarker } from './marker.js';
+
+/** The patterns share a datagram with the rest of the greeting. */
+const MAX_REPORT_BYTES = 512;
+
+/** Enough for the nodes of one deployment to start, and short enough as a delay if the former primary is lost. */
+const FORMER_PRIMARY_WAIT_MS = 15_000;
+
+/** Returns the `ignore` field of a report, or undefined if the patterns are too long for it. */
+export function formatPatterns(patterns: readonly string[]): string | undefined {
+  const text = JSON.stringify(patterns);
+  return Buffer.byteLength(text) <= MAX_REPORT_BYTES ? text : undefined;
+}
+
+/** Returns undefined unless `text` is a result of `formatPatterns`. */
+export function parsePatterns(text: string | undefined): string[] | undefined {
+  try {
+    const patterns: unknown = JSON.parse(text ?? '');
+    return Array.isArray(patterns) && patterns.every((one) => typeof one === 'string') ? patterns : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Returns until when, by `performance.now`, a starting node must decline a promotion. `role_path` has the marker of
+ * its last run, and `patterns` are in their logged form.
+ */
+export function promotionDelayEnd(role_path: string, patterns: readonly string[]): number {
+  const marker = readMarker(role_path);
+  const [previous = []] = marker?.excluded ?? [];
+  const has_lost_pattern = previous.some((pattern) => !patterns.includes(pattern));
+  return marker?.state === 'replica' && has_lost_pattern ? performance.now() + FORMER_PRIMARY_WAIT_MS : 0;
+}
