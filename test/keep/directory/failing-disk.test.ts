@@ -175,7 +175,8 @@ describe('keep, directory: a failing disk', () => {
       });
       expect(await primary.follow().catch(String)).to.include(kind);
       await primary.follow();
-      expect(primary.displaced('discarded')).to.deep.equal({ new: 'moved in from another volume' });
+      expect(primary.displaced('discarded')).to.deep.equal({});
+      expect(primary.displaced('unreplicated/1')).to.deep.equal({ new: 'moved in from another volume' });
       expect(describeTree(primary.path)).to.deep.equal(describeTree(pair.primary.path));
     });
   }

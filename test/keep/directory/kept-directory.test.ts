@@ -212,7 +212,7 @@ describe('keep, directory: the node', () => {
     expect(capture.count).to.equal(1);
   });
 
-  it('moves files written after the replica process died to discarded', async () => {
+  it('moves files written after the replica process died to unreplicated', async () => {
     const pair = newPair();
     const { primary } = pair;
     const node = nodeOf(primary);
@@ -227,7 +227,7 @@ describe('keep, directory: the node', () => {
     fs.writeFileSync(primary.at('late'), 'never acknowledged');
     await node.endEpoch('superseded', false);
     await primary.follow();
-    expect(primary.displaced('discarded')).to.deep.equal({ late: 'never acknowledged' });
+    expect(primary.displaced('unreplicated/1')).to.deep.equal({ late: 'never acknowledged' });
   });
 
   it("sets aside the user's files if a link is changed back to an earlier directory during an epoch", async () => {

@@ -169,11 +169,13 @@ describe('keep, directory: replication', function () {
     expect(second.logged.join()).to.include("do not overwrite the primary's files");
 
     fs.writeFileSync(first.at('unacknowledged'), 'lost');
+    fs.writeFileSync(first.at('same'), 'not acknowledged');
     await pair.promote(second);
     await untilLater(first);
     fs.writeFileSync(first.at('config'), 'edited while stopped');
     expect(await pair.replicated()).to.deep.equal(expected);
-    expect(first.displaced('discarded')).to.deep.equal({ unacknowledged: 'lost' });
+    expect(first.displaced('discarded')).to.deep.equal({ same: 'not acknowledged' });
+    expect(first.displaced('unreplicated/1')).to.deep.equal({ unacknowledged: 'lost' });
     expect(first.displaced('before-1')).to.deep.equal({ config: 'edited while stopped' });
 
     for (let i = 2; i <= 10; i++) {
@@ -280,7 +282,7 @@ describe('keep, directory: replication', function () {
 
   for (const [origin, place] of [
     ['moved in', 'before-1'],
-    ['created', 'discarded'],
+    ['created', 'unreplicated/1'],
   ] as const) {
     it(`moves a file that was ${origin} and only partly replicated to ${place}`, async () => {
       const pair = newPair();
