@@ -348,7 +348,8 @@ export class ProgramData {
       this.#is_replica && this.#is_idle && !isStopping() && peers()?.replica_problem === undefined;
     const pids = (): number[] => (this.#is_primary ? program.pids() : []);
     this.migration.cleanUp();
-    await this.#directory?.poll(isFollowing(), pids, this.#mode === 'directory');
+    const is_serving = (peers()?.own?.runs ?? 0) > 0;
+    await this.#directory?.poll(isFollowing(), pids, this.#mode === 'directory', is_serving);
     if (this.#volumes.is_stalled) return;
     const has_databases = this.#contents === 'databases' && this.mismatch === undefined;
     await this.#active_databases?.poll(isFollowing() && has_databases, pids());

@@ -43,8 +43,11 @@ export interface Base {
 
 /** The contents of `timeline.json`. The facts are those of the cluster that started the timeline. */
 export interface TimelineInfo extends ClusterDescription {
-  /** Format 1 lacks the optional fields and attachments. Only the cluster that started it continues such a timeline. */
-  readonly format: 1 | 2;
+  /**
+   * Format 1 lacks the optional fields and attachments. Only the cluster that started it continues such a timeline.
+   * Format 3 differs from 2 only in that its log may have the owners of files.
+   */
+  readonly format: 1 | 2 | 3;
   readonly reason: TimelineReason;
   /** The timelines that this one continues or was restored from, oldest first. */
   readonly ancestors: readonly string[];

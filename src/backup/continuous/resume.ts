@@ -198,7 +198,9 @@ function attemptsAfter(
   { origin }: ClusterDescription,
 ): TimelineReason[] {
   return timelines.flatMap(({ info }) =>
-    info?.format === 2 && info.origin === origin && info.ancestors.includes(id) ? [info.reason] : [],
+    info !== undefined && info.format >= 2 && info.origin === origin && info.ancestors.includes(id)
+      ? [info.reason]
+      : [],
   );
 }
 

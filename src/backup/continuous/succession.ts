@@ -44,7 +44,7 @@ export function supersedes(later: History, old: History): boolean {
   const one = later.timeline;
   const other = old.timeline;
   if (one === other) return !isFork(later, old) && old.end < later.end;
-  if (one.info?.format !== 1 || other.info?.format === 2) return replaces(one, old);
+  if (one.info?.format !== 1 || (other.info?.format ?? 1) >= 2) return replaces(one, old);
   const is_later =
     one.info.ancestors.includes(other.id) ||
     (other.info?.ancestors.includes(one.id) === false && other.id < one.id);
@@ -100,7 +100,7 @@ export async function recordShorterCopies(
   histories: readonly History[],
 ): Promise<void> {
   const { timeline } = later;
-  if (timeline.info?.format !== 2) return;
+  if (timeline.info === undefined || timeline.info.format < 2) return;
   for (const old of histories) {
     if (replaces(timeline, old) || !(await isProvenCopy(archive, later, old))) continue;
     const info: TimelineInfo = { ...timeline.info, heads: [...(timeline.info.heads ?? []), headOf(old)] };

@@ -1,8 +1,13 @@
 import { randomBytes } from 'node:crypto';
-import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
+import { ATTACHMENTS_FORMAT, OWNERS_FORMAT } from '../../core/types/configuration.js';
 import { JournalError } from '../../journal/journal-error.js';
 import { disk } from '../../journal/storage.js';
-import type { BackupProgress, LocalSnapshot, UploadSource } from '../../server/backup/protocol.js';
+import type {
+  BackupProgress,
+  ClusterDescription,
+  LocalSnapshot,
+  UploadSource,
+} from '../../server/backup/protocol.js';
 import { attachmentBytes, readAttachment } from '../../snapshots/attachments.js';
 import { StoreError } from '../../object-store/object-store.js';
 import { prefetch, type Archive, type Listed } from './archive.js';
@@ -191,7 +196,8 @@ export class Uploader {
     const replaced = timelines.filter((one) => one.id !== id && !rivals.includes(one.id));
     cursor.raised = { ...info, format: 2, ...replacing(replaced), rivals };
     // Release 0.4.0 would restore this cluster's entries with the description of the first cluster.
-    if (info.origin !== (await this.source.cluster()).origin) await this.#raiseFormat(cursor);
+    const cluster = await this.source.cluster();
+    if (info.origin !== cluster.origin) await this.#raiseFormat(cursor, cluster);
     return cursor;
   }
 
@@ -207,9 +213,10 @@ export class Uploader {
     const { committed: barrier, time_ms } = await source.state();
     const earlier = parent === undefined ? [] : [...(parent.info?.ancestors ?? []), parent.id];
     const ancestors = earlier.filter((id) => timelines.some((one) => one.id === id)).slice(-MAX_ANCESTORS);
+    const cluster = await source.cluster();
     const info: TimelineInfo = {
-      format: 2,
-      ...(await source.cluster()),
+      format: timelineFormatFor(cluster),
+      ...cluster,
       reason,
       ancestors,
       barrier,
@@ -245,8 +252,8 @@ export class Uploader {
       const batch = await readLocal(this.source, first, committed, SEGMENT_BYTES);
       const cluster = await this.source.cluster();
       const { lines, attachments } = limitAttachments({ first, lines: batch, cluster });
-      // Release 0.4.0 would skip the chunks with deltas or attachments, and restore an older state.
-      if ((cluster.log_format ?? 0) >= ATTACHMENTS_FORMAT) await this.#raiseFormat(cursor);
+      // An earlier release would skip the chunks that it cannot read, and restore an older state.
+      if ((cluster.log_format ?? 0) >= ATTACHMENTS_FORMAT) await this.#raiseFormat(cursor, cluster);
       const log_hash = await this.source.logHash(first + lines.length, this.progress?.uploaded ?? 0);
       const description = { ...cluster, log_hash };
       await this.#putAttachments(cursor, attachments);
@@ -293,13 +300,19 @@ export class Uploader {
     }
   }
 
-  async #raiseFormat(cursor: Cursor): Promise<void> {
-    const { timeline, raised } = cursor;
-    if (raised === undefined) return;
+  async #raiseFormat(cursor: Cursor, cluster: ClusterDescription): Promise<void> {
+    const { timeline } = cursor;
+    const format = timelineFormatFor(cluster);
+    if (timeline.info === undefined || timeline.info.format >= format) return;
+    const raised = { ...(cursor.raised ?? timeline.info), format };
     await this.archive.putJson(infoKey(timeline.id), raised);
     timeline.info = raised;
     cursor.raised = undefined;
   }
+}
+
+function timelineFormatFor({ log_format = 0 }: ClusterDescription): 2 | 3 {
+  return log_format >= OWNERS_FORMAT ? 3 : 2;
 }
 
 /** Returns the lines that fit into one segment, with their attachments. */

@@ -28,7 +28,12 @@ import {
 } from './switchover.js';
 import type { Peers } from './peers.js';
 import { randomBytes } from 'node:crypto';
-import { ATTACHMENTS_FORMAT, DIRECTORY_FORMAT, FIRST_FORMAT } from '../../core/types/configuration.js';
+import {
+  ATTACHMENTS_FORMAT,
+  DIRECTORY_FORMAT,
+  FIRST_FORMAT,
+  OWNERS_FORMAT,
+} from '../../core/types/configuration.js';
 import type { Driver } from '../../driver/driver.js';
 import type { AttachmentStore } from '../../snapshots/attachment-store.js';
 import { nextConfiguration } from './plan.js';
@@ -199,7 +204,7 @@ export class ReplicationPeers {
    */
   raiseFormat(): string | undefined {
     const { state, peers, driver } = this.#options;
-    const format = [ATTACHMENTS_FORMAT, DIRECTORY_FORMAT].find(
+    const format = [OWNERS_FORMAT, ATTACHMENTS_FORMAT, DIRECTORY_FORMAT].find(
       (one) => one > this.format && this.leads && peers.whyNotAll(one) === undefined,
     );
     if (format !== undefined) {

@@ -58,7 +58,10 @@ export const DIRECTORY_FORMAT = 4;
 /** The format that adds attachments, and WAL frames as differences. */
 export const ATTACHMENTS_FORMAT = 5;
 
-export const NEWEST_FORMAT = ATTACHMENTS_FORMAT;
+/** The format that adds the owners of replicated files. */
+export const OWNERS_FORMAT = 6;
+
+export const NEWEST_FORMAT = OWNERS_FORMAT;
 
 export function decreeOfConfiguration({ no, list, skip, ...configuration }: ConfigurationEntry): Decree {
   const members = list && { next: list.next, members: list.members.map(writeMember) };

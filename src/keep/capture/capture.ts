@@ -26,8 +26,9 @@
  * - A change stays marked until it has been read, so reading can be retried after an error. Staging and committing
  *   consume the differences, so their errors must end the epoch.
  *
- * D1 to D17 in this directory are the rules in docs/design/replication.md.
+ * D1 to D20 in this directory are the rules in docs/design/replication.md.
  */
+import type { BigIntStats } from 'node:fs';
 import { basename } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { hasCode, isDiskError } from '../../common/errors.js';
@@ -41,6 +42,7 @@ import { encodeRecords, type ChangeRecord, type DataRecord } from '../store/reco
 import type { Store } from '../store/store.js';
 import type { Abilities } from '../fs/file-system.js';
 import { mayBecomeSharedMemory, type IgnoreRules } from '../fs/ignore.js';
+import { ownerIn, type Owners } from '../fs/owners.js';
 import {
   abbreviatedPath,
   AccessError,
@@ -68,6 +70,7 @@ import { LargeFiles, PauseAdvised } from './large-files.js';
 import { JournalDatabases } from './journals/journal-databases.js';
 import { Location } from './location.js';
 import { OpenFiles, PauseNeeded } from './open-files.js';
+import { OwnerRecorder } from './owner-recorder.js';
 import { Patches } from './patches.js';
 import { hasBlockedThread, readMappings, stopStamp } from './program-files.js';
 import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
@@ -115,6 +118,8 @@ export interface CaptureOptions {
   /** The byte path of the directory as the user named it. */
   readonly configured_path: string;
   readonly abilities: Abilities;
+  /** Absent with `--keep FILE`. */
+  readonly owners?: Owners | undefined;
   /** Whether the tree is empty although the store is not, so that the local files replace the store's. */
   readonly is_replacing: boolean;
   /** Lists the processes that may belong to the program now. */
@@ -188,6 +193,7 @@ export class Capture {
   readonly #proofs: ContentProofs;
   readonly #auditor: Auditor;
   readonly costs: Costs;
+  readonly owners: OwnerRecorder;
   /** See `CaptureOptions`. Cleared by the first commit. */
   is_replacing: boolean;
   #running: RunningAttempt | undefined;
@@ -231,6 +237,7 @@ export class Capture {
     this.#options = options;
     this.#tree = tree;
     this.#check = new CutCheck(store);
+    this.owners = new OwnerRecorder(store, options.owners);
     this.#inodes = new InodeAllocator(tree, store, options.databases);
     this.is_replacing = options.is_replacing;
     this.#open = new OpenFiles(tree, abilities, databases, journals);
@@ -245,6 +252,7 @@ export class Capture {
       onNewFile: (stats) => {
         this.#has_imports ||= Number(birthTimeOf(stats)) / 1e6 < this.#complete_ms - TICK_MS;
       },
+      onKnownFile: (file, stats) => this.#noteOwner(file, stats),
       onOutsideLink: (path, target) => this.#noteOutsideLink(path, target),
     };
     this.#scanner = filter?.newScanner(scanning) ?? new Scanner(scanning);
@@ -277,6 +285,14 @@ export class Capture {
 
   get #has_new_settings(): boolean {
     return this.#tree.ignore.key !== this.#options.store.ignore.join('\0');
+  }
+
+  /** Adds a file to a cut that records all owners, without reading it. A reading replaces these attributes. */
+  #noteOwner(file: LocalFile, stats: BigIntStats): void {
+    const stored = this.owners.is_recording_all ? this.#options.store.table.get(file.id) : undefined;
+    if (stored === undefined || this.#scanner.attributes.has(file)) return;
+    const { type, mode, size, mtime_ms, target } = stored;
+    this.#scanner.attributes.set(file, { type, mode, size, mtime_ms, target, owner: ownerIn(stats) });
   }
 
   #noteOutsideLink(path: string, target: string): void {
@@ -350,7 +366,11 @@ export class Capture {
   async #serve(request: CutRequest): Promise<Cut> {
     this.#proofs.applied();
     this.#is_applied = true;
-    if (this.#cut === undefined) this.#checkShortcuts(request);
+    if (this.#cut === undefined) {
+      this.#checkShortcuts(request);
+      this.owners.beginCut(request.format ?? 0);
+      if (this.owners.is_recording_all) this.#tree.markSubtree(this.#tree.root);
+    }
     this.#applyNextRules();
     if (request.paused === undefined) this.#access.revoke(this.#scanner.attributes);
     let verdict: Verdict;
@@ -645,7 +665,7 @@ export class Capture {
   /** Returns the records that commit the cut. This consumes the differences. */
   #takeRecords(format: number, has_staged: boolean): ChangeRecord[] {
     const { tree, store, filter } = this.#options;
-    const changes = [...metadataRecords(this.#context, store)];
+    const changes = [...metadataRecords(this.#context, store, this.owners)];
     const writes = this.#takeData();
     // A delta is built from the store's bytes, which do not show staged overwrites until the commit.
     const has_deltas = format >= ATTACHMENTS_FORMAT && !has_staged;

@@ -7,6 +7,7 @@ import type { Attributes, ChangeRecord, DataRecord } from '../store/records.js';
 import type { Store } from '../store/store.js';
 import { contains } from '../fs/compare.js';
 import type { AttemptContext } from './attempt.js';
+import type { OwnerRecorder } from './owner-recorder.js';
 
 /**
  * Yields the inodes and names that differ from the store's. A written file needs an inode record even if its
@@ -15,10 +16,13 @@ import type { AttemptContext } from './attempt.js';
 export function* metadataRecords(
   { tree, scanner, patches }: AttemptContext,
   { table }: Store,
+  owners: OwnerRecorder,
 ): Generator<ChangeRecord> {
-  for (const [file, attributes] of scanner.attributes) {
+  for (const [file, local] of scanner.attributes) {
+    if (!tree.has(file)) continue;
+    const attributes = owners.convert(file, local);
     const is_changed = patches.hasPending(file.id) || !areEqual(attributes, table.get(file.id));
-    if (tree.has(file) && is_changed) yield { kind: 'inode', id: file.id, ...attributes };
+    if (is_changed) yield { kind: 'inode', id: file.id, ...attributes };
   }
   for (const [directory, names] of scanner.names) {
     for (const name of names) {
@@ -55,5 +59,6 @@ export function withDeltas(
 }
 
 function areEqual(a: Attributes, b: Attributes | undefined): boolean {
-  return a.mode === b?.mode && a.size === b.size && a.mtime_ms === b.mtime_ms && a.target === b.target;
+  if (a.mode !== b?.mode || a.owner !== b.owner) return false;
+  return a.size === b.size && a.mtime_ms === b.mtime_ms && a.target === b.target;
 }

@@ -7,7 +7,7 @@
  */
 import { chmodSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
-import { PERMISSION_BITS, type Attributes } from '../store/records.js';
+import { DIRECTORY_BITS, type Attributes } from '../store/records.js';
 import { identityOf, isGone, lstat, raw } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
 
@@ -63,7 +63,7 @@ export class DirectoryAccess {
         const file = this.#tree.byStats(stats);
         const scanned = file && attributes.get(file);
         if (file === undefined || scanned === undefined) continue;
-        attributes.set(file, { ...scanned, mode: mode & PERMISSION_BITS });
+        attributes.set(file, { ...scanned, mode: mode & DIRECTORY_BITS });
         files.push(file);
       } catch (error) {
         // If another process has changed a parent, the event for that causes another scan.

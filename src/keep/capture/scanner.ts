@@ -28,8 +28,15 @@ import { dirname, resolve } from 'node:path';
 import { hasCode } from '../../common/errors.js';
 import { KeepError, OR_IGNORE } from '../common/errors.js';
 import type { Work } from '../common/work.js';
-import { MAX_MTIME_MS, PERMISSION_BITS, type Attributes, type FileType } from '../store/records.js';
+import {
+  DIRECTORY_BITS,
+  MAX_MTIME_MS,
+  PERMISSION_BITS,
+  type Attributes,
+  type FileType,
+} from '../store/records.js';
 import { isSharedMemory } from '../fs/ignore.js';
+import { ownerIn } from '../fs/owners.js';
 import {
   accessing,
   identityOf,
@@ -54,14 +61,18 @@ export interface ScannerOptions {
   /** Returns the inode number for a new file, directory or link. */
   readonly newId: (link: Link, path: string, type: FileType) => number;
   readonly onNewFile: (stats: BigIntStats) => void;
+  readonly onKnownFile: (file: LocalFile, stats: BigIntStats) => void;
   readonly onOutsideLink: (path: string, target: string) => void;
 }
 
+/** Returns the local attributes. `OwnerRecorder` converts them for the log. */
 export function attributesOf(type: FileType, stats: BigIntStats, target = ''): Attributes {
-  const mode = type === 'symlink' ? PERMISSION_BITS : Number(stats.mode) & PERMISSION_BITS;
-  if (type !== 'file') return { type, mode, size: 0, mtime_ms: 0, target };
+  const bits = type === 'directory' ? DIRECTORY_BITS : PERMISSION_BITS;
+  const mode = type === 'symlink' ? PERMISSION_BITS : Number(stats.mode) & bits;
+  const owner = ownerIn(stats);
+  if (type !== 'file') return { type, mode, size: 0, mtime_ms: 0, target, owner };
   const mtime_ms = Math.min(Math.max(Number(stats.mtimeNs / 1_000n) / 1_000, 0), MAX_MTIME_MS);
-  return { type, mode, size: Number(stats.size), mtime_ms, target };
+  return { type, mode, size: Number(stats.size), mtime_ms, target, owner };
 }
 
 export class Scanner {
@@ -200,12 +211,13 @@ export class Scanner {
   }
 
   protected noteFile(link: Link, path: string, stats: BigIntStats, has_event: boolean): void {
-    const { tree, newId, onNewFile } = this.#options;
+    const { tree, newId, onNewFile, onKnownFile } = this.#options;
     const known = tree.byStats(stats);
     const file = known ?? tree.add(newId(link, path, 'file'), stats);
     this.setName(link.directory, link.name, file);
     if (known === undefined || has_event || file.stamp !== stampOf(stats)) tree.dirty_files.add(file);
     if (known === undefined) onNewFile(stats);
+    else onKnownFile(known, stats);
   }
 
   /** Marks the names below a directory that its move has put beyond PATH_MAX. */

@@ -51,12 +51,13 @@ import { errorCode, hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { Work } from '../common/work.js';
 import { ROOT, type Inode } from '../store/inode-table.js';
-import { PERMISSION_BITS } from '../store/records.js';
+import { isKnownOwner } from '../store/owner.js';
 import type { Commit, Store } from '../store/store.js';
 import { MIXED } from '../fs/compare.js';
 import { databaseOfJournal, isLeftoverMemory } from './companions.js';
 import type { Destination, Displaced } from './displaced.js';
 import type { FileUsers } from './file-users.js';
+import { DirectoryAttributes } from './directory-attributes.js';
 import { FileWriter } from './file-writer.js';
 import {
   identityOf,
@@ -70,6 +71,7 @@ import {
   stampOf,
   typeOf,
 } from '../fs/paths.js';
+import type { Owners } from '../fs/owners.js';
 import type { KnownFiles } from '../fs/state-directory.js';
 import { dropSuperJournal, interruptedJournals } from './super-journals.js';
 import type { Link, LocalFile, Tree } from '../fs/tree.js';
@@ -82,6 +84,7 @@ export interface CheckoutOptions {
   readonly known: KnownFiles;
   readonly displaced: Displaced;
   readonly users: FileUsers;
+  readonly owners: Owners;
   /** The byte path of a private directory on the same file system. */
   readonly work_path: string;
   readonly log: Log;
@@ -110,6 +113,7 @@ export class Checkout {
   readonly #tree: Tree;
   readonly #store: Store;
   readonly #writer: FileWriter;
+  readonly #directories: DirectoryAttributes;
   readonly #unmovable: Unmovable;
   /** The origin of each parked entry, by its path in the work directory. */
   readonly #parked = new Map<string, Origin>();
@@ -131,6 +135,7 @@ export class Checkout {
     this.#tree = tree;
     this.#store = store;
     this.#writer = new FileWriter(options);
+    this.#directories = new DirectoryAttributes(options);
     this.#unmovable = new Unmovable(tree, options.log);
     mkdirSync(raw(work_path), { recursive: true, mode: OWNER_ACCESS });
     // An interrupted pass has left these entries. Their origin is unknown, so they count as foreign.
@@ -286,22 +291,11 @@ export class Checkout {
     const path = this.#pathIfInPlace(directory);
     const inode = this.#store.table.get(directory.id);
     if (path === undefined || inode === undefined) return;
-    this.#setMode(directory, inode.mode | OWNER_ACCESS);
+    this.#directories.set(directory, inode.mode | OWNER_ACCESS);
     tree.watches.add(directory, path);
     const names = [...list(path), ...(directory.entries?.keys() ?? []), ...(inode.entries?.keys() ?? [])];
     for (const name of names) tree.markName(directory, name);
     tree.unlisted.delete(directory);
-  }
-
-  #setMode(directory: LocalFile, mode: number): void {
-    const found = this.#tree.locate(directory);
-    if (found === undefined || (Number(found.stats.mode) & PERMISSION_BITS) === mode) return;
-    try {
-      chmodSync(raw(found.path), mode);
-    } catch (error) {
-      // The top of a volume often belongs to root.
-      if (directory !== this.#tree.root || !hasCode(error, 'EPERM')) throw error;
-    }
   }
 
   /** Makes the entry at `path` the one that the store has under this name, or removes it if the store has none. */
@@ -366,6 +360,15 @@ export class Checkout {
     } else {
       this.#classified.add(file);
     }
+    if (file.type === 'symlink') this.#setLinkOwner(file, path);
+  }
+
+  #setLinkOwner(link: LocalFile, path: string): void {
+    const stats = lstat(path);
+    if (stats === undefined || !link.is(stats)) return;
+    this.#options.owners.apply(link.id, stats, (uid, gid) =>
+      this.#changeName(stats, () => lchownSync(raw(path), uid, gid), path),
+    );
   }
 
   /** If the store has an inode for the entry, puts it at the entry's path, which must then be free. */
@@ -541,7 +544,7 @@ export class Checkout {
   }
 
   /**
-   * Runs `change`, which adds or removes a name of a file. That advances the file's ctime and would look like a write,
+   * Runs `change`, which adds or removes a name of a file, or changes its owner. That advances the file's ctime and would look like a write,
    * so a stamp that was current is renewed. `to` is the new path, if there is one.
    */
   #changeName(stats: BigIntStats, change: () => void, to?: string): void {
@@ -579,15 +582,14 @@ export class Checkout {
     return file;
   }
 
-  #create(path: string, id: number, { type, target }: Inode): LocalFile {
+  #create(path: string, id: number, { type, target, owner }: Inode): LocalFile {
     if (type === 'directory') mkdirSync(raw(path), OWNER_ACCESS);
     else if (type === 'symlink') symlinkSync(raw(target), raw(path));
     else closeSync(openSync(raw(path), 'wx', 0o600));
-    // A program that root starts may switch to the user who owns the directory.
-    const owner = process.getuid?.() === 0 ? lstat(this.#tree.path) : undefined;
-    if (owner !== undefined && owner.uid + owner.gid > 0n) {
-      lchownSync(raw(path), Number(owner.uid), Number(owner.gid));
-    }
+    // The owner is applied with the other attributes. Without one, a program that root starts may switch to the user
+    // who owns the directory.
+    const top = this.#options.owners.is_root && !isKnownOwner(owner) ? lstat(this.#tree.path) : undefined;
+    if (top !== undefined && top.uid + top.gid > 0n) lchownSync(raw(path), Number(top.uid), Number(top.gid));
     const stats = lstat(path);
     if (stats === undefined) throw new Error(`${shown(path)} was removed by another process`);
     // The file system may have reused the number of an inode that was deleted within the same clock tick.
@@ -703,7 +705,7 @@ export class Checkout {
     // A parent's mode can make its children unreachable, so the longest paths come first.
     const lengthOf = ([file]: [LocalFile, number]): number => this.#tree.pathOf(file)?.length ?? 0;
     for (const [file, mode] of restricted.sort((a, b) => lengthOf(b) - lengthOf(a))) {
-      this.#setMode(file, mode);
+      this.#directories.set(file, mode);
     }
   }
 }

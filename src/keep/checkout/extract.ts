@@ -5,14 +5,15 @@
  * Staged bytes are never extracted. A file is hard-linked instead of copied only if no store or snapshot that remains
  * shares it, so a later write to the result cannot damage either.
  */
-import { closeSync, linkSync, mkdirSync, openSync, statSync, symlinkSync } from 'node:fs';
+import { closeSync, lchownSync, linkSync, mkdirSync, openSync, statSync, symlinkSync } from 'node:fs';
 import { pathExists } from '../../common/file-io.js';
 import type { Work } from '../common/work.js';
 import { tryLink } from '../store/copy.js';
 import { ROOT } from '../store/inode-table.js';
 import type { Store } from '../store/store.js';
 import { copyFromStore, setAttributes } from './file-writer.js';
-import { raw, shown, toBytePath } from '../fs/paths.js';
+import type { Owners } from '../fs/owners.js';
+import { lstat, raw, shown, toBytePath } from '../fs/paths.js';
 import { dropSuperJournal, interruptedJournals } from './super-journals.js';
 
 export interface ExtractOptions {
@@ -31,6 +32,7 @@ export interface ExtractOptions {
 export function* writeTree(
   store: Store,
   top: string,
+  owners: Owners,
   options: ExtractOptions = {},
 ): Work<[path: string, mode: number][]> {
   let done_bytes = 0;
@@ -54,19 +56,26 @@ export function* writeTree(
         const fd = yield* extractFile(store, id, raw(path), options);
         try {
           if (interrupted.has(id)) dropSuperJournal(path);
-          setAttributes(fd, inode);
+          setAttributes(fd, id, inode, owners);
         } finally {
           closeSync(fd);
         }
         done_bytes += inode.size;
         options.onProgress?.(done_bytes, store.bytes);
       }
+      if (inode.type !== 'file') setOwner(path, id, owners);
       yield;
     }
   }
   return [...directories]
     .reverse()
     .map(([id, path]) => [path.slice(top.length), store.table.get(id)?.mode ?? 0o700]);
+}
+
+/** Gives the directory or link at the byte path `path` the owner of inode `id`, if this process can. */
+export function setOwner(path: string, id: number, owners: Owners): void {
+  const stats = lstat(path);
+  if (stats !== undefined) owners.apply(id, stats, (uid, gid) => lchownSync(raw(path), uid, gid));
 }
 
 /**

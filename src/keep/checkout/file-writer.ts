@@ -1,5 +1,5 @@
 /**
- * Brings the contents, mode and modification time of a replica's files up to date with the store. The checkout that
+ * Brings the contents, owner, mode and modification time of a replica's files up to date with the store. The checkout that
  * calls it is responsible for their names.
  *
  * Copying a whole database after each commit would be too slow, so files are patched in place. For example, a commit
@@ -29,6 +29,7 @@ import {
   closeSync,
   constants,
   fchmodSync,
+  fchownSync,
   fstatSync,
   ftruncateSync,
   futimesSync,
@@ -45,6 +46,7 @@ import type { Inode } from '../store/inode-table.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
 import { comparePiece, contentOf, identifyContent, MIXED } from '../fs/compare.js';
+import type { Owners } from '../fs/owners.js';
 import { openFile, readAt, shown, stampOf } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
 import type { FileUsers } from './file-users.js';
@@ -62,6 +64,7 @@ export interface FileWriterOptions {
   readonly tree: Tree;
   readonly store: Store;
   readonly users: FileUsers;
+  readonly owners: Owners;
   readonly log: Log;
 }
 
@@ -78,15 +81,17 @@ export class FileWriter {
   readonly #tree: Tree;
   readonly #store: Store;
   readonly #users: FileUsers;
+  readonly #owners: Owners;
   readonly #log: Log;
   readonly #deltas = new WeakMap<LocalFile, Delta>();
   /** The files whose attributes the file system has rounded. Setting them again would never end. */
   readonly #rounded = new WeakSet<LocalFile>();
 
-  constructor({ tree, store, users, log }: FileWriterOptions) {
+  constructor({ tree, store, users, owners, log }: FileWriterOptions) {
     this.#tree = tree;
     this.#store = store;
     this.#users = users;
+    this.#owners = owners;
     this.#log = log;
   }
 
@@ -152,7 +157,8 @@ export class FileWriter {
     if (stats.nlink > file.links.length) return false;
     if (this.#deltas.has(file)) return yield* this.#write(file, path, constants.O_RDWR);
     if (!this.isCurrent(file)) return false;
-    if (hasAttributes(stats, inode) || this.#rounded.has(file)) return true;
+    const is_complete = hasAttributes(stats, inode) && this.#owners.missing(file.id, stats) === undefined;
+    if (is_complete || this.#rounded.has(file)) return true;
     return yield* this.#write(file, path, constants.O_RDONLY);
   }
 
@@ -252,8 +258,9 @@ export class FileWriter {
       if (inode === undefined) return false;
       if (next.is_empty) {
         file.content = contentOf(file.id, inode);
-        is_written = unlessDenied(() => setAttributes(fd, inode)) === true;
-        if (!hasAttributes(fstatSync(fd, { bigint: true }), inode)) this.#rounded.add(file);
+        is_written = unlessDenied(() => setAttributes(fd, file.id, inode, this.#owners)) === true;
+        const stats = fstatSync(fd, { bigint: true });
+        if (!hasAttributes(stats, inode) || this.#owners.missing(file.id, stats)) this.#rounded.add(file);
       } else {
         // The file stays MIXED until the next update has copied `next`.
         is_written = true;
@@ -341,9 +348,11 @@ function hasAttributes({ mode, mtimeNs }: BigIntStats, inode: Inode): boolean {
   return (Number(mode) & PERMISSION_BITS) === inode.mode && is_time_equal;
 }
 
-export function setAttributes(fd: number, { mode, mtime_ms }: Inode): true {
+export function setAttributes(fd: number, id: number, { mode, mtime_ms }: Inode, owners: Owners): true {
   fchmodSync(fd, mode);
   futimesSync(fd, mtime_ms / 1_000, mtime_ms / 1_000);
+  // This is last, because root without CAP_FOWNER can change only its own files.
+  owners.apply(id, fstatSync(fd, { bigint: true }), (uid, gid) => fchownSync(fd, uid, gid));
   return true;
 }
 

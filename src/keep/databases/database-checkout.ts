@@ -27,7 +27,6 @@ import { closeSync, lchownSync, openSync, rmSync, statSync, unlinkSync, type Big
 import { dirname } from 'node:path';
 import { isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import { KeepError } from '../common/errors.js';
 import type { Work } from '../common/work.js';
 import { isPlaceholder } from '../legacy/placeholder.js';
 import { discardDatabase, removeDatabase, setAsideDatabase, setAsidePaths } from './set-aside.js';
@@ -43,6 +42,7 @@ import type { FileUsers } from '../checkout/file-users.js';
 import { FileWriter } from '../checkout/file-writer.js';
 import type { Updater } from '../checkout/scheduler.js';
 import { equalsIgnoringCtime, identityOf, shown, stampOf, toBytePath } from '../fs/paths.js';
+import type { Owners } from '../fs/owners.js';
 import type { KnownFiles, MarkerWriter } from '../fs/state-directory.js';
 import type { LocalFile } from '../fs/tree.js';
 import { prepareConversion, UNCONVERTED_CONTENT } from '../legacy/changeset-checkout.js';
@@ -53,6 +53,7 @@ export interface DatabaseCheckoutOptions {
   readonly known: KnownFiles;
   readonly displaced: Pick<Displaced, 'wasWatched' | 'countSetAside'>;
   readonly users: FileUsers;
+  readonly owners: Owners;
   readonly marker: Pick<MarkerWriter, 'suspend'>;
   readonly log: Log;
 }

@@ -391,7 +391,12 @@ export class KeptDirectory implements KeptData {
    * Called every second. `is_replica`: the program runs elsewhere, and the local replica is caught up.
    * `needs_status` is false while only the databases are replicated.
    */
-  async poll(is_replica: boolean, pids: () => number[], needs_status = true): Promise<void> {
+  async poll(
+    is_replica: boolean,
+    pids: () => number[],
+    needs_status = true,
+    is_serving = false,
+  ): Promise<void> {
     const { control, cluster, is_shared, log } = this.#options;
     if (this.keep_flags === 'databases') return;
     try {
@@ -408,7 +413,7 @@ export class KeptDirectory implements KeptData {
         this.#problem = undefined;
         return;
       }
-      this.#status = await control.request('status', { pids: pids(), entry: cluster().entry });
+      this.#status = await control.request('status', { pids: pids(), entry: cluster().entry, is_serving });
       this.#problem = this.#status.is_conflict === true ? undefined : this.#status.problem;
       this.#logStatus(this.#status);
     } catch (error) {
@@ -452,6 +457,9 @@ export class KeptDirectory implements KeptData {
     const ignore = this.#other_patterns;
     if (ignore !== undefined) {
       return `its --keep-ignore patterns differ from the cluster's (${ignore.join(' ') || 'none'}), and replace them when it becomes the primary`;
+    }
+    if (this.#status?.lacks_owners === true) {
+      return 'the replicated files have several owners, which this node cannot apply. Run it as root, with CAP_CHOWN';
     }
     return this.#is_replicated ? this.checkout_wait?.text : undefined;
   }

@@ -45,6 +45,8 @@ export interface DirectoryStatus {
   readonly problem?: string | undefined;
   /** See `CheckoutScheduler.is_conflict`. */
   readonly is_conflict?: boolean | undefined;
+  /** See `Owners.is_flattened`. */
+  readonly lacks_owners?: boolean | undefined;
   /** See `RetiredFiles.notes`. */
   readonly in_use: readonly string[];
   /** On the primary: the files that are expensive to compare, and the progress of a large cut. */
@@ -74,7 +76,11 @@ export interface Methods {
   finish(request: object): Promise<true>;
   /** Stops using the directory, after the program has exited. */
   release(request: object): Promise<true>;
-  status(request: { readonly pids: readonly number[]; readonly entry: number }): Promise<DirectoryStatus>;
+  status(request: {
+    readonly pids: readonly number[];
+    readonly entry: number;
+    readonly is_serving?: boolean;
+  }): Promise<DirectoryStatus>;
 }
 
 type Request<M extends keyof Methods> = Parameters<Methods[M]>[0];

@@ -41,6 +41,7 @@ import { FileUsers } from '../checkout/file-users.js';
 import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '../fs/file-system.js';
 import { CheckoutScheduler } from '../checkout/scheduler.js';
 import { IgnoreRules } from '../fs/ignore.js';
+import { Owners } from '../fs/owners.js';
 import { ctimeOf, stampOf, toBytePath } from '../fs/paths.js';
 import { ProgramProcesses } from '../capture/program-processes.js';
 import { reclaimSpace } from './reclaim-space.js';
@@ -80,6 +81,7 @@ interface Session {
   readonly marker: MarkerWriter;
   readonly displaced: Displaced;
   readonly users: FileUsers;
+  readonly owners: Owners;
   scheduler: CheckoutScheduler | undefined;
   primary: Primary | undefined;
   /** When the known files were last saved, in Unix time, and whether any has changed since. */
@@ -275,12 +277,13 @@ export class DirectoryService implements Methods, ReplicaListener {
     if (is_own) loadKnownFiles(known, state_path);
     const displaced = new Displaced(state_path, tree, earlier, this.#log);
     const users = this.#newUsers(settings, tree);
+    const owners = new Owners(this.#options.replica.store.table, tree.path);
     const scheduler =
       is_replacing || !this.#canCheckOut(settings)
         ? undefined
-        : this.#newScheduler(settings, { tree, known, marker, displaced, users });
+        : this.#newScheduler(settings, { tree, known, marker, displaced, users, owners });
     const unsaved = { saved_ms: 0, flushed_ms: 0, is_unsaved: true, saving: undefined };
-    return { settings, tree, marker, displaced, users, scheduler, primary: undefined, ...unsaved };
+    return { settings, tree, marker, displaced, users, owners, scheduler, primary: undefined, ...unsaved };
   }
 
   /** The databases of `--keep FILE` may be on several file systems, and may have retired files before a migration. */
@@ -295,7 +298,9 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   #newScheduler(
     settings: DirectorySettings,
-    parts: Pick<Session, 'tree' | 'marker' | 'displaced' | 'users'> & { readonly known: KnownFiles },
+    parts: Pick<Session, 'tree' | 'marker' | 'displaced' | 'users' | 'owners'> & {
+      readonly known: KnownFiles;
+    },
   ): CheckoutScheduler {
     const { replica, onDamaged } = this.#options;
     const { tree } = parts;
@@ -379,6 +384,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       databases: databases.map(toBytePath),
       configured_path: toBytePath(settings.configured_path),
       abilities: this.#testFileSystem(settings),
+      owners: filter === undefined ? session.owners : undefined,
       is_replacing: scheduler === undefined && replica.store.has_root,
       processes: () => processes.list(),
       log: this.#log,
@@ -598,7 +604,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   }
 
   /** The periodic work of a session. The node requests the status every one to five seconds, so this needs no timer. */
-  #maintain(session: Session, { pids, entry }: Parameters<Methods['status']>[0]): void {
+  #maintain(session: Session, { pids, entry, is_serving }: Parameters<Methods['status']>[0]): void {
     const { store } = this.#options.replica;
     const { settings, tree, marker, primary } = session;
     marker.owner = { journal: settings.journal, entry: Math.max(entry, store.contents.entry) };
@@ -609,6 +615,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     for (const pin of primary?.filter?.pins ?? []) pin.checkGrowth(this.#log);
     tree.watches.readLimit();
     this.#pollRetired(session);
+    if (primary !== undefined && is_serving === true) primary.capture.owners.has_served = true;
     primary?.processes.poll(pids);
     primary?.capture.poll();
   }
@@ -635,6 +642,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       is_ready: primary !== undefined || scheduler?.is_ready === true,
       problem: scheduler?.problem,
       is_conflict: scheduler?.is_conflict,
+      lacks_owners: session?.owners.is_flattened,
       in_use: session?.users.retired.notes ?? [],
       costly: primary?.capture.costs.warnings ?? [],
       staged_bytes: primary?.capture.staged_bytes ?? 0,

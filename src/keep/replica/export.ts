@@ -3,16 +3,19 @@
  * temporary name, and then moved into place. No existing file is replaced, and after an error the partial output is
  * removed, so that it cannot be taken for a complete restore.
  */
-import { chmodSync, mkdirSync, renameSync, rmSync } from 'node:fs';
+import { mkdirSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { hasCode } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
 import { removePartialOutput } from '../../common/partial-output.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced } from '../common/work.js';
-import { writeTree, type ExtractOptions } from '../checkout/extract.js';
+import { chmodDirectory } from '../checkout/directory-attributes.js';
+import { setOwner, writeTree, type ExtractOptions } from '../checkout/extract.js';
+import { Owners } from '../fs/owners.js';
 import { list, lstat, raw, shown, toBytePath } from '../fs/paths.js';
 import { flushEach, flushFile, flushFileSystem } from '../store/flush.js';
+import { ROOT } from '../store/inode-table.js';
 import type { Replica } from './replica.js';
 import { isTree } from '../common/log-entries.js';
 
@@ -35,8 +38,12 @@ export async function exportReplica(
   const to = toBytePath(target);
   mkdirSync(staging, { recursive: true, mode: 0o700 });
   const published: string[] = [];
+  const owners = new Owners(
+    replica.store.table,
+    pathExists(target) ? toBytePath(realpathSync(target)) : undefined,
+  );
   try {
-    const modes = await runSliced(writeTree(replica.store, from, options));
+    const modes = await runSliced(writeTree(replica.store, from, owners, options));
     const is_written = await flushFileSystem(staging);
     // A file whose mode denies reading can be flushed only with its file system.
     await flushEach([...flushablePaths(from)], raw, is_written ? 'EACCES' : undefined);
@@ -46,9 +53,10 @@ export async function exportReplica(
       published.push(to);
     } else moveEntries(from, to, published);
     for (const [path, mode] of modes) {
-      if (is_new || path !== '') chmodSync(raw(to + path), mode);
-      else setTopMode(target, mode);
+      if (is_new || path !== '') chmodDirectory(to + path, mode);
+      else setTopMode(to, mode);
     }
+    setOwner(toBytePath(realpathSync(target)), ROOT, owners);
     if (!(await flushFileSystem(target))) await flushFile(target);
     if (is_new) await flushFile(dirname(target));
     rmSync(staging, { recursive: true, force: true });
@@ -71,9 +79,9 @@ function moveEntries(from: string, to: string, published: string[]): void {
 }
 
 /** The caller may still have to delete its temporary files there, and the top of a volume often belongs to root. */
-function setTopMode(target: string, mode: number): void {
+function setTopMode(top: string, mode: number): void {
   try {
-    chmodSync(target, mode | 0o700);
+    chmodDirectory(top, mode | 0o700);
   } catch (error) {
     if (!hasCode(error, 'EPERM')) throw error;
   }

@@ -54,10 +54,10 @@ export class InodeTable {
   }
 
   /** Creates or updates an inode without checks. */
-  set(id: number, { type, mode, size, mtime_ms, target }: Attributes): Inode {
+  set(id: number, { type, mode, size, mtime_ms, target, owner }: Attributes): Inode {
     const { version = 0, links = 0, parent = 0, entries } = this.#inodes.get(id) ?? {};
     const children = type === 'directory' ? (entries ?? new Map<string, number>()) : undefined;
-    const inode = { type, mode, size, mtime_ms, target, version, links, entries: children, parent };
+    const inode = { type, mode, size, mtime_ms, target, owner, version, links, entries: children, parent };
     this.#inodes.set(id, inode);
     this.next_id = Math.max(this.next_id, id + 1);
     return inode;

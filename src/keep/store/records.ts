@@ -10,6 +10,7 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { hasCode } from '../../common/errors.js';
 import { ChangesetError } from '../common/errors.js';
+import { ownerOf, type Owner } from './owner.js';
 
 export type ChangeRecord = DataRecord | DeltaRecord | InodeRecord | NameRecord | SettingsRecord;
 
@@ -35,6 +36,8 @@ export interface Attributes {
   readonly size: number;
   readonly mtime_ms: number;
   readonly target: string;
+  /** From format 6 on. Only with an owner can the mode of a directory have all `DIRECTORY_BITS`. */
+  readonly owner?: Owner | undefined;
 }
 
 export interface InodeRecord extends Attributes {
@@ -61,16 +64,20 @@ export const MAX_CHUNK_BYTES = 675_000;
 export const MAX_FILE_BYTES = 2 ** 43;
 export const MAX_DATA_BYTES = 256 * 1024;
 export const PERMISSION_BITS = 0o777;
+/** The permissions with the setgid and sticky bits. Setuid, and setgid on a file, would let members create privileged programs. */
+export const DIRECTORY_BITS = 0o3777;
 export const MAX_NAME_BYTES = 255;
 const MAX_TARGET_BYTES = 4_095;
 /** The year 2446, where the timestamps of ext4 end. */
 export const MAX_MTIME_MS = 15_000_000_000_000;
 
-const KINDS = ['data', 'inode', 'name', 'settings', 'delta'] as const;
+/** An `owned-inode` is an `InodeRecord` with an owner. */
+const KINDS = ['data', 'inode', 'name', 'settings', 'delta', 'owned-inode'] as const;
 const NUMBER_BYTES = 6;
 const LENGTH_BYTES = 3;
-/** An upper bound on the fixed fields of a record. */
+/** An upper bound on the fixed fields of a record, without an owner. */
 const HEADER_BYTES = 32;
+const ID_BYTES = 4;
 
 /** The first byte of a chunk. */
 const ENCODING = { plain: 0, deflated: 1 } as const;
@@ -91,7 +98,7 @@ export function* encodeRecords(records: Iterable<ChangeRecord>): Generator<strin
   let at = 0;
   for (const record of records) {
     const payload = payloadOf(record);
-    if (at + HEADER_BYTES + payload.length > MAX_BODY_BYTES) {
+    if (at + headerBytes(record) + payload.length > MAX_BODY_BYTES) {
       yield toChunk(body.subarray(0, at));
       at = 0;
     }
@@ -102,7 +109,16 @@ export function* encodeRecords(records: Iterable<ChangeRecord>): Generator<strin
 
 /** An upper bound on the length of a record in the body of a chunk. */
 export function encodedBytes(record: ChangeRecord): number {
-  return HEADER_BYTES + payloadOf(record).length;
+  return headerBytes(record) + payloadOf(record).length;
+}
+
+/** This decides where a chunk ends, and a snapshot without owners must have the same bytes as in earlier releases. */
+function headerBytes(record: ChangeRecord): number {
+  return hasOwner(record) ? HEADER_BYTES + 2 * ID_BYTES : HEADER_BYTES;
+}
+
+function hasOwner(record: ChangeRecord): record is InodeRecord & { readonly owner: Owner } {
+  return record.kind === 'inode' && record.owner !== undefined;
 }
 
 /** Reused while bodies are large, and collected afterwards. */
@@ -134,13 +150,14 @@ function payloadOf(record: ChangeRecord): Buffer {
 }
 
 function writeFields(to: Buffer, record: ChangeRecord, start: number): number {
-  let at = to.writeUInt8(KINDS.indexOf(record.kind), start);
+  let at = to.writeUInt8(KINDS.indexOf(hasOwner(record) ? 'owned-inode' : record.kind), start);
   if (record.kind === 'settings') return at;
   at = to.writeUIntLE(record.id, at, NUMBER_BYTES);
   if (record.kind === 'data' || record.kind === 'delta') {
     return to.writeUIntLE(record.offset, at, NUMBER_BYTES);
   }
   if (record.kind === 'name') return to.writeUIntLE(record.parent, at, NUMBER_BYTES);
+  if (hasOwner(record)) at = to.writeUInt32LE(record.owner.gid, to.writeUInt32LE(record.owner.uid, at));
   at = to.writeUInt16LE(record.mode, to.writeUInt8(FILE_TYPES.indexOf(record.type), at));
   return to.writeDoubleLE(record.mtime_ms, to.writeUIntLE(record.size, at, NUMBER_BYTES));
 }
@@ -201,7 +218,11 @@ function readRecord(reader: FieldReader): ChangeRecord {
     return { kind, id, parent, name };
   }
   if (id === 0) throw invalid('a record has no inode');
-  if (kind === 'inode') return { kind, id, ...readAttributes(reader) };
+  if (kind === 'inode') return { kind, id, ...readAttributes(reader, PERMISSION_BITS) };
+  if (kind === 'owned-inode') {
+    const owner = ownerOf(reader.number(ID_BYTES), reader.number(ID_BYTES));
+    return { kind: 'inode', id, ...readAttributes(reader, DIRECTORY_BITS), owner };
+  }
   const offset = reader.number(NUMBER_BYTES);
   const bytes = reader.payload();
   if (bytes.length > MAX_DATA_BYTES || offset + bytes.length > MAX_FILE_BYTES) {
@@ -217,7 +238,7 @@ function isName(name: string): boolean {
   );
 }
 
-function readAttributes(reader: FieldReader): Attributes {
+function readAttributes(reader: FieldReader, directory_bits: number): Attributes {
   const type = FILE_TYPES[reader.number(1)];
   const mode = reader.number(2);
   const size = reader.number(NUMBER_BYTES);
@@ -225,7 +246,8 @@ function readAttributes(reader: FieldReader): Attributes {
   const target = reader.payload().toString('latin1');
   const is_target_valid =
     (type === 'symlink') === (target !== '') && target.length <= MAX_TARGET_BYTES && !target.includes('\0');
-  const is_in_range = mode <= PERMISSION_BITS && mtime_ms >= 0 && mtime_ms <= MAX_MTIME_MS;
+  const max_mode = type === 'directory' ? directory_bits : PERMISSION_BITS;
+  const is_in_range = mode <= max_mode && mtime_ms >= 0 && mtime_ms <= MAX_MTIME_MS;
   const max_size = type === 'file' ? MAX_FILE_BYTES : 0;
   if (type === undefined || !is_target_valid || !is_in_range || size > max_size) {
     throw invalid('an inode has invalid attributes');

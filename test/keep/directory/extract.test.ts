@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { Owners } from '../../../src/keep/fs/owners.js';
 import { runSliced } from '../../../src/keep/common/work.js';
 import { writeFlat, writeTree, type ExtractOptions } from '../../../src/keep/checkout/extract.js';
 import { usePair } from './support.js';
@@ -19,7 +20,9 @@ describe('keep, directory: extraction', () => {
     await pair.replicated();
     const linked = async (options: ExtractOptions): Promise<string[]> => {
       const top = fs.mkdtempSync(join(pair.top, 'tree-'));
-      await runSliced(writeTree(replica.replica.store, top, options));
+      await runSliced(
+        writeTree(replica.replica.store, top, new Owners(replica.replica.store.table, undefined), options),
+      );
       const names = fs.readdirSync(top);
       const texts = names.map((name) => fs.readFileSync(join(top, name), 'utf8'));
       expect(texts).to.deep.equal(['in the log', 'in the snapshot']);
