@@ -192,8 +192,8 @@ export class FileUsers {
     for (const path of companionsOf(database)) {
       const stats = lstat(path);
       // No pass would remove shared memory that is ignored, or that of `--keep FILE`.
-      if (stats !== undefined && isLeftoverMemory(path, stats))
-        this.remove(path, () => unlinkSync(raw(path)));
+      const is_memory = stats !== undefined && isLeftoverMemory(path, stats);
+      if (is_memory) this.remove(path, () => unlinkSync(raw(path)));
       else this.#abandon(path);
     }
   }

@@ -275,8 +275,7 @@ export class Tree {
   /** Turns an inotify event into marks. `file` is undefined after an overflow. */
   protected note(file: LocalFile | undefined, mask: number, name: string): void {
     if (file === undefined) this.#noteOverflow();
-    else if (file.entries !== undefined)
-      this.onEvent(this.#noteName(file, mask, name) ? 'change' : 'ignored');
+    else if (file.entries !== undefined) this.onEvent(this.#noteName(file, mask, name));
     else if (mask === IN.open) this.#noteOpened(file, false);
     else {
       const is_write = (mask & (IN.modify | IN.attrib)) !== 0;
@@ -291,18 +290,17 @@ export class Tree {
     else this.opened.set(file, may_have_changed || this.opened.get(file) === true);
   }
 
-  /** Returns false for an ignored path. */
-  #noteName(directory: LocalFile, mask: number, name: string): boolean {
+  #noteName(directory: LocalFile, mask: number, name: string): 'change' | 'ignored' {
     const child = directory.entries?.get(name);
     // An event does not report the type, so a name that is ignored only as a directory must be examined.
     const is_new_name = name !== '' && child === undefined;
-    if (is_new_name && this.isIgnored(`${this.pathOf(directory) ?? ''}/${name}`, 'file')) return false;
+    if (is_new_name && this.isIgnored(`${this.pathOf(directory) ?? ''}/${name}`, 'file')) return 'ignored';
     // The directory has a new mode, or was deleted, after which another may have its identity.
     if (name === '') this.unlisted.add(directory);
     else if (mask === IN.attrib && child?.type === 'file') this.dirty_files.add(child);
     // A directory's own watch reports its attributes.
     else if ((mask & IN.attrib) === 0 || (child?.watch ?? 0) === 0) this.markName(directory, name, true);
-    return true;
+    return 'change';
   }
 
   /** Events were lost, so every directory is listed again, and every file is checked as if it was opened (D4). */
