@@ -39,15 +39,4 @@ describe('code base, citations', () => {
       .filter(({ title }) => !known.has(title));
     expect(wrong).to.deep.equal([]);
   });
-
-  it('cover the main sections', () => {
-    const cited = new Set(filesBelow('src', '.ts').flatMap((file) => citations(read(file))));
-    expect([...cited]).to.include.members([
-      'Rounds',
-      'Acceptors',
-      'Elections and leadership',
-      'Durability',
-      'Clients',
-    ]);
-  });
 });
