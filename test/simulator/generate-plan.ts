@@ -72,6 +72,7 @@ export function generatePlan(seed: number, longest_ms = LONGEST_MS, fixed_nodes?
       ...(snapshots
         ? generateDamagedSnapshots(new Random(seed, 'damaged snapshots'), nodes, duration_ms)
         : []),
+      ...(snapshots ? generateSnapshotDeaths(new Random(seed, 'snapshot deaths'), nodes, duration_ms) : []),
     ],
     ...(random.chance(0.5) ? { past_sessions: random.integer(MAX_SESSIONS - 50, MAX_SESSIONS) } : {}),
     ...(nodes >= 3 && random.chance(0.05) ? { strange_lists: generateMismatchedLists(random, nodes) } : {}),
@@ -172,6 +173,19 @@ function generateDamagedSnapshots(random: Random, nodes: number, duration_ms: nu
     how: 'snapshot',
     down_ms: random.spread(1, 500),
     at_ms: random.between(0.3, 1) * duration_ms,
+  }));
+}
+
+/** A snapshot is unfinished for only a few file operations, so a crash at a random one almost never interrupts it. */
+function generateSnapshotDeaths(random: Random, nodes: number, duration_ms: number): TimedAction[] {
+  return Array.from({ length: random.below(4) }, () => ({
+    kind: 'die-at-disk',
+    node: generateTarget(random, nodes),
+    power: random.chance(0.6),
+    calls: random.below(8),
+    in_snapshot: true,
+    down_ms: random.spread(1, 2_000),
+    at_ms: random.next() * duration_ms,
   }));
 }
 

@@ -75,7 +75,7 @@ export class Nemesis {
       case 'disk-fail':
         return node.failDisk(action.fault ?? 'flush', action.down_ms);
       case 'die-at-disk':
-        return node.dieAfter(action.calls, action.power, action.down_ms);
+        return node.dieAfter(action.calls, action.power, action.down_ms, action.in_snapshot);
       case 'damage':
         if (this.#canLose(node)) node.damage(action.how, action.down_ms);
         return;

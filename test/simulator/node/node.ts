@@ -411,10 +411,14 @@ export class Node implements Listener, Machine, CheckedNode {
   }
 
   /** Crashes the current process, or else the next one, after `calls` more file operations. */
-  dieAfter(calls: number, power: boolean, down_ms: number): void {
+  dieAfter(calls: number, power: boolean, down_ms: number, in_snapshot = false): void {
     this.#death = { power, down_ms };
-    if (this.#boot === undefined) this.dies_after = calls;
-    else this.#boot.session.dies_after = calls;
+    if (this.#boot === undefined) {
+      this.dies_after = calls;
+      return;
+    }
+    this.#boot.session.dies_after = calls;
+    this.#boot.session.dies_in_snapshot = in_snapshot;
   }
 
   #dieAtDisk(): void {

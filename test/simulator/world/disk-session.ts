@@ -43,6 +43,8 @@ export class DiskSession implements Storage {
   dead = false;
   /** The process crashes after this many more operations. */
   dies_after: number | undefined;
+  /** Whether `dies_after` counts only the operations during which a snapshot is unfinished. */
+  dies_in_snapshot = false;
   /** If it crashes during a write, the share of that write that is executed. */
   dies_at_share = 0;
 
@@ -54,7 +56,9 @@ export class DiskSession implements Storage {
   /** Whether an operation may start. False if the process is dead or crashes now. */
   #admits(onDeath?: () => void): boolean {
     if (this.dead) return false;
-    if (this.dies_after === undefined || this.dies_after-- > 0) return true;
+    if (this.dies_after === undefined) return true;
+    if (this.dies_in_snapshot && this.disk.unfinished.snapshots === 0) return true;
+    if (this.dies_after-- > 0) return true;
     this.dies_after = undefined;
     onDeath?.();
     this.host.die();

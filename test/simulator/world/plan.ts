@@ -37,6 +37,8 @@ export type Action =
       readonly power: boolean;
       /** File operations that are still executed, including those of recovery. */
       readonly calls: number;
+      /** A running process counts only the operations during which a snapshot is unfinished. */
+      readonly in_snapshot?: boolean;
       readonly down_ms: number;
     }
   | {
