@@ -16,6 +16,7 @@ import { TINY } from '../../bench/scale.js';
 import { until } from '../../bench/wait.js';
 import type { Address } from '../../src/index.js';
 import { itSlow } from '../support/depth.js';
+import { skipIf } from '../support/skipping.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 
 /** Runs the benchmarks at their smallest scale, and checks their counts and reports but not their speed. */
@@ -189,7 +190,7 @@ describe('bench', function () {
       // PostgreSQL refuses to run as root, and its own user must reach the data.
       await chmod(directory(), 0o711);
       const text = await report({ only: ['postgres'] });
-      if (text.includes('Skipped: ')) return this.skip();
+      skipIf(this, /Skipped: (.*)\./.exec(text)?.[1]);
       const rows = text.match(
         /^\| (write|read|1 MiB response|20 kB upload) (\| [\d,.]*[1-9][\d,.]* ){4}\|/gm,
       );
@@ -199,7 +200,7 @@ describe('bench', function () {
 
   itSlow('compares the proxy modes, and two checkouts (needs wrk)', async function () {
     const text = await report({ only: ['proxy-modes', 'checkouts'], against: PAXOSD });
-    if (text.includes('Skipped: ')) return this.skip();
+    skipIf(this, /Skipped: (.*)\./.exec(text)?.[1]);
     const rows = text.match(/^\| (write|read|1 MiB response|20 kB upload) (\| [\d,.]*[1-9][\d,.]* ){4}\|/gm);
     expect(rows, text).to.have.length(10);
   });
@@ -207,7 +208,7 @@ describe('bench', function () {
   itSlow('measures each lived-in program alone and replicated (needs KEPT_PROGRAMS)', async function () {
     await chmod(directory(), 0o711);
     const text = await report({ only: ['programs'] });
-    if (text.includes('Skipped: ')) return this.skip();
+    skipIf(this, /Skipped: (.*)\./.exec(text)?.[1]);
     expect(text.match(/^\| \w+ \| 1 (\| [\d,.]+ ){4}\|$/gm), text).to.have.length(
       2 * TINY.programs.names.length,
     );

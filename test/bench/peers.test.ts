@@ -10,6 +10,7 @@ import { runBench } from '../../bench/run.js';
 import { TINY } from '../../bench/scale.js';
 import { EVERY, itSlow } from '../support/depth.js';
 import { isOnPath, PROJECT } from '../support/process.js';
+import { describeUnless, lacks } from '../support/skipping.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 
 /** Checks that the Go servers with which the benchmark compares paxosd build and respond. */
@@ -88,7 +89,7 @@ describe('benchmark peers', function () {
     expect(String(error)).to.match(/--only peers: requires --peer with some of dragonboat, /);
   });
 
-  (HAS_GO ? describe : describe.skip)(`in Go${HAS_GO ? '' : ' (no go)'}`, () => {
+  describeUnless(lacks('go', HAS_GO))('in Go', () => {
     it('are formatted with gofmt', () => {
       for (const module of ['raft', 'etcd']) expect(tool('gofmt', ['-l', '.'], module)).to.equal('');
     });

@@ -5,6 +5,7 @@ import { benchProgram } from '../../bench/paths.js';
 import { freePorts } from '../../bench/ports.js';
 import { freeAddresses } from '../net/support.js';
 import { Program } from '../support/process.js';
+import { itUnless, lacks } from '../support/skipping.js';
 
 /** Each call takes almost a whole block of ports. */
 const CALLS = 3;
@@ -32,7 +33,7 @@ describe('free ports', () => {
     expect(new Set(calls.flat())).to.have.property('size', CALLS * PORTS);
   });
 
-  const onLinux = platform() === 'linux' ? it : it.skip;
+  const onLinux = itUnless(lacks('Linux', platform() === 'linux'));
 
   onLinux('are outside the range of ephemeral ports', async () => {
     const [first = 0, last = 0] = readFileSync('/proc/sys/net/ipv4/ip_local_port_range', 'latin1')

@@ -8,6 +8,7 @@ import { initialise, VERSION, type AgentStatus } from '../../src/index.js';
 import { writeKeyMarker } from '../../src/cluster/common/security.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { paxosd, Program, runToEnd } from '../support/process.js';
+import { lacks, skipIf } from '../support/skipping.js';
 import { run, useSandbox } from './support.js';
 
 const QUICK = ['--heartbeat-ms', '50', '--leader-timeout-ms', '200', '--segment-bytes', '65536'];
@@ -147,8 +148,8 @@ describe('paxosd', function () {
     const own = Object.values(networkInterfaces())
       .flatMap((all) => all ?? [])
       .find(({ family, internal }) => family === 'IPv4' && !internal);
-    if (own === undefined) return this.skip();
-    const external = `${own.address}:${port}`;
+    skipIf(this, lacks('a network interface with an IPv4 address', own !== undefined));
+    const external = `${own!.address}:${port}`;
     await run('init', '--listen', external, '--data-dir', path('b'));
     const node = launch(['start', '--data-dir', path('b')]);
     await node.logged('started');

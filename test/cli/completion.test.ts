@@ -1,8 +1,9 @@
-import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import { run, useSandbox } from './support.js';
+import { itUnless, lacksPrograms } from '../support/skipping.js';
 
 /** The command line before and after the Tab key. */
 const TYPED: readonly (readonly [string, string])[] = [
@@ -71,34 +72,36 @@ describe('paxosd completion', function () {
   };
 
   for (const [name, { words, setup }] of Object.entries(SHELLS)) {
-    const is_available = [name, 'python3'].every((program) => spawnSync(program, ['--version']).status === 0);
-    (is_available ? it : it.skip)(`completes commands, flags, files and directories in ${name}`, async () => {
-      await mkdir(path('here.d'));
-      await writeFile(path('here.key'), '');
-      await writeFile(path('completion'), (await run('completion', name)).stdout);
-      // Without HISTFILE, Bash writes no history at exit, when the directory may already be deleted.
-      const env = { PATH: process.env['PATH'], HOME: path('.'), HISTFILE: '', TERM: 'xterm', LC_ALL: 'C' };
-      const shell = spawn('python3', [...TERMINAL, name, ...words], { cwd: path('.'), env });
-      const ended = once(shell, 'exit');
-      try {
-        shell.stdin.write(`${setup}\r`);
-        await waitForOutput(shell, '[0] ');
-        for (const [i, [typed]] of TYPED.entries()) {
-          // Ctrl-A moves to the start of the line, so that the line is passed to `shown` instead of being
-          // run.
-          shell.stdin.write(`${typed}\t\u0001shown \r`);
-          await waitForOutput(shell, `[${i + 1}] `);
+    itUnless(lacksPrograms(name, 'python3'))(
+      `completes commands, flags, files and directories in ${name}`,
+      async () => {
+        await mkdir(path('here.d'));
+        await writeFile(path('here.key'), '');
+        await writeFile(path('completion'), (await run('completion', name)).stdout);
+        // Without HISTFILE, Bash writes no history at exit, when the directory may already be deleted.
+        const env = { PATH: process.env['PATH'], HOME: path('.'), HISTFILE: '', TERM: 'xterm', LC_ALL: 'C' };
+        const shell = spawn('python3', [...TERMINAL, name, ...words], { cwd: path('.'), env });
+        const ended = once(shell, 'exit');
+        try {
+          shell.stdin.write(`${setup}\r`);
+          await waitForOutput(shell, '[0] ');
+          for (const [i, [typed]] of TYPED.entries()) {
+            // Ctrl-A moves to the start of the line, so that the line is passed to `shown` instead of being
+            // run.
+            shell.stdin.write(`${typed}\t\u0001shown \r`);
+            await waitForOutput(shell, `[${i + 1}] `);
+          }
+          const lines = (await readFile(path('lines'), 'utf8')).trimEnd().split('\n');
+          // Zsh removes the trailing slash of a directory when a space follows.
+          expect(lines.map((line) => line.replace(/\/$/, ''))).to.deep.equal(
+            TYPED.map(([, completed]) => completed),
+          );
+        } finally {
+          shell.kill('SIGKILL');
+          await ended;
         }
-        const lines = (await readFile(path('lines'), 'utf8')).trimEnd().split('\n');
-        // Zsh removes the trailing slash of a directory when a space follows.
-        expect(lines.map((line) => line.replace(/\/$/, ''))).to.deep.equal(
-          TYPED.map(([, completed]) => completed),
-        );
-      } finally {
-        shell.kill('SIGKILL');
-        await ended;
-      }
-    });
+      },
+    );
   }
 
   it('lists the supported shells when given an unknown one', async () => {

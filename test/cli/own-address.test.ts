@@ -1,6 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { expect } from 'chai';
 import { itWith } from '../support/it-with.js';
+import { lacks, skipIf } from '../support/skipping.js';
 
 /** The link has no carrier, because its other end stays down. */
 const NETWORK = `
@@ -25,7 +26,7 @@ describe("a new node's entry in --join", () => {
     'is found on a link without a carrier, also if any address can be bound',
     function () {
       const isolated = ['--net', 'sh', '-ec', NETWORK, 'sh'];
-      if (spawnSync('unshare', ['--net', 'true']).status !== 0) this.skip();
+      skipIf(this, lacks('network namespaces', spawnSync('unshare', ['--net', 'true']).status === 0));
       const output = execFileSync('unshare', [
         ...isolated,
         process.execPath,

@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { onStopSignals, ignoreOtherSignals } from '../../src/cli/terminal/signals.js';
-import { isOnPath, paxosd, Program, PROJECT } from '../support/process.js';
+import { paxosd, Program, PROJECT } from '../support/process.js';
+import { lacksPrograms, lacksRoot, skipIf } from '../support/skipping.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 
 const run = promisify(execFile);
@@ -43,7 +44,7 @@ describe('cli: signals', () => {
   });
 
   it('SIGINT terminates a command that runs as process 1', async function () {
-    if (process.getuid?.() !== 0 || !isOnPath('unshare')) return this.skip();
+    skipIf(this, lacksRoot() ?? lacksPrograms('unshare'));
     const unresponsive = createServer().listen(0, '127.0.0.1');
     await once(unresponsive, 'listening');
     const { port } = unresponsive.address() as AddressInfo;

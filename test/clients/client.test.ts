@@ -23,6 +23,7 @@ import { clientId, entry, requestNumber } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { encodeMessage } from '../../src/wire/codec/codec.js';
 import { some } from '../support/depth.js';
+import { itUnless } from '../support/skipping.js';
 import { FakeLeader } from './fake-leader.js';
 import { FakeNode } from './fake-node.js';
 import { describeLanguage, itOf, LANGUAGES, SHELL } from './languages.js';
@@ -32,8 +33,8 @@ const HAS_IPV6 = Object.values(networkInterfaces()).some((all) =>
   all?.some(({ family }) => family === 'IPv6'),
 );
 
-/** Replaces `itOf` when the machine lacks a prerequisite. */
-const skipped: typeof itOf = (_language, title, body) => void it.skip(title, body);
+/** Replaces `itOf` on a machine without IPv6. */
+const skipped: typeof itOf = (_language, title, body) => itUnless('needs IPv6')(title, body);
 
 describe('server addresses', () => {
   it('are parsed from ports, HOST:PORT pairs and lists', () => {

@@ -7,6 +7,7 @@ import fc from 'fast-check';
 import { decodeKvAnswer, encodeKvRequest, KvStore } from '../../clients/typescript/index.js';
 import { splitWords } from '../../clients/typescript/args.js';
 import { EVERY, some } from '../support/depth.js';
+import { skipIf } from '../support/skipping.js';
 import { FakeNode, STEP_TIMEOUT_MS, type FakeConnection } from './fake-node.js';
 import {
   describeLanguage,
@@ -325,7 +326,7 @@ describe('the key-value command', () => {
       });
 
       it('prints the cause of a delay early when it runs in a terminal', async function () {
-        if (PYTHON.missing !== undefined) this.skip();
+        skipIf(this, PYTHON.missing);
         node.onConnection = (connection): void => {
           connection.send({ type: 16, error: 'no-leader: 1 of 3 nodes is up' });
         };

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { PROJECT } from '../support/project.js';
+import { describeUnless, lacks } from '../support/skipping.js';
 import { javaClasses } from './java.js';
 import { BUILD_TIMEOUT_MS, NATIVE } from './native.js';
 
@@ -25,7 +26,7 @@ export interface Language {
 }
 
 function missingTool(program: string, flag = '--version'): string | undefined {
-  return spawnSync(program, [flag]).status === 0 ? undefined : `${program} is missing`;
+  return lacks(program, spawnSync(program, [flag]).status === 0);
 }
 
 export const TYPESCRIPT: Language = {
@@ -118,16 +119,13 @@ export function useLanguages(languages = LANGUAGES): readonly Language[] {
 /** `describe` for one language, skipped with the reason if its tools are missing. */
 export function describeLanguage(language: Language, body: () => void): void {
   const { name, missing } = language;
-  if (missing !== undefined) describe.skip(`${name} (${missing})`, body);
-  else {
-    describe(name, () => {
-      useLanguages([language]);
-      body();
-    });
-  }
+  describeUnless(missing)(name, () => {
+    useLanguages([language]);
+    body();
+  });
 }
 
 /** `it`, omitted if the language lacks the tested feature. */
-export function itOf({ lacks = {} }: Language, title: string, body: () => Promise<void>): void {
-  if (!Object.hasOwn(lacks, title.replaceAll("'", '’'))) it(title, body);
+export function itOf(language: Language, title: string, body: () => Promise<void>): void {
+  if (!Object.hasOwn(language.lacks ?? {}, title.replaceAll("'", '’'))) it(title, body);
 }

@@ -6,6 +6,7 @@ import { FakeNode } from './fake-node.js';
 import { describeLanguage, LANGUAGES, type Language } from './languages.js';
 import { BUILD_TIMEOUT_MS, buildExample, GO, runTool, RUST } from './native.js';
 import { RunningProgram } from './programs.js';
+import { itUnless, lacks } from '../support/skipping.js';
 
 /** Runs the linters and unit tests of the Go and Rust clients, and the examples in their READMEs. */
 
@@ -33,7 +34,7 @@ for (const { build, block, checks } of [
       // rustfmt and clippy are optional components of a Rust toolchain.
       const is_optional = args[0] === 'fmt' || args[0] === 'clippy';
       const is_missing = is_optional && spawnSync(build.tool, [args[0], '--version']).status !== 0;
-      (is_missing ? it.skip : it)(is_missing ? `${title} (it is missing)` : title, function () {
+      itUnless(lacks(`${build.tool} ${args[0]}`, !is_missing))(title, function () {
         this.timeout(BUILD_TIMEOUT_MS);
         runTool(build, args);
       });

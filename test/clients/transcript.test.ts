@@ -15,10 +15,10 @@ const WITH_KEY = new Set(['An application responds to every value, in order', 'T
 /** Scenarios with more connections are too slow over TLS. */
 const MAX_HANDSHAKES = 5;
 
-/** TLS does not change the messages, so `npm test` plays only this many scenarios with a key. */
+/** TLS does not change the messages, so CI plays only this many scenarios with a key. */
 const SHOWN_WITH_KEY = 6;
 
-/** `npm test` plays all scenarios in TypeScript, and in each other language a different one of every five. */
+/** CI plays all scenarios in TypeScript, and in each other language a different one of every five. */
 function scenariosOf(language: Language): readonly Scenario[] {
   if (EVERY || language === TYPESCRIPT) return scenarios;
   const others = LANGUAGES.filter((one) => one !== TYPESCRIPT);

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { expect } from 'chai';
 
 import { EVERY } from '../support/depth.js';
-import { isOnPath } from '../support/process.js';
+import { itWith } from '../support/it-with.js';
 import { filesBelow, ROOT } from './source-files.js';
 
 /** Linters for Python and shell. test/clients/native.test.ts runs those for Go and Rust. */
@@ -31,20 +31,16 @@ function lint(tool: string, args: readonly string[], env: NodeJS.ProcessEnv = {}
   expect(status, error?.message ?? stdout + stderr).to.equal(0);
 }
 
-/** Defines a test, or a skipped one that names the missing tool. */
-function itUsing(tool: string, title: string, body: () => void): void {
-  if (isOnPath(tool)) it(title, body).timeout(TIMEOUT_MS);
-  else it.skip(`${title} (${tool} is missing)`, body);
-}
+describe('linters', function () {
+  this.timeout(TIMEOUT_MS);
 
-describe('linters', () => {
-  itUsing('ruff', 'ruff accepts all Python files', () => {
+  itWith('ruff')('ruff accepts all Python files', () => {
     const files = allFiles('.py', '.pyi');
     expect(files).to.include.members(['clients/python/kvapp.py', 'test/faults/support/wire.py']);
     lint('ruff', ['check', '--no-cache', ...files]);
   });
 
-  itUsing('mypy', 'mypy --strict accepts all Python files outside the tests', () => {
+  itWith('mypy')('mypy --strict accepts all Python files outside the tests', () => {
     const mypy = ['--strict', `--cache-dir=${CACHE}/mypy`];
     const sources = allFiles('.py').filter((file) => !file.startsWith('test/'));
     const library = sources.filter((file) => file.startsWith('clients/python/'));
@@ -56,7 +52,7 @@ describe('linters', () => {
     for (const directory of programs) lint('mypy', [...mypy, directory], { MYPYPATH: 'clients/python' });
   });
 
-  itUsing('shellcheck', 'shellcheck accepts all shell scripts', () => {
+  itWith('shellcheck')('shellcheck accepts all shell scripts', () => {
     // The modules of the shell client share variables, so they are checked through the scripts that source them.
     const scripts = allFiles('.sh').filter((file) => !file.startsWith('clients/shell/lib/'));
     expect(scripts).to.include('clients/shell/paxosd.sh');

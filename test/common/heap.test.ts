@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import { youngGrowth } from '../../src/common/heap.js';
 import { urlOf } from '../support/project.js';
 import { itSlow } from '../support/depth.js';
+import { lacks, skipIf } from '../support/skipping.js';
 
 const run = promisify(execFile);
 
@@ -118,7 +119,7 @@ describe('heap configuration', () => {
   itSlow(
     'collects the whole heap less often while large buffers are allocated (Node.js 20)',
     async function () {
-      if (!process.versions.node.startsWith('20.')) return this.skip();
+      skipIf(this, lacks('Node.js 20', process.versions.node.startsWith('20.')));
       const collections = (is_noted: boolean): Promise<unknown> =>
         resultOf(`
         import { constants, PerformanceObserver } from 'node:perf_hooks';

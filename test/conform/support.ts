@@ -7,7 +7,7 @@ import { LANGUAGES } from '../clients/languages.js';
 import { some } from '../support/depth.js';
 import { PROJECT } from '../support/project.js';
 
-/** The languages that `npm test` checks. `npm run test:faults` checks all. */
+/** The languages that CI checks. `npm run test:faults` checks all. */
 export const CHECKED_LANGUAGES = some(1, LANGUAGES);
 
 /** A generous timeout for busy machines. */

@@ -2,8 +2,8 @@
 import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '../support/cluster-ports.js';
-import { itSlow } from '../support/depth.js';
-import { isOnPath, PROJECT } from '../support/process.js';
+import { PROJECT } from '../support/process.js';
+import { itSlowUnless, itUnless, lacksPrograms } from '../support/skipping.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 import { readText, section } from './markdown.js';
 import { PageReader } from './page-reader.js';
@@ -16,23 +16,28 @@ const MANIFEST = JSON.parse(readText('package.json')) as {
 };
 
 const EXAMPLES = [
-  { page: 'README.md', heading: '### A client with only nc', tools: ['nc'], test: it },
-  { page: 'README.md', heading: '## Learning Paxos', tools: [], test: it },
+  { page: 'README.md', heading: '### A client with only nc', tools: ['nc'], test: itUnless },
+  { page: 'README.md', heading: '## Learning Paxos', tools: [], test: itUnless },
   {
     page: 'README.md',
     heading: '## Replicating an unmodified program',
     tools: ['python3', 'curl'],
-    test: it,
+    test: itUnless,
   },
-  { page: 'README.md', heading: '### A key-value store', tools: ['curl'], test: itSlow },
-  { page: 'README.md', heading: '### Your own application', tools: ['python3'], test: itSlow },
+  { page: 'README.md', heading: '### A key-value store', tools: ['curl'], test: itSlowUnless },
+  { page: 'README.md', heading: '### Your own application', tools: ['python3'], test: itSlowUnless },
   {
     page: 'docs/applications.md',
     heading: '## A first application',
     tools: ['python3', 'curl'],
-    test: itSlow,
+    test: itSlowUnless,
   },
-  { page: 'docs/applications.md', heading: '## Time and alarms', tools: ['python3', 'curl'], test: itSlow },
+  {
+    page: 'docs/applications.md',
+    heading: '## Time and alarms',
+    tools: ['python3', 'curl'],
+    test: itSlowUnless,
+  },
 ];
 
 /** A port in an example. Those of one cluster differ only in the last digit, which is at most 3. */
@@ -77,13 +82,8 @@ describe('the quick starts', function () {
   afterEach(() => reader?.stop());
 
   for (const { page, heading, tools, test } of EXAMPLES) {
-    const missing = tools.find((tool) => !isOnPath(tool));
     const title = `${page}, ${heading.replace(/^#+ /, '')}`;
-    if (missing !== undefined) {
-      it.skip(`${title} (${missing} is missing)`);
-      continue;
-    }
-    test(title, async () => {
+    test(lacksPrograms(...tools))(title, async () => {
       const example = section(readText(page), heading).replace('$ npm start', `$ ${MANIFEST.scripts.start}`);
       reader = new PageReader(await withFreePorts(example), {
         directory: directory(),

@@ -5,15 +5,15 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { PYTHON } from '../clients/languages.js';
+import { itUnless } from '../support/skipping.js';
 import { codeBlocks, readText, section, tableRows } from './markdown.js';
 
 const run = promisify(execFile);
 const readme = readText('README.md');
 
 describe('README.md', () => {
-  const withPython = PYTHON.missing === undefined ? it : it.skip;
-  const missing = PYTHON.missing === undefined ? '' : ` (${PYTHON.missing})`;
-  withPython(`shows an application in at most twenty lines that responds correctly${missing}`, async () => {
+  const withPython = itUnless(PYTHON.missing);
+  withPython('shows an application in at most twenty lines that responds correctly', async () => {
     const [app = ''] = codeBlocks(readme, 'python');
     expect(app.split('\n').filter((line) => line.trim() !== '')).to.have.length.within(5, 20);
     const directory = await mkdtemp(join(tmpdir(), 'paxosd-readme-'));

@@ -6,6 +6,7 @@ import { fetched } from '../keep/programs/known/support.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { itSlow } from '../support/depth.js';
 import { paxosd } from '../support/process.js';
+import { lacks, skipIf } from '../support/skipping.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 import { readText, section } from './markdown.js';
 import { PageReader, type Substitutions } from './page-reader.js';
@@ -47,8 +48,8 @@ describe('the recipes', function () {
   });
 
   for (const [name, executable] of Object.entries(EXECUTABLES)) {
-    itSlow(`replicate ${name} across a failover (needs KEPT_PROGRAMS)`, async function () {
-      if (!existsSync(executable)) return this.skip();
+    itSlow(`replicate ${name} across a failover`, async function () {
+      skipIf(this, lacks(`${name} in KEPT_PROGRAMS`, existsSync(executable)));
       const HOME = temporary();
       const directory = join(HOME, 'recipe');
       await mkdir(directory);

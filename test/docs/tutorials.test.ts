@@ -7,7 +7,8 @@ import { freePorts } from '../support/cluster-ports.js';
 import { registryEnvironment } from '../support/environment.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
 import { packedFile } from '../support/packed.js';
-import { isOnPath, runToEnd } from '../support/process.js';
+import { runToEnd } from '../support/process.js';
+import { itUnless, lacksPrograms } from '../support/skipping.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 import { readText, section } from './markdown.js';
 import { PageReader, type Substitutions } from './page-reader.js';
@@ -92,18 +93,14 @@ describe('the tutorials', function () {
   }
 
   for (const { name, tool, env = {}, npm } of some(1, PAGES)) {
-    const is_available = isOnPath(tool);
-    (is_available ? it : it.skip)(
-      `${name}, with npm ${npm}${is_available ? '' : ` (${tool} is missing)`}`,
-      async () => {
-        // Reuse the Rust build output of other tests.
-        const target = env['CARGO_TARGET_DIR'];
-        if (target !== undefined) await symlink(target, join(directory(), 'target'));
-        const PATH = `${await npmOf(npm, shared())}:${process.env['PATH'] ?? ''}`;
-        const { text, exported } = routeOf(name);
-        await read(text, { ...env, ...exported, PATH });
-      },
-    );
+    itUnless(lacksPrograms(tool))(`${name}, with npm ${npm}`, async () => {
+      // Reuse the Rust build output of other tests.
+      const target = env['CARGO_TARGET_DIR'];
+      if (target !== undefined) await symlink(target, join(directory(), 'target'));
+      const PATH = `${await npmOf(npm, shared())}:${process.env['PATH'] ?? ''}`;
+      const { text, exported } = routeOf(name);
+      await read(text, { ...env, ...exported, PATH });
+    });
   }
 
   describeWithMinio('with a bucket', () => {

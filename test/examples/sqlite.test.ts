@@ -5,6 +5,7 @@ import { codeBlocks, readText } from '../docs/markdown.js';
 import { EVERY, itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { PROJECT } from '../support/process.js';
+import { describeUnless, lacks } from '../support/skipping.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 import { useRuns, type AppRun } from './app-run.js';
 import { Example } from './readme.js';
@@ -14,7 +15,7 @@ const COUNTING = 'with recursive n(i) as (select 1 union all select i + 1 from n
 
 const IS_NEW_PYTHON = spawnSync('python3', ['-c', 'from sqlite3 import SQLITE_TOOBIG']).status === 0;
 
-(IS_NEW_PYTHON ? describe : describe.skip)('examples: the store on SQLite (with Python 3.11)', function () {
+describeUnless(lacks('Python 3.11', IS_NEW_PYTHON))('examples: the store on SQLite', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const directory = useTempDirectory();
   const startApp = useRuns();

@@ -1,12 +1,13 @@
 import { expect } from 'chai';
 import { TEST_APP, useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
-import { firing, promtoolTitle, samplesOf, withPromtool, type Samples } from '../monitoring/promtool.js';
+import { firing, samplesOf, type Samples } from '../monitoring/promtool.js';
 import type { Cluster } from '../support/cluster.js';
 import { load } from './support/load.js';
 import { slowRows, FAULTS_TIMEOUT_MS } from '../support/depth.js';
+import { itUnless, lacksPrograms, type SkipReason } from '../support/skipping.js';
 import { moveToSmallDisk, whyNoMounts } from './support/small-disk.js';
-import { STRACE, tamper, tracedTitle } from './support/strace.js';
+import { tamper, NO_STRACE } from './support/strace.js';
 
 /** Slower than any healthy disk, even a shared one. */
 const SLOW_US = 400_000;
@@ -86,17 +87,18 @@ function usedKib(samples: Samples): number {
   return (small[1] - free) / 1024;
 }
 
-const NEEDS: Readonly<Record<string, boolean>> = {
-  'a slow disk': STRACE,
-  'a disk that is nearly full': NO_MOUNTS === undefined,
+const SKIP_REASONS: Readonly<Record<string, SkipReason>> = {
+  'a slow disk': NO_STRACE,
+  'a disk that is nearly full': NO_MOUNTS,
 };
 
-describe(tracedTitle(promtoolTitle('faults: alerts')), function () {
+describe('faults: alerts', function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
   for (const [name, run] of Object.entries(CASES)) {
-    (NEEDS[name] === false ? it.skip : withPromtool)(`only the matching alert fires for ${name}`, () =>
-      run(cluster),
+    itUnless(SKIP_REASONS[name] ?? lacksPrograms('promtool'))(
+      `only the matching alert fires for ${name}`,
+      () => run(cluster),
     );
   }
 });

@@ -17,7 +17,8 @@ import {
   type Load,
 } from './support/load.js';
 import { deep, EVERY, FAULTS_TIMEOUT_MS, some } from '../support/depth.js';
-import { ONE_DISK_THREAD, spread, STRACE, tamper, tracedTitle, under } from './support/strace.js';
+import { itSlowUnless, itUnless } from '../support/skipping.js';
+import { ONE_DISK_THREAD, spread, tamper, NO_STRACE, under } from './support/strace.js';
 import { moveToSmallDisk, whyNoMounts } from './support/small-disk.js';
 
 /** Acknowledged requests between two faults. */
@@ -45,11 +46,10 @@ const MAX_DROP_ATTEMPTS = 10;
 /** The minimum size of a record group. */
 const MIN_GROUP_BYTES = 64;
 
-const title = tracedTitle(checkedTitle('faults: disks'));
-describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNTS})`, function () {
+describe(checkedTitle('faults: disks'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
-  const traced = STRACE ? it : it.skip;
+  const traced = itUnless(NO_STRACE);
 
   /** Checks availability and the log of a cluster without an application. */
   async function expectLogIntact(all: Cluster, work: Load): Promise<void> {
@@ -124,8 +124,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
     }
   }
 
-  const mounted = NO_MOUNTS === undefined ? it : it.skip;
-  const itSlowWithMounts = EVERY ? mounted : (): void => undefined;
+  const itSlowWithMounts = itSlowUnless(NO_MOUNTS);
   itSlowWithMounts(
     'row 31: a node exits when its disk is full and recovers once there is space, while the cluster stays available',
     async () => {

@@ -5,7 +5,8 @@ import { useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 import { expectAlive, expectInLog, load, sameLog, type Load } from './support/load.js';
 import { DEEP, deep, EVERY, FAULTS_TIMEOUT_MS, some } from '../support/depth.js';
-import { countCalls, recording, spread, STRACE, tracedTitle, under } from './support/strace.js';
+import { itUnless } from '../support/skipping.js';
+import { countCalls, recording, spread, NO_STRACE, under } from './support/strace.js';
 
 /** The system calls through which a node has external effects. */
 const DISK_CALLS = ['openat', 'pwrite64', 'fdatasync', 'fsync', 'rename'];
@@ -43,10 +44,10 @@ async function runIncarnation(node: TestNode, work: Load): Promise<Outcome> {
   return outcome;
 }
 
-describe(tracedTitle('faults: a crash at every system call'), function () {
+describe('faults: a crash at every system call', function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
-  const traced = STRACE ? it : it.skip;
+  const traced = itUnless(NO_STRACE);
 
   /** Starts two of three nodes, so that each commit needs the victim. The third starts at the end. */
   async function pair(): Promise<{

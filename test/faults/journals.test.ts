@@ -21,6 +21,7 @@ import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters, useSharedCluster } from '../support/cluster-hooks.js';
 import { endOf, lastSegment, overwrite, segments } from '../support/journal-files.js';
 import { deep, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
+import { itUnless } from '../support/skipping.js';
 import { agentsOf, fill, onCopy, recoverOn } from './support/real-journal.js';
 import { moveToSmallDisk, whyNoMounts } from './support/small-disk.js';
 import { spread } from './support/strace.js';
@@ -45,9 +46,8 @@ const BYTES_PER_ENTRY = 64;
 const RECOVERY_TIMEOUT_MS = deep(60_000, 20 * 60_000);
 
 const NO_MOUNTS = whyNoMounts();
-const title = 'faults: journals';
 
-describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNTS})`, function () {
+describe('faults: journals', function () {
   this.timeout(FAULTS_TIMEOUT_MS);
 
   describe('of a killed follower in a running cluster', () => {
@@ -313,7 +313,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
 
   describe('on other disks', () => {
     const cluster = useClusters();
-    const mounted = NO_MOUNTS === undefined ? it : it.skip;
+    const mounted = itUnless(NO_MOUNTS);
 
     mounted(
       'row 41: a node refuses to start on a read-only file system, and starts once it is writable',

@@ -1,4 +1,4 @@
-import { isOnPath } from '../support/process.js';
+import { lacksPrograms } from '../support/skipping.js';
 import { rows } from './keep/kills.js';
 import { describeRows } from './support/rows.js';
 
@@ -6,5 +6,5 @@ describeRows(
   'faults: a replicated program keeps a linearizable history',
   import.meta.resolve('./keep/kills.js'),
   rows,
-  isOnPath('python3') ? undefined : 'no python3',
+  lacksPrograms('python3'),
 );

@@ -5,7 +5,8 @@ import { expectLinearizable } from './support/history.js';
 import { checkedTitle, porcupineMissing } from './support/porcupine.js';
 import { expectDurableFirst, expectInLog, load, mixedTimeouts, sameLog } from './support/load.js';
 import { FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
-import { STRACE, tamper, tracedTitle } from './support/strace.js';
+import { itUnless } from '../support/skipping.js';
+import { tamper, NO_STRACE } from './support/strace.js';
 
 const BETWEEN = 40;
 const FLUSH_MS = 300;
@@ -18,10 +19,10 @@ function failure(work: Promise<unknown>): Promise<string | undefined> {
   );
 }
 
-describe(tracedTitle(checkedTitle('faults: mutants on real nodes')), function () {
+describe(checkedTitle('faults: mutants on real nodes'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
-  const traced = STRACE ? it : it.skip;
+  const traced = itUnless(NO_STRACE);
 
   itSlow('the log and linearizability checks detect a quorum of half of the nodes', async () => {
     const all = await cluster({

@@ -14,7 +14,8 @@ import {
   sameLog,
 } from './support/load.js';
 import { deep, FAULTS_TIMEOUT_MS, itSlow, some } from '../support/depth.js';
-import { ONE_DISK_THREAD, STRACE, tamper, tracedTitle } from './support/strace.js';
+import { itUnless } from '../support/skipping.js';
+import { ONE_DISK_THREAD, tamper, NO_STRACE } from './support/strace.js';
 
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;
@@ -31,10 +32,10 @@ const LARGE = 'large 60000';
 const TOO_LARGE = 'large 20000000';
 const LARGE_AT_ONCE = 100;
 
-describe(tracedTitle(checkedTitle('faults: paused processes')), function () {
+describe(checkedTitle('faults: paused processes'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
-  const traced = STRACE ? it : it.skip;
+  const traced = itUnless(NO_STRACE);
 
   for (const pause_ms of PAUSES_MS) {
     itSlow(

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { History, verdictOf, expectLinearizable, type Operation } from './support/history.js';
 import { runPorcupine, porcupineMissing } from './support/porcupine.js';
+import { itUnless } from '../support/skipping.js';
 
 const MISSING = porcupineMissing();
 
@@ -97,8 +98,8 @@ const BAD: Readonly<Record<string, readonly CompactOperation[]>> = {
   ],
 };
 
-describe(`faults: the linearizability checker${MISSING === undefined ? '' : ` (skipped: ${MISSING})`}`, function () {
-  const checked = MISSING === undefined ? it : it.skip;
+describe('faults: the linearizability checker', function () {
+  const checked = itUnless(MISSING);
 
   for (const [description, compact] of Object.entries(GOOD)) {
     checked(`accepts ${description}`, async () => {

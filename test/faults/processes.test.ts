@@ -11,7 +11,8 @@ import { preloadPrefix } from './support/preload-environment.js';
 import { checkedTitle } from './support/porcupine.js';
 import { executedIn, expectAlive, expectInLog, expectConsistent, load, sameLog } from './support/load.js';
 import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow, some } from '../support/depth.js';
-import { spread, STRACE, tracedTitle, under } from './support/strace.js';
+import { itSlowUnless } from '../support/skipping.js';
+import { spread, STRACE, NO_STRACE, under } from './support/strace.js';
 
 /** The number of consecutive leader kills. */
 const KILLS = deep(EVERY ? 4 : 2, 200);
@@ -45,10 +46,10 @@ async function startedOrDead(program: Program): Promise<void> {
   await eventually('its start or exit', over);
 }
 
-describe(tracedTitle(checkedTitle('faults: process crashes')), function () {
+describe(checkedTitle('faults: process crashes'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
-  const itSlowWithStrace = STRACE ? itSlow : it.skip;
+  const itSlowWithStrace = itSlowUnless(NO_STRACE);
 
   it(`row 1: history stays consistent when the leader is killed ${KILLS} times under load`, async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp' });

@@ -4,12 +4,13 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
-import { eventually, isOnPath } from '../support/process.js';
+import { eventually } from '../support/process.js';
 import { RawClient } from '../support/process-wire.js';
 import { preloadEnvironment } from './support/preload-environment.js';
 import { checkedTitle } from './support/porcupine.js';
 import { expectAlive, expectInLog, expectConsistent, load, sameLog } from './support/load.js';
 import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
+import { itSlowUnless, itUnless, lacksPrograms } from '../support/skipping.js';
 
 const BETWEEN = 30;
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -126,8 +127,8 @@ describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
     },
   );
 
-  const limited = isOnPath('prlimit') ? it : it.skip;
-  const itSlowWithPrlimit = EVERY ? limited : (): void => undefined;
+  const limited = itUnless(lacksPrograms('prlimit'));
+  const itSlowWithPrlimit = itSlowUnless(lacksPrograms('prlimit'));
 
   /**
    * Opens more idle connections and partial HTTP requests than the node accepts. Returns a function that closes them.

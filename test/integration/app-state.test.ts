@@ -6,6 +6,7 @@ import { PYTHON } from '../clients/languages.js';
 import { codeBlocks, readText } from '../docs/markdown.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { PROJECT } from '../support/process.js';
+import { itUnless } from '../support/skipping.js';
 
 /** Returns the program in docs/applications.md that contains `text`. */
 function programWith(text: string): string {
@@ -25,7 +26,7 @@ function linesOf(program: string): number {
 describe('integration: the applications of docs/applications.md', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
-  const withPython = PYTHON.missing === undefined ? it : it.skip;
+  const withPython = itUnless(PYTHON.missing);
 
   withPython(
     'the bank example applies each deposit once across a failover and an application restart',

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { makeKeyFile } from '../../src/keys/key-file.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { PROJECT } from '../support/process.js';
+import { itUnless, lacks } from '../support/skipping.js';
 
 const AS_OTHER_USER = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'];
 const APP = `${PROJECT}dist/test/support/deposits-app.js`;
@@ -16,7 +17,7 @@ describe('integration: an application that runs as another user', function () {
   const is_possible =
     process.getuid?.() === 0 && spawnSync(command, [...words, process.execPath, '--check', APP]).status === 0;
 
-  (is_possible ? it : it.skip)(
+  itUnless(lacks('root, and a checkout that other users can read', is_possible))(
     'saves and loads snapshots without access to the files of the node (as root)',
     async () => {
       const all = await cluster({ nodes: 1, starting: [] });

@@ -9,6 +9,7 @@ import type { TestNode } from '../support/cluster.js';
 import { withToken } from '../support/keyed.js';
 import { isOnPath, runToEnd } from '../support/process.js';
 import { errorCode, RawUdp, type RawClient } from '../support/process-wire.js';
+import { itUnless, lacks } from '../support/skipping.js';
 
 /** Whether nc supports -N, which half-closes the connection at the end of its input. */
 const NC = isOnPath('nc') && /-\w*N/.test(spawnSync('nc', ['-h'], { encoding: 'utf8' }).stderr);
@@ -210,8 +211,8 @@ describe('integration: invalid input', function () {
     expect(raw.all.map(({ type, value }) => value ?? type)).to.eql([10, 'a', 'b', 'no newline']);
   });
 
-  (NC ? it : it.skip)(
-    `Visher: printf … | nc works as a client and receives all responses${NC ? '' : ' (skipped: no nc -N)'}`,
+  itUnless(lacks('nc -N', NC))(
+    'Visher: printf … | nc works as a client and receives all responses',
     async () => {
       const { address, port } = await cluster().leader();
       const lines = withToken('{"type":11}\\n{"type":7,"request":{"no":1,"value":"by hand"}}\\n');

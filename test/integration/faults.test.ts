@@ -7,6 +7,7 @@ import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { paxosd, type Program } from '../support/process.js';
 import { errorCode } from '../support/process-wire.js';
+import { itSlowUnless, lacks } from '../support/skipping.js';
 
 /** Whether strace is installed and permitted. */
 const STRACE = spawnSync('strace', ['-qq', '-o', '/dev/null', 'true']).status === 0;
@@ -29,10 +30,10 @@ async function tamper(all: Cluster, node: TestNode, how: string): Promise<Progra
   return strace;
 }
 
-describe(`integration: disk faults and lost leadership${STRACE ? '' : ' (partly skipped: no strace)'}`, function () {
+describe('integration: disk faults and lost leadership', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
-  const traced = STRACE ? itSlow : it.skip;
+  const traced = itSlowUnless(lacks('strace', STRACE));
 
   /** Expects identical logs that contain each of `values` once. */
   async function expectOnce(all: Cluster, values: readonly string[]): Promise<void> {

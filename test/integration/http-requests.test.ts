@@ -7,7 +7,8 @@ import { codeBlocks, readText } from '../docs/markdown.js';
 import type { TestNode } from '../support/cluster.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { testToken } from '../support/keyed.js';
-import { eventually, isOnPath, runToEnd } from '../support/process.js';
+import { eventually, runToEnd } from '../support/process.js';
+import { itUnless, lacks, lacksPrograms } from '../support/skipping.js';
 
 interface HttpResult {
   readonly status: number;
@@ -97,7 +98,7 @@ describe('integration: requests over HTTP', function () {
     );
   });
 
-  const withCurl = isOnPath('curl') && testToken() === undefined ? it : it.skip;
+  const withCurl = itUnless(lacksPrograms('curl') ?? lacks('nodes without a key', testToken() === undefined));
   withCurl('responds as the curl examples in docs/http.md show (without a key)', async () => {
     const flags = ['--http-requests', '--http-name', 'kv.example.com'];
     const { nodes } = await cluster({ nodes: 1, app: 'kvapp', flags });

@@ -3,13 +3,14 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { itSlow } from '../support/depth.js';
 import { whyNoMounts } from '../faults/support/small-disk.js';
-import { STRACE, tamperWithProcess } from '../faults/support/strace.js';
+import { NO_STRACE, tamperWithProcess } from '../faults/support/strace.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
 import { FilesMachine } from '../support/files-service.js';
-import { eventually, isOnPath, runToEnd } from '../support/process.js';
+import { eventually, runToEnd } from '../support/process.js';
 import { byRole } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
+import { itSlowUnless, itUnless, lacksPrograms } from '../support/skipping.js';
 
 /** Runs a shell script in the mount namespace of a volume, with the mount point as `$1`. */
 type Shell = (script: string) => Promise<void>;
@@ -55,7 +56,7 @@ describe('integration: the volume and the readiness of a replicated program', fu
   needsPython();
   this.timeout(240_000);
   const cluster = useClusters();
-  const can_mount = whyNoMounts() === undefined && ['fsfreeze', 'mkfs.ext4'].every(isOnPath);
+  const no_volumes = whyNoMounts() ?? lacksPrograms('fsfreeze', 'mkfs.ext4');
 
   const NO_INODES = {
     mount: TMPFS,
@@ -72,16 +73,16 @@ describe('integration: the volume and the readiness of a replicated program', fu
   };
 
   for (const [declare, title, keep, role, { mount, damage, repair, cause }] of [
-    [it, 'has no inodes', 'DIR', 'primary', NO_INODES],
-    [itSlow, 'has no inodes', 'FILE', 'primary', NO_INODES],
-    [itSlow, 'is frozen', 'DIR', 'primary', FROZEN],
-    [itSlow, 'is frozen', 'FILE', 'primary', FROZEN],
-    [itSlow, 'is frozen', 'DIR', 'replica', FROZEN],
-    [itSlow, 'is frozen', 'FILE', 'replica', FROZEN],
-    [itSlow, 'has failed', 'DIR', 'primary', FAILED],
-    [itSlow, 'has failed', 'FILE', 'primary', FAILED],
+    [itUnless, 'has no inodes', 'DIR', 'primary', NO_INODES],
+    [itSlowUnless, 'has no inodes', 'FILE', 'primary', NO_INODES],
+    [itSlowUnless, 'is frozen', 'DIR', 'primary', FROZEN],
+    [itSlowUnless, 'is frozen', 'FILE', 'primary', FROZEN],
+    [itSlowUnless, 'is frozen', 'DIR', 'replica', FROZEN],
+    [itSlowUnless, 'is frozen', 'FILE', 'replica', FROZEN],
+    [itSlowUnless, 'has failed', 'DIR', 'primary', FAILED],
+    [itSlowUnless, 'has failed', 'FILE', 'primary', FAILED],
   ] as const) {
-    (can_mount ? declare : it.skip)(
+    declare(no_volumes)(
       `serves elsewhere if the volume of a ${role} ${title} (--keep ${keep}; needs root)`,
       async () => {
         const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
@@ -127,7 +128,7 @@ describe('integration: the volume and the readiness of a replicated program', fu
     );
   }
 
-  (STRACE ? itSlow : it.skip)('logs a full store with a remedy, and recovers (needs strace)', async () => {
+  itSlowUnless(NO_STRACE)('logs a full store with a remedy, and recovers (needs strace)', async () => {
     const all = await cluster({ nodes: 1, starting: [], flags: STABLE_PRIMARY_FLAGS });
     const [machine] = await FilesMachine.on(all);
     await machine.node.start(...machine.flags(`${machine.path}/`));

@@ -14,6 +14,7 @@ import { servingMachine, startAll } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import { moveToSmallDisk, whyNoMounts } from '../faults/support/small-disk.js';
 import { itSlow } from '../support/depth.js';
+import { itSlowUnless } from '../support/skipping.js';
 
 const TEST_TIMEOUT_MS = 120_000;
 
@@ -87,9 +88,6 @@ const EVENTS = {
 const PLENTY_KIB = 128 * 1024;
 const LITTLE_KIB = 4 * 1024;
 
-const NO_MOUNTS = whyNoMounts();
-const itIfMounts = NO_MOUNTS === undefined ? itSlow : it.skip;
-
 describe('integration: --keep FILE', function () {
   needsPython();
   this.timeout(TEST_TIMEOUT_MS);
@@ -149,7 +147,7 @@ describe('integration: --keep FILE', function () {
   });
 
   const full = 'fails over when the disk of the primary is full';
-  itIfMounts(NO_MOUNTS === undefined ? full : `${full} (skipped: ${NO_MOUNTS})`, async () => {
+  itSlowUnless(whyNoMounts())(full, async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await NotesMachine.on(all);
     const [small, ...others] = machines;

@@ -10,6 +10,7 @@ import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { MINIO, Minio, NO_RETRIES, S3_ENV } from '../support/minio.js';
 import { expectKeys, put } from '../support/restoring.js';
 import { SeaweedFs, WEED } from '../support/seaweedfs.js';
+import { describeUnless, lacks } from '../support/skipping.js';
 
 const SERVERS = [
   { name: 'MinIO', program: MINIO, start: () => Minio.start() },
@@ -17,8 +18,8 @@ const SERVERS = [
 ];
 
 for (const { name, program, start } of EVERY ? SERVERS : []) {
-  const [suite, reason] = program === undefined ? [describe.skip, ` (needs ${name})`] : [describe, ''];
-  suite(`integration: the backup and the tiebreaker on ${name}${reason}`, function () {
+  const suite = describeUnless(lacks(name, program !== undefined));
+  suite(`integration: the backup and the tiebreaker on ${name}`, function () {
     this.timeout(3 * TEST_TIMEOUT_MS);
     const cluster = useClusters();
     let server: Minio | SeaweedFs | undefined;

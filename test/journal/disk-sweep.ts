@@ -55,7 +55,7 @@ function skipRetryDelays(): void {
 
 type Sweep = (title: string, stride: number, run: (trial: Trial) => Promise<void>) => void;
 
-/** Returns a function that declares a test which fails each system call. `npm test` fails one in `stride`. */
+/** Returns a function that declares a test which fails each system call. CI fails one in `stride`. */
 export function useDiskSweeps(): Sweep {
   const systemFaults = useSystemFaults(libc);
   const newDirectory = useDirectories();

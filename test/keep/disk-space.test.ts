@@ -4,6 +4,7 @@ import { DiskSpace } from '../../src/keep/program/disk-space.js';
 import { useSandbox } from '../cli/support.js';
 import { runToEnd } from '../support/process.js';
 import { PROJECT } from '../support/project.js';
+import { itUnless } from '../support/skipping.js';
 import { mounted, whyUnavailable } from './capture/file-systems.js';
 
 const MIB = 2 ** 20;
@@ -66,10 +67,8 @@ describe('keep, the free space for a database', () => {
   });
 
   const title = 'includes only those reserved blocks of ext4 that root can use';
-  const skip_reason = whyUnavailable('ext4');
-  if (skip_reason !== undefined) return void it.skip(`${title} (${skip_reason})`);
 
-  it(title, async () => {
+  itUnless(whyUnavailable('ext4'))(title, async () => {
     const module = join(PROJECT, 'dist/src/keep/program/disk-space.js');
     const node = [process.execPath, '--input-type=module', '--eval', FILL_SCRIPT, module, path('volume')];
     const { code, stdout, stderr } = await runToEnd(mounted('ext4', path('.'), node).flat());

@@ -10,8 +10,9 @@ import { PortOwner } from '../../src/keep/program/port-owner.js';
 import type { Supervision } from '../../src/keep/program/supervision.js';
 import { Program } from '../../src/keep/program/supervisor.js';
 import { AppPipes } from '../../src/process/app-pipes.js';
-import { eventually, findOnPath, gone, isAlive, isOnPath } from '../support/process.js';
+import { eventually, findOnPath, gone, isAlive } from '../support/process.js';
 import { needsPython } from '../support/python.js';
+import { describeUnless, itUnless, lacksPrograms, lacksRoot } from '../support/skipping.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 
 /** Listens, and records its pid and port. On SIGTERM it exits once the file `may-exit` exists. */
@@ -30,7 +31,7 @@ with open('listening', 'w') as file: print(os.getpid(), server.getsockname()[1],
 for _ in range(2400): time.sleep(0.05)
 `;
 
-const CAN_SWITCH_USERS = process.getuid?.() === 0 && isOnPath('su');
+const NO_SU = lacksRoot() ?? lacksPrograms('su');
 
 /** Each wrapper removes different traits by which a descendant could be recognized. */
 const WRAPPERS: Readonly<Record<string, (server: string) => string>> = {
@@ -83,7 +84,7 @@ describe('keep, the supervisor', () => {
     });
   }
 
-  (isOnPath('setsid') ? it : it.skip)('finds a daemon that is in an exec when its parent exits', async () => {
+  itUnless(lacksPrograms('setsid'))('finds a daemon that is in an exec when its parent exits', async () => {
     const script = join(directory(), 'daemon');
     writeFileSync(script, '[ -n "$1" ] || { echo; exec >/dev/null; }\nexec /bin/sh "$0" again\n');
     for (let run = 0; run < 20; run++) {
@@ -96,7 +97,7 @@ describe('keep, the supervisor', () => {
     }
   });
 
-  (isOnPath('setsid') ? it : it.skip)('limits only consecutive scans that miss a daemon', async () => {
+  itUnless(lacksPrograms('setsid'))('limits only consecutive scans that miss a daemon', async () => {
     await start(`sh -c 'setsid sleep 600 >/dev/null 2>&1 &'`);
     await until('the daemon', () => program.is_detached && program.pids().length > 0);
     const scan = Reflect.get(ProcessTree.prototype, 'scan');
@@ -115,8 +116,8 @@ describe('keep, the supervisor', () => {
   });
 
   for (const [name, wrap] of Object.entries(WRAPPERS)) {
-    const is_runnable = isOnPath('setsid') && (CAN_SWITCH_USERS || !name.startsWith('su'));
-    (is_runnable ? describe : describe.skip)(`a program started through ${name}`, () => {
+    const missing = lacksPrograms('setsid') ?? (name.startsWith('su') ? NO_SU : undefined);
+    describeUnless(missing)(`a program started through ${name}`, () => {
       it('is recognized, paused and stopped gracefully', async () => {
         await start(wrap(server()));
         const { pid, port } = await listening();
@@ -227,7 +228,7 @@ describe('keep, the supervisor', () => {
     expect(program.clear(true)).to.equal(true);
   });
 
-  (isOnPath('prlimit') ? it : it.skip)(
+  itUnless(lacksPrograms('prlimit'))(
     'draws no conclusion while the node has no free descriptor',
     async () => {
       await start(server());

@@ -9,6 +9,7 @@ import { connect, createServer } from 'node:tls';
 import { authorityCertificate, nodeCertificate } from '../../src/keys/certificate.js';
 import { credentialsFile } from '../../src/keys/credentials-file.js';
 import { newKey, newKeyring, usePipes } from './support.js';
+import { itUnless, lacks } from '../support/skipping.js';
 
 const NOW_MS = Date.UTC(2027, 0, 31);
 const HAS_OPENSSL = spawnSync('openssl', ['version']).status === 0;
@@ -48,8 +49,7 @@ describe('keys, certificates', () => {
     expect(new Date(later.validTo).getUTCFullYear()).to.equal(2050);
   });
 
-  it(`passes strict verification by openssl${HAS_OPENSSL ? '' : ' (left out: no openssl)'}`, async function () {
-    if (!HAS_OPENSSL) return this.skip();
+  itUnless(lacks('openssl', HAS_OPENSSL))('passes strict verification by openssl', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'paxosd-certificate-'));
     try {
       const ring = newKeyring(2);

@@ -4,16 +4,7 @@ import { resolve } from 'node:path';
 import { codeSpans, readText, section, tableRows } from '../docs/markdown.js';
 import { TEST_TIMEOUT_MS, useSharedCluster } from '../support/cluster-hooks.js';
 import { eventually, PROJECT } from '../support/process.js';
-import {
-  ALERTS,
-  firing,
-  promtool,
-  promtoolTitle,
-  samplesOf,
-  scrape,
-  withPromtool,
-  type Samples,
-} from './promtool.js';
+import { ALERTS, firing, promtool, samplesOf, scrape, withPromtool, type Samples } from './promtool.js';
 
 interface Dashboard {
   readonly panels: readonly {
@@ -33,7 +24,7 @@ const namesIn = (text: string): string[] =>
 /** Prevents spurious elections on a busy machine. */
 const LONG_TIMEOUT = ['--leader-timeout-ms', '1000'];
 
-describe(promtoolTitle('monitoring'), function () {
+describe('monitoring', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useSharedCluster(() => ({ nodes: 3, app: 'kvapp', flags: LONG_TIMEOUT }));
 

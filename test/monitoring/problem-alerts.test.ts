@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { PROBLEM_CODES } from '../../src/server/monitoring/problems.js';
 import { readText, section } from '../docs/markdown.js';
 import { TEST_TIMEOUT_MS } from '../support/cluster-hooks.js';
-import { firing, promtoolTitle, withPromtool } from './promtool.js';
+import { firing, withPromtool } from './promtool.js';
 
 const TARGET = 'instance="a",job="paxosd"';
 const problem = (code: string, count = 1): [string, number] => [
@@ -10,7 +10,7 @@ const problem = (code: string, count = 1): [string, number] => [
   count,
 ];
 
-describe(promtoolTitle('monitoring: alerts for problems'), function () {
+describe('monitoring: alerts for problems', function () {
   this.timeout(TEST_TIMEOUT_MS);
 
   withPromtool('alerts on a lasting problem with any code, but not on a brief one', async () => {

@@ -4,19 +4,14 @@ import { join, resolve } from 'node:path';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { authorizationHeader } from '../support/keyed.js';
 import { findOnPath, PROJECT, runToEnd } from '../support/process.js';
+import { itUnless, lacks } from '../support/skipping.js';
 
 const PROMTOOL = findOnPath('promtool');
 
-/**
- * `it`, skipped without promtool. Mocha binds `it` to one file, and a worker loads this module only once, so
- * `it` must be read at each call.
- */
+/** `it`, skipped without promtool. */
 export function withPromtool(title: string, body: () => Promise<void>): void {
-  (PROMTOOL === undefined ? it.skip : it)(title, body);
+  itUnless(lacks('promtool', PROMTOOL !== undefined))(title, body);
 }
-
-export const promtoolTitle = (title: string): string =>
-  PROMTOOL === undefined ? `${title} (partly skipped: no promtool)` : title;
 
 export const ALERTS = resolve(PROJECT, 'docs/monitoring/alerts.yaml');
 

@@ -12,7 +12,8 @@ import { CustomCertificate } from '../../src/keys/custom-certificate.js';
 import { openClientListener } from '../../src/net/clients/client-listener.js';
 import { buildMutant, expectInTable, type SourcePatch } from '../support/build-mutant.js';
 import { newKey, newKeyring } from '../keys/support.js';
-import { isOnPath } from '../support/process.js';
+import { itWith } from '../support/it-with.js';
+import {} from '../support/process.js';
 import { fakeRemoteAddress, lineClient, testGuard, tokenFor, useCallers } from './guarded-port.js';
 import * as guards from './port-guards.js';
 import { LOOPBACK, recordingLog } from './support.js';
@@ -319,9 +320,7 @@ describe('a port with a cluster key', () => {
   });
 
   for (const [tool, words] of Object.entries(TOOLS)) {
-    const is_present = isOnPath(words[0] ?? '');
-    it(`serves ${tool} using only the credentials file${is_present ? '' : ' (left out)'}`, async function () {
-      if (!is_present) return this.skip();
+    itWith(words[0] ?? '')(`serves ${tool} using only the credentials file`, async () => {
       const { listener, guard } = await open({ time_ms: Date.now() });
       const directory = await mkdtemp(join(tmpdir(), 'paxosd-port-'));
       try {

@@ -6,7 +6,7 @@ import { config } from '../../tools/lab/make.js';
 import { StepRecorder } from '../../tools/replay/step-recorder.js';
 import { RecordingWriter } from '../../src/recording/text.js';
 import { itSlow } from '../support/depth.js';
-import { browserTitle, describePages, startBrowser } from '../support/browser.js';
+import { describePages, startBrowser } from '../support/browser.js';
 
 /** The subset of the DOM that the evaluated functions use. */
 interface DomElement {
@@ -24,7 +24,7 @@ declare const document: {
 /** Exceeds the number of steps in any lesson. */
 const MAX_STEPS = 100;
 
-describePages(browserTitle('pages: laboratory'), function () {
+describePages('pages: laboratory', function () {
   this.timeout(60_000);
   let browser: Browser;
   let served: ServedLaboratory;

@@ -4,7 +4,7 @@ import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import type { ClusterView, KeptView } from '../../src/server/monitoring/cluster-view.js';
 import { OVER_TLS } from '../../src/net/common/access.js';
 import { itSlow } from '../support/depth.js';
-import { browserTitle, describePages, startBrowser } from '../support/browser.js';
+import { describePages, startBrowser } from '../support/browser.js';
 import { Cluster, type TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';
 
@@ -35,7 +35,7 @@ async function mockProgram(page: Page, changes: Partial<KeptView>): Promise<void
   });
 }
 
-describePages(browserTitle('pages: live'), () => {
+describePages('pages: live', () => {
   let browser: Browser;
   let cluster: Cluster;
   const errors: string[] = [];

@@ -1,6 +1,6 @@
-import { isOnPath } from './process.js';
+import { itUnless, lacksPrograms, type DeclareTest } from './skipping.js';
 
 /** `it`, skipped unless all of the programs are installed. */
-export function itWith(...programs: readonly string[]): Mocha.TestFunction | Mocha.PendingTestFunction {
-  return programs.every(isOnPath) ? it : it.skip;
+export function itWith(...programs: readonly string[]): DeclareTest {
+  return itUnless(lacksPrograms(...programs));
 }

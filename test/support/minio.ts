@@ -9,6 +9,7 @@ import type { RetryPolicy } from '../../src/object-store/s3-store.js';
 import { freePorts, LOOPBACK } from './cluster-ports.js';
 import { FaultProxy } from './fault-proxy.js';
 import { eventually, findOnPath, Program } from './process.js';
+import { describeUnless, lacks } from './skipping.js';
 
 /** The location where .ci/run installs MinIO. */
 const INSTALLED = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'paxosd-minio/bin/minio');
@@ -16,8 +17,7 @@ export const MINIO = findOnPath('minio') ?? (existsSync(INSTALLED) ? INSTALLED :
 
 /** `describe` if MinIO is installed; otherwise the suite is skipped, and its title names the reason. */
 export function describeWithMinio(title: string, body: (this: Mocha.Suite) => void): void {
-  if (MINIO === undefined) describe.skip(`${title} (needs minio)`, body);
-  else describe(title, body);
+  describeUnless(lacks('minio', MINIO !== undefined))(title, body);
 }
 
 /** Made-up credentials, as the environment of a node or of `openStore`. */

@@ -1,8 +1,8 @@
-import { isOnPath } from './process.js';
+import { lacksPrograms, skipIf } from './skipping.js';
 
 /** Skips the enclosing suite if Python is not installed. */
 export function needsPython(): void {
   before(function () {
-    if (!isOnPath('python3')) this.skip();
+    skipIf(this, lacksPrograms('python3'));
   });
 }

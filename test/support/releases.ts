@@ -9,6 +9,7 @@ import type * as library from '../../src/index.js';
 import type { TestNode } from './cluster.js';
 import { registryEnvironment } from './environment.js';
 import { PROJECT } from './project.js';
+import { describeUnless, lacks } from './skipping.js';
 
 /** The commit of each release from which a rolling upgrade must work. */
 export const RELEASES = {
@@ -39,7 +40,7 @@ export const HAS_RELEASES: boolean = Object.values(RELEASES).every(
 
 /** `describe`, skipped without the Git history. */
 export function describeWithReleases(title: string, body: (this: Mocha.Suite) => void): void {
-  (HAS_RELEASES ? describe : describe.skip)(title, body);
+  describeUnless(lacks('the Git history', HAS_RELEASES))(title, body);
 }
 
 /** Builds a release from the Git history, unless it is cached, and returns its directory. */

@@ -1,30 +1,34 @@
 import { relative } from 'node:path';
 import Mocha from 'mocha';
 import { PROJECT } from './project.js';
+import { reasonIn } from './skipping.js';
 
-const { EVENT_TEST_END, EVENT_TEST_FAIL, EVENT_RUN_END } = Mocha.Runner.constants;
+const { EVENT_TEST_END, EVENT_TEST_FAIL, EVENT_TEST_PENDING, EVENT_RUN_END } = Mocha.Runner.constants;
 
 /** The length of the lists of the slowest files and tests. */
-const SLOWEST = 25;
+const SLOWEST = 10;
 
 /**
- * The reporter of `npm test`. It prints a line per directory with a dot per finished file, then the time spent in
- * each directory and in the slowest files and tests, and last Mocha's summary, which `.ci/run` parses.
+ * The reporter of `npm test` and `npm run test:system`. It prints a line per directory with a dot per finished file,
+ * the slowest files and tests, the reasons for skipped tests, and last Mocha's summary, which `.ci/run` parses.
  */
 export default class DirectoryReporter extends Mocha.reporters.Base {
   readonly #started_ms = performance.now();
   /** The finished tests by file, relative to `test`. */
   readonly #files = new Map<string, Mocha.Test[]>();
   readonly #directories = new Set<string>();
+  /** The number of skipped tests by reason. */
+  readonly #skipped = new Map<string, number>();
 
   constructor(runner: Mocha.Runner, options: Mocha.MochaOptions) {
     super(runner, options);
     runner.on(EVENT_TEST_END, (test) => this.#onTestEnd(test));
     runner.on(EVENT_TEST_FAIL, (test) => print(`\n       FAILED: ${test.fullTitle()}\n       `));
+    runner.on(EVENT_TEST_PENDING, (test) => this.#onSkip(test));
     runner.once(EVENT_RUN_END, () => {
-      this.#printTimes('Time by directory', directoryOf, Infinity);
-      this.#printTimes('Slowest files', (file) => file, SLOWEST);
-      this.#printTimes('Slowest tests', (file, test) => `${file}: ${test.title}`, SLOWEST);
+      this.#printTimes('Slowest files', (file) => file);
+      this.#printTimes('Slowest tests', (file, test) => `${file}: ${test.title}`);
+      this.#printSkipped();
       print('\n');
       this.epilogue();
     });
@@ -43,7 +47,17 @@ export default class DirectoryReporter extends Mocha.reporters.Base {
     print('.');
   }
 
-  #printTimes(title: string, groupOf: (file: string, test: Mocha.Test) => string, limit: number): void {
+  #onSkip(test: Mocha.Test): void {
+    const reason = reasonIn(test.fullTitle()) ?? test.fullTitle();
+    this.#skipped.set(reason, (this.#skipped.get(reason) ?? 0) + 1);
+  }
+
+  #printSkipped(): void {
+    if (this.#skipped.size > 0) print('\n\n  Skipped tests:');
+    for (const [reason, count] of this.#skipped) print(`\n${String(count).padStart(6)} ${reason}`);
+  }
+
+  #printTimes(title: string, groupOf: (file: string, test: Mocha.Test) => string): void {
     const totals = new Map<string, number>();
     for (const [file, tests] of this.#files) {
       for (const test of tests) {
@@ -51,7 +65,7 @@ export default class DirectoryReporter extends Mocha.reporters.Base {
         totals.set(group, (totals.get(group) ?? 0) + (test.duration ?? 0));
       }
     }
-    const slowest = [...totals].sort(([, a], [, b]) => b - a).slice(0, limit);
+    const slowest = [...totals].sort(([, a], [, b]) => b - a).slice(0, SLOWEST);
     print(`\n\n  ${title}:`);
     for (const [group, ms] of slowest) print(`\n${clock(ms)} ${group}`);
   }

@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { Cluster, type ClusterOptions } from '../../support/cluster.js';
 import { checkedTitle, porcupineEnvironment } from './porcupine.js';
 import { DEEP, FAULTS_TIMEOUT_MS } from '../../support/depth.js';
+import { describeUnless } from '../../support/skipping.js';
 import { unshareCommand, Network, whyNoNamespaces } from './namespaces.js';
 
 /** The context of a row: it starts clusters whose nodes each have a network namespace. */
@@ -35,8 +36,7 @@ const REPORT_MARGIN_MS = 10_000;
  */
 export function describeRows(name: string, url: string, rows: Rows, whyNot?: string): void {
   const missing = whyNot ?? whyNoNamespaces();
-  const title = missing === undefined ? checkedTitle(name) : `${name} (skipped: ${missing})`;
-  describe(title, function () {
+  describeUnless(missing)(checkedTitle(name), function () {
     this.timeout(FAULTS_TIMEOUT_MS);
     let runner: ChildProcess | undefined;
     let directory: string | undefined;
@@ -51,7 +51,7 @@ export function describeRows(name: string, url: string, rows: Rows, whyNot?: str
     });
 
     for (const title of Object.keys(rows)) {
-      (missing === undefined ? it : it.skip)(title, async () => {
+      it(title, async () => {
         directory = await mkdtemp(join(tmpdir(), 'paxosd-row-'));
         const [execPath, ...words] = unshareCommand();
         runner = fork(url, [], {

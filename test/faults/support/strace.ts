@@ -2,14 +2,13 @@ import { spawnSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import type { Program } from '../../support/process.js';
+import { lacks, type SkipReason } from '../../support/skipping.js';
 
 /** Whether strace is installed and permitted. */
 export const STRACE = spawnSync('strace', ['-f', '-qq', '-o', '/dev/null', 'true']).status === 0;
 
-/** Marks the title of a suite that skips tests without strace. */
-export function tracedTitle(title: string): string {
-  return STRACE ? title : `${title} (partly skipped: no strace)`;
-}
+/** The reason to skip a test that traces a process. */
+export const NO_STRACE: SkipReason = lacks('strace', STRACE);
 
 /**
  * strace counts system calls per thread. With one I/O thread in the node's environment, the count covers all of its

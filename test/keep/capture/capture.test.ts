@@ -6,6 +6,7 @@ import { runToEnd } from '../../support/process.js';
 import { PROJECT } from '../../support/project.js';
 import { needsPython } from '../../support/python.js';
 import { describeWithReleases, releaseDirectory } from '../../support/releases.js';
+import { itUnless } from '../../support/skipping.js';
 import { FAULT_SCENARIOS } from './fault-scenarios.js';
 import {
   FILE_SYSTEMS,
@@ -88,8 +89,7 @@ function itOn(
 ): void {
   if (file_system === undefined) return void it(title, () => body([]));
   const skip_reason = skip_reasons.get(file_system);
-  if (skip_reason === undefined) it(`${title} on ${file_system}`, () => body(['--file-system', file_system]));
-  else it.skip(`${title} on ${file_system} (${skip_reason})`);
+  itUnless(skip_reason)(`${title} on ${file_system}`, () => body(['--file-system', file_system]));
 }
 
 describe('the capture of a directory, checked at every response', function () {

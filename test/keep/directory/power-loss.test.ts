@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { libc } from '../../../src/common/linux.js';
 import { whyUnavailable } from '../capture/file-systems.js';
 import { describeTree, Pair, type Machine } from './support.js';
+import { describeUnless } from '../../support/skipping.js';
 
 /** The smallest size that XFS accepts. The image is sparse. */
 const IMAGE_BYTES = 300 * 2 ** 20;
@@ -46,9 +47,9 @@ function mapFirstPage(path: string): () => void {
 
 for (const file_system of ['ext4', 'xfs'] as const) {
   const skip_reason = process.getuid?.() === 0 ? whyUnavailable(file_system) : 'needs root';
-  const title = `keep, directory: a power failure on ${file_system}${skip_reason ? ` (${skip_reason})` : ''}`;
+  const title = `keep, directory: a power failure on ${file_system}`;
 
-  (skip_reason === undefined ? describe : describe.skip)(title, () => {
+  describeUnless(skip_reason)(title, () => {
     let pair: Pair;
     /** The machine whose directories are on the image. It starts as a replica that has saved its known files. */
     let machine: Machine;

@@ -68,7 +68,7 @@ describe('keep, directory: each system call fails in turn', function () {
   const faults = useSystemFaults(libc);
   const sqlite = useSqlite();
 
-  /** `npm test` fails only one call in `stride`. */
+  /** CI fails only one call in `stride`. */
   function itSurvives(
     title: string,
     stride: number,

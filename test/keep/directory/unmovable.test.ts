@@ -4,10 +4,11 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { MAX_FILE_BYTES, MAX_NAME_BYTES } from '../../../src/keep/store/records.js';
 import { describeTree, usePair, type Machine, type Pair } from './support.js';
+import { itUnless, lacks, lacksRoot, skipIf } from '../../support/skipping.js';
 
 const UNPRIVILEGED_UID = 65_534;
 const IS_ROOT = process.getuid?.() === 0;
-const itAsRoot = IS_ROOT ? it : it.skip;
+const itAsRoot = itUnless(lacksRoot());
 const LONG_NAME = 'd'.repeat(200);
 const LONGEST_NAME = 'f'.repeat(MAX_NAME_BYTES);
 
@@ -75,7 +76,8 @@ describe('keep, directory: entries that a replica cannot move', () => {
   }
 
   function makeImmutable(test: Mocha.Context, path: string, flag = '+i'): void {
-    if (asRoot(() => spawnSync('chattr', [flag, path])).status !== 0) test.skip();
+    const { status } = asRoot(() => spawnSync('chattr', [flag, path]));
+    skipIf(test, lacks(`permission for chattr ${flag}`, status === 0));
   }
 
   it('rolls back whatever the program of a former primary has created, and deletes none of it', async () => {

@@ -19,6 +19,7 @@ import { itSlow } from '../../support/depth.js';
 import { itWith } from '../../support/it-with.js';
 import { runToEnd } from '../../support/process.js';
 import { needsPython } from '../../support/python.js';
+import { itUnless, lacks } from '../../support/skipping.js';
 import { usePair, type Pair } from '../directory/support.js';
 import { useSqlite } from '../support.js';
 import { databaseOf, promote, query, withDatabases } from './support.js';
@@ -166,9 +167,11 @@ describe('keep, replication of a database', function () {
     await reader.kill();
   });
 
-  (isBuiltin('node:sqlite') ? it : it.skip)('that is written by node:sqlite', async () => {
-    const { pair, path } = await replicated();
-    const script = `
+  itUnless(lacks('a Node.js with node:sqlite', isBuiltin('node:sqlite')))(
+    'that is written by node:sqlite',
+    async () => {
+      const { pair, path } = await replicated();
+      const script = `
       const { DatabaseSync } = require('node:sqlite');
       const database = new DatabaseSync(process.argv[1], { timeout: 20_000 });
       const insert = database.prepare('insert into t (v) values (randomblob(2000))');
@@ -177,15 +180,16 @@ describe('keep, replication of a database', function () {
         if (i % 50 === 0) database.exec('pragma wal_checkpoint(truncate)');
       }
       database.close();`;
-    const args = [process.execPath, '--no-warnings', '-e', script, path];
-    const program = { is_over: false };
-    const ended = runToEnd(args).finally(() => (program.is_over = true));
-    while (!program.is_over) await Promise.all([pair.step(), turn()]);
-    const { code, stderr } = await ended;
-    expect(code, stderr).to.equal(0);
-    await expectEqual(pair);
-    expect(await countOnReplica(pair)).to.deep.equal([200]);
-  });
+      const args = [process.execPath, '--no-warnings', '-e', script, path];
+      const program = { is_over: false };
+      const ended = runToEnd(args).finally(() => (program.is_over = true));
+      while (!program.is_over) await Promise.all([pair.step(), turn()]);
+      const { code, stderr } = await ended;
+      expect(code, stderr).to.equal(0);
+      await expectEqual(pair);
+      expect(await countOnReplica(pair)).to.deep.equal([200]);
+    },
+  );
 
   itWith('sqlcipher')('that is encrypted and written by an SQLCipher release of 2016', async () => {
     const pair = withDatabases(newPair());

@@ -7,9 +7,10 @@ import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { isListening } from '../../../src/keep/proxy/dial.js';
 import { EVERY } from '../../support/depth.js';
-import { browserTitle, describePages, startBrowser } from '../../support/browser.js';
+import { describePages, startBrowser } from '../../support/browser.js';
 import { freePorts } from '../../support/cluster-ports.js';
-import { eventually, isOnPath, Program } from '../../support/process.js';
+import { eventually, Program } from '../../support/process.js';
+import { describeUnless, lacksPrograms } from '../../support/skipping.js';
 import { PROGRAMS, type PeerProgram } from './peers/programs.js';
 import { BROWSER_CASES, BROWSER_PRELUDE, CURL_CASES, LARGE } from './peers/requests.js';
 import { local, Rig, ROUTES } from './rig.js';
@@ -172,7 +173,7 @@ function describePeer(program: PeerProgram): void {
     });
   });
 
-  describePages(browserTitle('from a browser'), () => {
+  describePages('from a browser', () => {
     let browser: Browser | undefined;
     let page: Page;
     before(async () => {
@@ -188,9 +189,8 @@ function describePeer(program: PeerProgram): void {
 }
 
 for (const program of EVERY ? PROGRAMS : []) {
-  const missing = [program.needs, 'curl'].find((name) => !isOnPath(name));
-  const [suite, reason] = missing === undefined ? [describe, ''] : [describe.skip, ` (needs ${missing})`];
-  suite(`keep, proxy: transparency with ${program.name}${reason}`, function () {
+  const suite = describeUnless(lacksPrograms(program.needs, 'curl'));
+  suite(`keep, proxy: transparency with ${program.name}`, function () {
     this.timeout(360_000);
     describePeer(program);
   });

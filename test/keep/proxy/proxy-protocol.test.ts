@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { formatProxyHeader, parseProxyHeader } from '../../../src/keep/proxy/proxy-protocol.js';
 import { freePorts } from '../../support/cluster-ports.js';
 import { eventually, Program } from '../../support/process.js';
+import { itUnless, lacksPrograms } from '../../support/skipping.js';
 import { requestAt } from './balancer.js';
 import { readAll, Rig, ROUTES } from './rig.js';
 
@@ -84,8 +84,7 @@ describe('the PROXY protocol', () => {
     });
   }
 
-  const has_haproxy = spawnSync('haproxy', ['-v']).status === 0;
-  (has_haproxy ? it : it.skip)(
+  itUnless(lacksPrograms('haproxy'))(
     'exchanges headers of both versions with HAProxy (needs haproxy)',
     async () => {
       const directory = mkdtempSync(join(tmpdir(), 'paxosd-haproxy-'));

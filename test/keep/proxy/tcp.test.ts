@@ -13,6 +13,7 @@ import {
 } from '../../../src/keep/proxy/limits.js';
 import { MIN_PAUSE_MS } from '../../../src/keep/proxy/router.js';
 import { resetNow } from '../../../src/keep/proxy/sockets.js';
+import { itWith } from '../../support/it-with.js';
 import { freePorts } from '../../support/cluster-ports.js';
 import { eventually } from '../../support/process.js';
 import { local, promote, readAll, Rig, ROUTES } from './rig.js';
@@ -83,14 +84,17 @@ describe('the proxy in TCP mode', () => {
         expect(await received).to.deep.equal({ text: 'partial', ending: 'ECONNRESET' });
       });
 
-      it('delivers a response that the program sends without reading the request', async () => {
-        const port = await rig.tcpProgram((socket) =>
-          socket.once('data', () => socket.pause().write('413', () => socket.destroy())),
-        );
-        const { entry } = await rig.cluster(route, port);
-        const { stdout } = await promisify(execFile)('python3', ['-c', UPLOAD, String(entry.port)]);
-        expect(stdout).to.equal('413\n'.repeat(20));
-      });
+      itWith('python3')(
+        'delivers a response that the program sends without reading the request',
+        async () => {
+          const port = await rig.tcpProgram((socket) =>
+            socket.once('data', () => socket.pause().write('413', () => socket.destroy())),
+          );
+          const { entry } = await rig.cluster(route, port);
+          const { stdout } = await promisify(execFile)('python3', ['-c', UPLOAD, String(entry.port)]);
+          expect(stdout).to.equal('413\n'.repeat(20));
+        },
+      );
 
       for (const ending of ['end', 'ECONNRESET']) {
         it(`sends neither data nor ${ending} before the gate releases them`, async () => {

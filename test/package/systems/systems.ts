@@ -5,7 +5,8 @@ import { basename, join } from 'node:path';
 import { expect } from 'chai';
 import { EVERY } from '../../support/depth.js';
 import { registryEnvironment } from '../../support/environment.js';
-import { eventually, isOnPath, Program, PROJECT, runToEnd } from '../../support/process.js';
+import { eventually, Program, PROJECT, runToEnd } from '../../support/process.js';
+import { describeUnless, lacks, lacksPrograms, lacksRoot, skipIf } from '../../support/skipping.js';
 
 /** Disposable Debian systems with systemd, booted by systemd-nspawn on a network that has no route to the outside. */
 
@@ -37,16 +38,16 @@ function cgroupRoot(): string | undefined {
 export function describeSystems(title: string, body: () => void): void {
   if (!EVERY) return;
   const missing =
-    TOOLS.find((tool) => !isOnPath(tool)) ??
-    (process.getuid?.() === 0 ? undefined : 'root') ??
-    (process.arch === 'x64' ? undefined : 'x64') ??
-    (cgroupRoot() === undefined ? 'cgroup2' : undefined);
-  if (missing !== undefined) return void describe.skip(`${title} (skipped: needs ${missing})`, body);
-  describe(title, function () {
+    lacksPrograms(...TOOLS) ??
+    lacksRoot() ??
+    lacks('x64', process.arch === 'x64') ??
+    lacks('cgroup2', cgroupRoot() !== undefined);
+  describeUnless(missing)(title, function () {
     this.timeout(STEP_TIMEOUT_MS);
     // In a parallel run, `bail` would also cancel all other files.
     beforeEach(function () {
-      if (this.currentTest?.parent?.tests.some(({ state }) => state === 'failed') === true) this.skip();
+      const has_failed = this.currentTest?.parent?.tests.some(({ state }) => state === 'failed') === true;
+      skipIf(this, has_failed ? 'an earlier step has failed' : undefined);
     });
     body();
   });

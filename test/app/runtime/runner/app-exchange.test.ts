@@ -4,8 +4,8 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSyn
 import { join } from 'node:path';
 import { entry } from '../../../../src/core/types/ids.js';
 import { AppExchange } from '../../../../src/app/runtime/runner/app-exchange.js';
-import { isOnPath } from '../../../support/process.js';
 import { useTempDirectory } from '../../../support/temp-directory.js';
+import { itUnless, lacksPrograms, lacksRoot } from '../../../support/skipping.js';
 
 /** Runs a shell command as an unprivileged user with the strictest umask. */
 function asOtherUser(line: string, file: string): string {
@@ -23,7 +23,7 @@ function asOtherUser(line: string, file: string): string {
 }
 
 describe('state files of an application that runs as another user', () => {
-  const asRoot = process.getuid?.() === 0 && isOnPath('setpriv') ? it : it.skip;
+  const asRoot = itUnless(lacksRoot() ?? lacksPrograms('setpriv'));
   const directory = useTempDirectory();
   let umask = 0;
 

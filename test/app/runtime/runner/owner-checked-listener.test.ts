@@ -8,6 +8,7 @@ import { openOwnerCheckedListener } from '../../../../src/app/runtime/runner/own
 import { ownerIn, ownerOf, userNumber } from '../../../../src/process/owner.js';
 import { Inbox } from '../../../net/support.js';
 import { buildMutant, expectInTable, type SourcePatch } from '../../../support/build-mutant.js';
+import { itUnless, lacksRoot } from '../../../support/skipping.js';
 
 const noop = (): void => undefined;
 
@@ -51,7 +52,6 @@ describe('the owner of a loopback connection', () => {
 });
 
 describe('an application that runs as another user', () => {
-  const is_root = process.getuid?.() === 0;
   const OTHER_UID = 65_534;
   // The client changes its own user, because Node.js may be installed where only root can run it.
   const CLIENT = `process.setuid(${OTHER_UID}); require('node:net').connect(PORT, '127.0.0.1').on('error', () => 0).end('{"type":${MessageType.ClientApp}}\\n')`;
@@ -61,7 +61,7 @@ describe('an application that runs as another user', () => {
     [undefined, []],
   ] as const) {
     const title = app_user === undefined ? 'is rejected without --app-user' : 'is accepted with --app-user';
-    (is_root ? it : it.skip)(`${title}${is_root ? '' : ' (skipped: needs root)'}`, async () => {
+    itUnless(lacksRoot())(title, async () => {
       const events: string[] = [];
       const closed = new Inbox<unknown>('closed connections');
       const listener = await openOwnerCheckedListener(app_user)(

@@ -3,7 +3,7 @@
  * them. At random moments the processes are stopped, and after another cut the store must have the same bytes.
  */
 import { expect } from 'chai';
-import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -12,10 +12,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { hasBlockedThread, stopStamp } from '../../../../src/keep/capture/program-files.js';
 import { runSliced } from '../../../../src/keep/common/work.js';
 import { linkTarget } from '../../../../src/process/processes.js';
-import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from '../../../support/depth.js';
+import { deep, EVERY, FAULTS_TIMEOUT_MS } from '../../../support/depth.js';
 import { PROJECT } from '../../../support/project.js';
 import { needsPython } from '../../../support/python.js';
 import { SeededRandom } from '../../../support/random.js';
+import { itSlowUnless, lacks, lacksPrograms } from '../../../support/skipping.js';
 import { usePair, type Pair } from '../../directory/support.js';
 import { listStore, REPLICATED } from '../listing.js';
 import { pythonCommand } from '../python.js';
@@ -145,8 +146,8 @@ describe('the capture of a database with several writers', function () {
     while (pairs.some(holdsJournal)) await pause(10);
   }
 
-  const itWithRecent = existsSync(RECENT_SQLITE) ? itSlow : skipWithout('~/.cache/paxosd-sqlite');
-  const itWithGo = spawnSync('go', ['version']).status === 0 ? itSlow : skipWithout('go');
+  const itWithRecent = itSlowUnless(lacks('~/.cache/paxosd-sqlite', existsSync(RECENT_SQLITE)));
+  const itWithGo = itSlowUnless(lacksPrograms('go'));
 
   for (const mode of ['delete', 'wal'] as const) {
     it(`misses no byte with journal_mode=${mode}`, function () {
@@ -174,10 +175,4 @@ function holdsJournal({ primary }: Pair): boolean {
   return readdirSync('/proc/self/fd').some((fd) =>
     linkTarget(`/proc/self/fd/${fd}`).startsWith(primary.at('app.db-')),
   );
-}
-
-function skipWithout(missing: string): typeof itSlow {
-  return (title) => {
-    if (EVERY) it.skip(`${title} (needs ${missing})`);
-  };
 }
