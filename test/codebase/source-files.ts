@@ -32,8 +32,17 @@ export interface Import {
   readonly is_type_only: boolean;
 }
 
-/** The imports and re-exports of a TypeScript file, including dynamic imports. */
-export function importsOf(file: string, text = read(file)): Import[] {
+const imports_by_file = new Map<string, readonly Import[]>();
+
+/** The imports and re-exports of a TypeScript file, including dynamic imports. `text` replaces its contents. */
+export function importsOf(file: string, text?: string): readonly Import[] {
+  if (text !== undefined) return parseImports(file, text);
+  const imports = imports_by_file.get(file) ?? parseImports(file, read(file));
+  imports_by_file.set(file, imports);
+  return imports;
+}
+
+function parseImports(file: string, text: string): Import[] {
   const imports: Import[] = [];
   const add = (specifier: StringLiteral | null, is_type_only: boolean): void => {
     if (specifier !== null) imports.push(resolved(file, specifier.value, is_type_only));

@@ -12,31 +12,28 @@ describe('integration: failover and restarts', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itSlow(
-    'row 1: writes continue after the leader is killed, and it catches up when it restarts',
-    async () => {
-      const all = await cluster({ nodes: 3, app: 'kvapp', default_times: true });
-      const leader = await all.leader();
-      const client = all.client();
-      await client.request('{"op":"put","key":"greeting","value":"hello world"}');
+  it('row 1: writes continue after the leader is killed, and it catches up when it restarts', async () => {
+    const all = await cluster({ nodes: 3, app: 'kvapp', default_times: true });
+    const leader = await all.leader();
+    const client = all.client();
+    await client.request('{"op":"put","key":"greeting","value":"hello world"}');
 
-      await leader.kill();
-      const killed_ms = performance.now();
-      const kept = await client.request('{"op":"get","key":"greeting"}');
-      expect(kept.value).to.equal('{"ok":true,"value":"hello world"}');
-      expect(performance.now() - killed_ms).to.be.below(10_000);
-      const successor = await all.leader();
-      expect(successor.name).to.not.equal(leader.name);
-      await client.request('{"op":"put","key":"greeting","value":"meanwhile"}');
+    await leader.kill();
+    const killed_ms = performance.now();
+    const kept = await client.request('{"op":"get","key":"greeting"}');
+    expect(kept.value).to.equal('{"ok":true,"value":"hello world"}');
+    expect(performance.now() - killed_ms).to.be.below(10_000);
+    const successor = await all.leader();
+    expect(successor.name).to.not.equal(leader.name);
+    await client.request('{"op":"put","key":"greeting","value":"meanwhile"}');
 
-      await leader.start();
-      const count = await all.settled(all.nodes, kept.entry + 2);
-      expect((await all.leader()).name).to.equal(successor.name);
-      expect(await all.log(leader, count)).to.eql(await all.log(successor, count));
-      const found = await all.client({ servers: leader.name }).request('{"op":"get","key":"greeting"}');
-      expect(found.value).to.equal('{"ok":true,"value":"meanwhile"}');
-    },
-  );
+    await leader.start();
+    const count = await all.settled(all.nodes, kept.entry + 2);
+    expect((await all.leader()).name).to.equal(successor.name);
+    expect(await all.log(leader, count)).to.eql(await all.log(successor, count));
+    const found = await all.client({ servers: leader.name }).request('{"op":"get","key":"greeting"}');
+    expect(found.value).to.equal('{"ok":true,"value":"meanwhile"}');
+  });
 
   it('a follower detects a killed leader by its refused connection, before the leader timeout', async () => {
     const flags = ['--heartbeat-ms', '500', '--leader-timeout-ms', '4000'];

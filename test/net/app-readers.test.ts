@@ -15,6 +15,7 @@ import type { AppProblem } from '../../src/net/log/app-problem.js';
 import { openClientListener, type ClientConnection } from '../../src/net/clients/client-listener.js';
 import { CatchUpThrottle } from '../../src/net/log/catch-up-throttle.js';
 import { ANY_SNAPSHOT, type OpenSnapshot } from '../../src/net/log/snapshot-stream.js';
+import { WAIT_TIMEOUT_MS } from '../support/process.js';
 import { MemoryLog, responsesOf, signal } from './app-source.js';
 
 class Connection implements ReaderConnection {
@@ -430,7 +431,8 @@ describe('log readers on a port (spec.md, "Applications")', () => {
     await once(eager, 'connect');
     eager.write('{"type":13,"request":{"noset":true}}\n');
     let lines = 0;
-    const done = signal();
+    // The 30 MB take over ten seconds on a busy machine.
+    const done = signal(WAIT_TIMEOUT_MS);
     eager.on('data', (chunk: Buffer) => {
       for (const byte of chunk) if (byte === 0x0a) lines++;
       if (lines === entries) done.resolve();

@@ -1,9 +1,9 @@
 /**
- * Selects the depth of the test run. `npm test` runs one of each group of similar tests, with few iterations. `npm run
- * test:faults` runs all tests; `-- --deep` or `FAULTS=deep` also increases the iterations. See
+ * Selects the depth of the test run. `npm test` and `npm run test:system` run one of each group of similar tests, with
+ * few iterations. `npm run test:faults` runs all tests; `-- --deep` or `FAULTS=deep` also increases the iterations. See
  * docs/design/testing.md, "Running the checks".
  */
-export const DEEP = process.env['FAULTS'] === 'deep' || process.argv.includes('--deep');
+export const DEEP = process.env['FAULTS'] === 'deep';
 export const EVERY = DEEP || process.env['FAULTS'] === 'every';
 
 /** Far longer than any test of the deep run. */
@@ -21,7 +21,7 @@ export function deep<T>(short: T, long: T): T {
   return DEEP ? long : short;
 }
 
-/** Returns the first `count` of several similar cases in `npm test`, and all of them in `npm run test:faults`. */
+/** Returns the first `count` of several similar cases in CI, and all of them in `npm run test:faults`. */
 export function some<T>(count: number, cases: readonly T[]): readonly T[] {
   return EVERY ? cases : cases.slice(0, count);
 }

@@ -15,7 +15,7 @@ import { findOnPath } from './process.js';
 const SAVED_CA_CERTS = 'TEST_EXTRA_CA_CERTS';
 const RUN_DIRECTORY = 'TEST_RUN_DIRECTORY';
 
-// `npm test` is repeatable. The deeper run tries new inputs, and prints the seed of a failed property.
+// The tests of CI are repeatable. The deeper run tries new inputs, and prints the seed of a failed property.
 if (!EVERY) fc.configureGlobal({ seed: 1 });
 
 /** Mocha calls this once, before it starts its workers, if the module is loaded with `--require`. */

@@ -1,0 +1,144 @@
+/**
+ * The test commands of package.json: `main.js COMMAND [PATH...] [MOCHA OPTIONS]`. Each command has its default files,
+ * its runtime and its depth. Paths replace the default files. See CONTRIBUTING.md, "Running the tests".
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { dirname, join, relative, resolve } from 'node:path';
+import { PROJECT } from '../support/project.js';
+import { bundledRuntime } from './bundled-runtime.js';
+import { allTestFiles, compiledPath, filesOfPart, selectFiles, summarize } from './parts.js';
+
+const MOCHA = join(PROJECT, 'node_modules/mocha/bin/mocha.js');
+
+/** Tests wait for timers and disks, so one worker more than two cores keeps both busy. */
+const PARALLEL = ['--parallel', '--jobs', '3'];
+
+/** A line per directory. Mocha's default, a line per test, suits a selection. */
+const BY_DIRECTORY = ['--reporter', './dist/test/support/reporter.js'];
+
+interface Selection {
+  /** The test files that the paths name, or undefined without paths. */
+  readonly files: readonly string[] | undefined;
+  readonly paths: readonly string[];
+  readonly mocha_options: readonly string[];
+}
+
+/** Runs the tests and returns the exit code. */
+type TestCommand = (selection: Selection) => Promise<number>;
+
+const COMMANDS: Readonly<Record<string, TestCommand>> = {
+  test: runChecksAndQuickTests,
+  unit: runQuickTests,
+  system: runSystemTests,
+  faults: runEveryTest,
+};
+
+async function runChecksAndQuickTests(selection: Selection): Promise<number> {
+  for (const script of selection.files === undefined ? ['types', 'lint'] : []) {
+    const code = await run('npm', ['run', '--silent', script]);
+    if (code !== 0) return code;
+  }
+  return runQuickTests(selection);
+}
+
+async function runQuickTests(selection: Selection): Promise<number> {
+  const code = await runInParallel(process.execPath, selection, filesOfPart('quick'));
+  printOmitted(selection, [
+    'npm run test:system',
+    'tests that are slower, or need other programs, root, the Git history or a registry:',
+    ...wrap(summarize(filesOfPart('system')).join(', ')),
+  ]);
+  return code;
+}
+
+async function runSystemTests(selection: Selection): Promise<number> {
+  const runtime = bundledRuntime();
+  const node = 'node' in runtime ? runtime.node : process.execPath;
+  process.stdout.write('Node.js ');
+  await run(node, ['--version']);
+  const code = await runInParallel(node, selection, filesOfPart('system'));
+  printOmitted(selection, ['npm test', 'the types, the lint and the quick tests']);
+  if ('missing' in runtime) {
+    print(`  The tests ran on this machine's Node.js. The bundled runtime needs ${runtime.missing}.\n`);
+  }
+  return code;
+}
+
+/** One file at a time, because many slow tests load both cores or measure time. */
+function runEveryTest({ files = allTestFiles(), mocha_options }: Selection): Promise<number> {
+  const FAULTS = mocha_options.includes('--deep') ? 'deep' : (process.env['FAULTS'] ?? 'every');
+  const options = ['--timeout', '120000', ...mocha_options.filter((option) => option !== '--deep')];
+  return run(process.execPath, [MOCHA, ...options, ...files.map(compiledPath)], { FAULTS });
+}
+
+/** Tests start nodes with their own executable or with `node` from PATH, so both are the given runtime. */
+function runInParallel(node: string, selection: Selection, defaults: readonly string[]): Promise<number> {
+  const { files = defaults, mocha_options } = selection;
+  const has_reporter = mocha_options.some((option) => /^(-R|--reporter(=.*)?)$/.test(option));
+  const options = [
+    ...(files.length > 1 && !mocha_options.includes('--dry-run') ? PARALLEL : []),
+    ...(selection.files === undefined && !has_reporter ? BY_DIRECTORY : []),
+    ...mocha_options,
+  ];
+  const env = node === process.execPath ? {} : { PATH: `${dirname(node)}:${process.env['PATH'] ?? ''}` };
+  return run(node, [MOCHA, ...options, ...files.map(compiledPath)], env);
+}
+
+/** Names the tests that a run has left out. `other_part` is the command of the other part, and its description. */
+function printOmitted({ paths }: Selection, other_part: readonly string[]): void {
+  const slow = ['npm run test:faults', ...(paths.length > 0 ? ['--', ...paths] : [])].join(' ');
+  const omitted = paths.length === 0 ? [other_part] : [];
+  if (process.env['FAULTS'] === undefined) {
+    omitted.push([slow, 'the same tests with more cases, and those that are declared with itSlow']);
+  }
+  if (omitted.length === 0) return;
+  print('  Not run:');
+  for (const [command, ...description] of omitted) {
+    print(`    ${command}`);
+    for (const line of description) print(`      ${line}`);
+  }
+  print('');
+}
+
+async function run(program: string, words: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<number> {
+  const child = spawn(program, words, { cwd: PROJECT, env: { ...process.env, ...env }, stdio: 'inherit' });
+  const terminate = (): void => void child.kill('SIGTERM');
+  process.once('SIGTERM', terminate);
+  const [code] = (await once(child, 'exit')) as [number | null];
+  process.off('SIGTERM', terminate);
+  return code ?? 1;
+}
+
+/** Breaks a list after its commas, so that the lines fit a terminal. */
+function wrap(list: string): string[] {
+  return (list.match(/\S.{0,90}(,|$)/g) ?? []).map((line) => `  ${line}`);
+}
+
+function print(line: string): void {
+  process.stdout.write(`${line}\n`);
+}
+
+/** The words before the first option are paths, relative to the directory in which npm was started. */
+function parseSelection(words: readonly string[]): Selection {
+  const first_option = words.findIndex((word) => word.startsWith('-'));
+  const paths = first_option === -1 ? words : words.slice(0, first_option);
+  const cwd = process.env['INIT_CWD'] ?? process.cwd();
+  const in_project = paths.map((path) => relative(PROJECT, resolve(cwd, path)));
+  return {
+    files: paths.length > 0 ? selectFiles(in_project) : undefined,
+    paths,
+    mocha_options: words.slice(paths.length),
+  };
+}
+
+async function main([name = '', ...words]: readonly string[]): Promise<number> {
+  const command = COMMANDS[name];
+  if (command === undefined) throw new Error(`expected one of ${Object.keys(COMMANDS).join(', ')}`);
+  return command(parseSelection(words));
+}
+
+process.exitCode = await main(process.argv.slice(2)).catch((error: unknown) => {
+  process.stderr.write(`cannot run the tests: ${error instanceof Error ? error.message : String(error)}\n`);
+  return 1;
+});

@@ -1,0 +1,140 @@
+/**
+ * Divides the test files between `npm test` and `npm run test:system`. Every file is in exactly one part: that of its
+ * longest path in `PARTS`, or the quick part if none matches. A new file therefore needs no entry to be run.
+ */
+import { filesBelow } from '../codebase/source-files.js';
+
+export type Part = 'quick' | 'system';
+
+const ENDING = '.test.ts';
+
+/**
+ * Directories and files, relative to `test` and without the ending. A file belongs in the system part if it needs
+ * Python, a compiler, the Git history or a registry, or takes more than a few seconds of CPU time.
+ */
+export const PARTS: Readonly<Record<string, Part>> = {
+  // Real nodes, other languages and external programs.
+  backup: 'system',
+  bench: 'system',
+  cli: 'system',
+  clients: 'system',
+  conform: 'system',
+  examples: 'system',
+  faults: 'system',
+  monitoring: 'system',
+  mutants: 'system',
+  operations: 'system',
+  package: 'system',
+  pages: 'system',
+  soak: 'system',
+  'codebase/linters': 'system',
+
+  // The real failovers of `npm test`.
+  integration: 'system',
+  'integration/failover': 'quick',
+  'integration/keep-failover': 'quick',
+
+  // These pages are executed. The other tests of the documentation only read it.
+  'docs/bank': 'system',
+  'docs/quick-starts': 'system',
+  'docs/readme': 'system',
+  'docs/recipes': 'system',
+  'docs/tutorials': 'system',
+
+  // Most tests of replication write SQLite databases with Python.
+  keep: 'system',
+  'keep/candidates': 'quick',
+  'keep/client-traffic': 'quick',
+  'keep/control': 'quick',
+  'keep/database-names': 'quick',
+  'keep/directory/attachments': 'quick',
+  'keep/directory/extract': 'quick',
+  'keep/directory/failed-flush': 'quick',
+  'keep/directory/kept-directory': 'quick',
+  'keep/directory/readiness': 'quick',
+  'keep/directory/unusual-files': 'quick',
+  'keep/health-check': 'quick',
+  'keep/idle-primary': 'quick',
+  'keep/log-client': 'quick',
+  'keep/log-entries': 'quick',
+  'keep/lost-epochs': 'quick',
+  'keep/marker': 'quick',
+  'keep/migration': 'quick',
+  'keep/model': 'quick',
+  'keep/poller': 'quick',
+  'keep/proxy': 'quick',
+  'keep/proxy/peers': 'system',
+  'keep/state-machine': 'quick',
+  'keep/stats': 'quick',
+  'keep/unreplicated-files': 'quick',
+  'keep/volume-monitor': 'quick',
+
+  // Sweeps, searches and large inputs.
+  'cluster/tiebreaker/claim': 'system',
+  'core/long-campaign': 'system',
+  fuzz: 'system',
+  'journal/crash': 'system',
+  'journal/damage': 'system',
+  'journal/entry-index': 'system',
+  'journal/system-faults': 'system',
+  'net/fetch-log': 'system',
+  'server/recorder': 'system',
+  simulator: 'system',
+  'simulator/command': 'quick',
+  'snapshots/sparse-objects': 'system',
+  'snapshots/system-faults': 'system',
+  'wire/malformed-input': 'system',
+};
+
+/** These start first, so that no worker begins a long file when the others have nothing left to do. */
+const LONG_RUNNING = ['clients/transcript', 'faults', 'integration', 'mutants', 'operations', 'simulator'];
+
+/** The names of all test files, such as `core/sessions`, with the long ones first. */
+export function allTestFiles(): string[] {
+  const names = filesBelow('test', ENDING).map((path) => path.slice('test/'.length, -ENDING.length));
+  const long = LONG_RUNNING.flatMap((path) => names.filter((name) => isWithin(name, path)));
+  return [...new Set([...long, ...names])];
+}
+
+export function partOf(name: string, parts = PARTS): Part {
+  const [longest = ''] = Object.keys(parts)
+    .filter((path) => isWithin(name, path))
+    .sort((a, b) => b.length - a.length);
+  return parts[longest] ?? 'quick';
+}
+
+export function filesOfPart(part: Part): string[] {
+  return allTestFiles().filter((name) => partOf(name) === part);
+}
+
+/** The test files at or below project-relative paths, of the source or of the build. Throws if a path has none. */
+export function selectFiles(paths: readonly string[]): string[] {
+  const names = allTestFiles();
+  const selected = paths.flatMap((path) => {
+    const source = path.replace(/^dist\//, '').replace(/\.test\.js$/, ENDING);
+    const found = names.filter((name) => isWithin(`test/${name}${ENDING}`, source));
+    if (found.length === 0) throw new Error(`"${path}" is not a test file, or a directory that contains one`);
+    return found;
+  });
+  return [...new Set(selected)];
+}
+
+export function compiledPath(name: string): string {
+  return `dist/test/${name}.test.js`;
+}
+
+export function isWithin(name: string, path: string): boolean {
+  return name === path || name.startsWith(`${path}/`);
+}
+
+/** Lists the top-level directories of some test files, each with its share of files, as in "keep (20 of 70 files)". */
+export function summarize(names: readonly string[]): string[] {
+  const all = allTestFiles();
+  const directories = new Set(names.map((name) => name.split('/')[0] ?? ''));
+  return [...directories].sort().map((directory) => {
+    const countIn = (files: readonly string[]): number =>
+      files.filter((name) => isWithin(name, directory)).length;
+    const [count, total] = [countIn(names), countIn(all)];
+    return count === total ? directory : `${directory} (${count} of ${total} files)`;
+  });
+}
