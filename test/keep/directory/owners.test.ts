@@ -5,6 +5,7 @@ import { ATTACHMENTS_FORMAT, OWNERS_FORMAT } from '../../../src/core/types/confi
 import { exportReplica } from '../../../src/keep/replica/export.js';
 import { ownerOf } from '../../../src/keep/store/owner.js';
 import { decodeRecords, encodeRecords, type InodeRecord } from '../../../src/keep/store/records.js';
+import { describeUnless, lacksRoot } from '../../support/skipping.js';
 import { usePair, type Machine, type Pair } from './support.js';
 
 /** The owner and the mode of every entry below `top`, and of `top` itself under the name `.`. */
@@ -62,7 +63,7 @@ describe('keep, the records of owners', () => {
   });
 });
 
-(process.geteuid?.() === 0 ? describe : describe.skip)('keep, directory: owners (needs root)', () => {
+describeUnless(lacksRoot())('keep, directory: owners', () => {
   const newPair = usePair();
 
   async function started(format = OWNERS_FORMAT): Promise<Pair> {
