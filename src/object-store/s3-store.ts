@@ -4,6 +4,7 @@ import { request as httpRequest, type IncomingHttpHeaders } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { setTimeout as delay } from 'node:timers/promises';
 
+import { ADDRESS_TIMEOUT } from '../common/address-timeout.js';
 import { errorCode } from '../common/errors.js';
 import { CredentialSource, type Environment, type S3Credentials } from './credentials.js';
 import { isRegion, type S3Location } from './location.js';
@@ -305,6 +306,7 @@ function exchange(
       method,
       headers,
       signal,
+      ...ADDRESS_TIMEOUT,
       // Overrides NODE_TLS_REJECT_UNAUTHORIZED.
       rejectUnauthorized: true,
       // MinIO closes the connection after a 412 without announcing it, which would fail the next request.

@@ -2,7 +2,8 @@ import { lookup as lookUp } from 'node:dns/promises';
 import type { LookupAddress } from 'node:dns';
 import { request as requestHttp, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import { request as requestHttps, type RequestOptions } from 'node:https';
-import type { LookupFunction, TcpNetConnectOpts } from 'node:net';
+import type { LookupFunction } from 'node:net';
+import { ADDRESS_TIMEOUT } from '../../common/address-timeout.js';
 import { reasonOf } from '../../net/common/dial.js';
 import { printable } from '../../common/logging.js';
 import type { Headers } from './headers.js';
@@ -22,12 +23,6 @@ const LATER_STATUSES: ReadonlySet<number> = new Set([408, 409, 425, 429]);
 
 /** Server errors that a retry cannot change: Not Implemented and HTTP Version Not Supported. */
 const PERMANENT_STATUSES: ReadonlySet<number> = new Set([501, 505]);
-
-/**
- * Time for a connection to one address before the next address is tried. The default of Node.js, 250 ms,
- * abandons every attempt to reach a distant service. This one also covers a lost SYN.
- */
-const ADDRESS_TIMEOUT_MS = 3_000;
 
 /** Resolves a host name to all its addresses. */
 export type Resolve = (name: string) => Promise<readonly LookupAddress[]>;
@@ -117,13 +112,13 @@ export async function post(posting: Posting): Promise<Posted> {
 
 function answerTo(posting: Posting, signal: AbortSignal): Promise<IncomingMessage> {
   const { url, headers, value, key, onConnected } = posting;
-  const options: RequestOptions & Pick<TcpNetConnectOpts, 'autoSelectFamilyAttemptTimeout'> = {
+  const options: RequestOptions = {
     method: 'POST',
     // A dedicated connection bypasses any proxy in the environment, so the checked address is the one that is
     // used.
     agent: false,
     lookup: guardedLookup(posting),
-    autoSelectFamilyAttemptTimeout: ADDRESS_TIMEOUT_MS,
+    ...ADDRESS_TIMEOUT,
     // Overrides NODE_TLS_REJECT_UNAUTHORIZED.
     rejectUnauthorized: true,
     signal,

@@ -1,5 +1,6 @@
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
+import { ADDRESS_TIMEOUT } from '../../common/address-timeout.js';
 import { VERSION } from '../../cluster/common/version.js';
 import { errorCode } from '../../common/errors.js';
 
@@ -13,7 +14,7 @@ export function ping(url: string): Promise<string | undefined> {
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   const headers = { 'user-agent': `paxosd/${VERSION}`, accept: '*/*' };
   // Unlike `fetch`, these options override NODE_TLS_REJECT_UNAUTHORIZED and any proxy in the environment.
-  const options = { agent: false, rejectUnauthorized: true, signal, headers };
+  const options = { agent: false, rejectUnauthorized: true, signal, headers, ...ADDRESS_TIMEOUT };
   return new Promise<string | undefined>((resolve, reject) => {
     (new URL(url).protocol === 'https:' ? httpsGet : httpGet)(url, options, (response) => {
       const { statusCode: status = 0 } = response;
