@@ -10,7 +10,13 @@ import {
   type ClaimRequest,
   type ClaimResponse,
 } from './claim.js';
-import { isSafe, probeStore, type StoreProperties, type TiebreakerStore } from './store-probe.js';
+import {
+  isSafe,
+  PHANTOM_OBJECT,
+  probeStore,
+  type StoreProperties,
+  type TiebreakerStore,
+} from './store-probe.js';
 
 const MARKER_BYTES = 16;
 
@@ -33,6 +39,8 @@ export class Bucket {
   readonly #abort = new AbortController();
   readonly #request: RequestOptions = { signal: this.#abort.signal };
   #probe: Promise<StoreProperties> | undefined;
+  /** An object of `#checkCondition` that could not be deleted. */
+  #undeleted_key: string | undefined;
 
   constructor(options: BucketOptions) {
     this.#options = options;
@@ -58,15 +66,36 @@ export class Bucket {
     target?: ClaimTarget,
   ): Promise<{ lacks_marker: boolean; is_spent: boolean } | undefined> {
     const { store } = this.#options;
-    return this.#attempt(async () => {
+    return this.#attempt(async ({ condition }) => {
       // Reads would not reveal credentials or a quota that no longer allow the write of a claim.
       await store.put(`tiebreaker/probe/member-${self}`, Buffer.from(String(self)), this.#request);
+      if (condition !== 'unsupported') await this.#checkCondition();
       const lacks_marker = marker !== undefined && !(await this.#hasMarker(marker));
       const objects = await Promise.all(
         (target ? claimKeys(target) : []).map((key) => store.get(key, this.#request)),
       );
       return { lacks_marker, is_spent: objects.some((object) => object !== undefined) };
     });
+  }
+
+  /**
+   * Sends the first request of a claim, a conditional PUT to a new key. A store can stop accepting that long after the
+   * probe, as some do once the bucket is versioned. The credentials need no permission to delete, so an object that
+   * remains is used again.
+   */
+  async #checkCondition(): Promise<void> {
+    const { store, randomHex } = this.#options;
+    const key = this.#undeleted_key ?? `tiebreaker/probe/${randomHex(MARKER_BYTES)}`;
+    const { kind } = await this.#send({ method: 'put', key, body: key, if_absent: true });
+    if (kind === 'exists' && (await store.get(key, this.#request)) === undefined) {
+      // A deletion that reported an error may have taken effect, and some stores treat a deleted key as taken.
+      this.#undeleted_key = undefined;
+      throw new Error(PHANTOM_OBJECT);
+    }
+    this.#undeleted_key = await store.delete(key, this.#request).then(
+      () => undefined,
+      () => key,
+    );
   }
 
   /** Stores a new marker and resolves to its name; undefined on failure. */

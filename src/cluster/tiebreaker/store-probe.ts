@@ -13,6 +13,10 @@ export interface StoreProperties {
 const ROUNDS = 12;
 const RACERS = 4;
 
+/** No claim can succeed on such a store, because it stops at the conditional PUT. */
+export const PHANTOM_OBJECT =
+  'the store rejected If-None-Match for an object that does not exist, so no claim can succeed; use a bucket without versioning, or another store';
+
 /** A claim is safe with either property (spec.md, "Safety of the tiebreaker"). */
 export function isSafe({ condition, reads_after_writes }: StoreProperties): boolean {
   return condition === 'atomic' || reads_after_writes;
@@ -56,6 +60,9 @@ async function probeKey(
   if (results.includes('unsupported')) await store.put(key, body, options);
   else if (results.length === 0 && (await create()) === 'stored') results.push('stored');
   const reads_after_writes = (await store.get(key, options))?.equals(body) === true;
+  // If the winner's response was lost, its retry reports `exists` too, and only the object shows that there was one.
+  const has_winner = results.includes('stored') || reads_after_writes;
+  if (!has_winner && !results.includes('unsupported')) throw new Error(PHANTOM_OBJECT);
   // Some stores accept only one write per second to a key.
   const again = await create().catch((error: unknown) => {
     if (error instanceof StoreError && error.is_transient) return error;

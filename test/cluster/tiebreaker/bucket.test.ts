@@ -41,6 +41,10 @@ function throttled(store: TiebreakerStore, isThrottling: () => boolean = () => t
   };
 }
 
+function withConditionalPut(store: TiebreakerStore, put: TiebreakerStore['put']): TiebreakerStore {
+  return { ...store, put: (...args) => (args[2]?.if_absent === true ? put(...args) : store.put(...args)) };
+}
+
 function bucketOn(store: TiebreakerStore): Bucket {
   return new Bucket({ store, randomHex: (bytes) => randomBytes(bytes).toString('hex') });
 }
@@ -53,6 +57,74 @@ describe("the tiebreaker's store", () => {
     store.put = () => Promise.reject(new StoreError('HTTP 403', 'AccessDenied', false));
     expect([await bucket.check(1), bucket.problem]).to.deep.equal([undefined, 'HTTP 403']);
   });
+
+  it('is not used if it reports that a missing object exists', async () => {
+    const { store } = storeWith('atomic');
+    const bucket = bucketOn(withConditionalPut(store, () => Promise.resolve('exists')));
+    expect(await bucket.createMarker()).to.equal(undefined);
+    expect(bucket.problem).to.include('for an object that does not exist');
+  });
+
+  for (const [behaviour, respond, problem] of [
+    [
+      'rejects conditional PUTs',
+      () => Promise.reject(new StoreError('HTTP 400', 'InvalidRequest', false)),
+      'HTTP 400',
+    ],
+    [
+      'returns 412 for every conditional PUT',
+      () => Promise.resolve('exists' as const),
+      'for an object that does not exist',
+    ],
+  ] as const) {
+    it(`fails each check once it ${behaviour}`, async () => {
+      const { store } = storeWith('atomic');
+      const changing = { ...store };
+      const bucket = bucketOn(changing);
+      expect(await bucket.check(1)).to.not.equal(undefined);
+      Object.assign(changing, withConditionalPut(store, respond));
+      for (let checks = 0; checks < 2; checks++) {
+        expect(await bucket.check(1)).to.equal(undefined);
+        expect(bucket.problem).to.include(problem);
+      }
+      Object.assign(changing, store);
+      expect(await bucket.check(1)).to.not.equal(undefined);
+    });
+  }
+
+  it('is probed again when a check finds that it no longer implements the condition', async () => {
+    const { store } = storeWith('atomic');
+    const changing = { ...store };
+    const bucket = bucketOn(changing);
+    const target = { marker: (await bucket.createMarker())!, generation: 0, self: 1, peer: 2 };
+    Object.assign(
+      changing,
+      withConditionalPut(store, () => Promise.resolve('unsupported')),
+    );
+    expect(await bucket.check(1)).to.equal(undefined);
+    expect(await bucket.claim(target)).to.equal('won');
+  });
+
+  it('passes its checks if the response to each conditional PUT is lost and the PUT is repeated', async () => {
+    const { store } = storeWith('atomic');
+    const bucket = bucketOn(withConditionalPut(store, (...args) => store.put(...args).then(() => 'exists')));
+    expect([await bucket.check(1), bucket.problem]).to.deep.equal([
+      { lacks_marker: false, is_spent: false },
+      undefined,
+    ]);
+  });
+
+  for (const may_delete of [true, false]) {
+    it(`does not accumulate the objects of checks ${may_delete ? 'with' : 'without'} permission to delete`, async () => {
+      const { store, objects } = storeWith('atomic');
+      const denied = { ...store, delete: () => Promise.reject(new Error('AccessDenied')) };
+      const bucket = bucketOn(may_delete ? store : denied);
+      await bucket.check(1);
+      const { size } = objects;
+      for (let checks = 0; checks < 3; checks++) expect(await bucket.check(1)).to.not.equal(undefined);
+      expect(objects.size).to.equal(size);
+    });
+  }
 
   for (const [condition, observed] of [
     ['atomic', 'atomic'],
