@@ -23,6 +23,7 @@ import { indexOf, isId, readMembership, writeMembership, type Membership } from 
 import { FORMAT_VERSION, segmentHeader, type Members, type Stamp } from './format.js';
 import { JournalError, RESTORE_ADVICE } from './journal-error.js';
 import { describeError, hasCode } from '../common/errors.js';
+import { FILE_SYSTEM_ENTRIES } from '../common/file-system-entries.js';
 import { createSegment, identityPath, journalPath, SEGMENT_BYTES } from './segment.js';
 import { disk, readSmallFile, unreadable, type Storage } from './storage.js';
 import { claimDirectory, claimPath, mayBeUnfinished, removeMember, removeUnfinished } from './unfinished.js';
@@ -99,10 +100,10 @@ const MAX_IDENTITY_BYTES = 64 * 1024;
 const JOURNAL_ID_BYTES = 16;
 
 /**
- * Names allowed in an empty directory: one created with a new file system, and those left by a node that was
+ * Names allowed in an empty directory: those created with a new file system, and those left by a node that was
  * started before `init`.
  */
-export const HARMLESS_NAMES: readonly string[] = ['lost+found', 'lock', VOLUME_ID_NAME];
+export const HARMLESS_NAMES: readonly string[] = [...FILE_SYSTEM_ENTRIES, 'lock', VOLUME_ID_NAME];
 
 /** File names listed in the error for a non-empty directory. */
 const MAX_NAMES_LISTED = 5;

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 
 import { describeError, errorCode, hasCode } from '../common/errors.js';
 import { readWholeFile } from '../common/file-io.js';
+import { FILE_SYSTEM_ENTRIES } from '../common/file-system-entries.js';
 import {
   checkKey,
   noRequests,
@@ -115,7 +116,9 @@ export class DirectoryStore implements ObjectStore {
       const key = directory + entry.name;
       if (entry.isDirectory()) {
         const is_relevant = key.startsWith(prefix) || prefix.startsWith(`${key}/`);
-        if (is_relevant && entry.name !== 'lost+found') await this.#walk(`${key}/`, prefix, objects);
+        if (is_relevant && !FILE_SYSTEM_ENTRIES.includes(entry.name)) {
+          await this.#walk(`${key}/`, prefix, objects);
+        }
         continue;
       }
       const stats = key.startsWith(prefix) ? await stat(join(this.url, key)).catch(ifMissing) : undefined;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { readdir, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { CredentialSource } from '../../src/object-store/credentials.js';
@@ -49,6 +49,12 @@ describe('object store', () => {
     const path = join(directory(), 'new/backup');
     expect([await createStoreDirectory(path), await createStoreDirectory(path)]).to.deep.equal([true, false]);
     await checkOperations(openStore(path, {}));
+  });
+
+  it('does not list the snapshots of a ZFS dataset as objects', async () => {
+    await mkdir(join(directory(), '.zfs/snapshot/daily'), { recursive: true });
+    await writeFile(join(directory(), '.zfs/snapshot/daily/object'), 'x');
+    expect((await openStore(directory(), {}).list('')).objects).to.deep.equal([]);
   });
 
   it('treats a missing directory as unreachable, and does not create it or a missing timeline', async () => {

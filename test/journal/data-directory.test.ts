@@ -125,9 +125,9 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
     expect(file.code).to.equal('not-a-file');
   });
 
-  it('is created in a directory that holds only lost+found and a lock file', async () => {
+  it('is created in a directory that holds only lost+found, .zfs and a lock file', async () => {
     const directory = join(base(), 'disk');
-    await mkdir(join(directory, 'lost+found'), { recursive: true });
+    for (const name of ['lost+found', '.zfs']) await mkdir(join(directory, name), { recursive: true });
     await (await lockDirectory(directory)).release();
     await initialise(directory, { self: SELF, agents: AGENTS, segment_bytes: SMALL });
     await (await open(directory)).close();

@@ -7,6 +7,7 @@
  * therefore never separates them: `*.db-*` ignores `app.db-backup`, but `app.db-wal` only if `app.db` is ignored too.
  */
 import { hasCode } from '../../common/errors.js';
+import { FILE_SYSTEM_ENTRIES } from '../../common/file-system-entries.js';
 import { MAGIC } from '../sqlite/database-file.js';
 import { WAL_VERSION } from '../sqlite/wal-index.js';
 import { canIgnoreJournal, plainPattern, sparesJournals } from '../legacy/logged-patterns.js';
@@ -40,7 +41,7 @@ export class IgnoreRules {
   constructor(patterns: readonly string[], private_paths: readonly string[] = []) {
     this.patterns = patterns;
     this.key = patterns.join('\0');
-    this.#private = new Set(['lost+found', ...private_paths]);
+    this.#private = new Set([...FILE_SYSTEM_ENTRIES, ...private_paths]);
     this.is_anchored = patterns.some((pattern) => trimmed(plainPattern(pattern)).includes('/'));
     const plain = patterns.filter((pattern) => !pattern.endsWith('/') && !sparesJournals(pattern));
     this.#expression = expressionOf(plain);
