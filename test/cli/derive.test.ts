@@ -1,11 +1,14 @@
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import { readSettings } from '../../src/cli/config/config-file.js';
 import { caveatsOf } from '../../src/cli/derive/caveats.js';
 import { findDataDirectory } from '../../src/cli/derive/data-directory.js';
 import { comment, createFiles } from '../../src/cli/derive/files.js';
+import { nextSteps } from '../../src/cli/derive/next-steps.js';
 import { nodeConfig } from '../../src/cli/derive/node-config.js';
 import { overrideFile, SANDBOX_FILTERS, SANDBOX_SWITCHES } from '../../src/cli/derive/override.js';
 import { servesHttp } from '../../src/cli/derive/ports.js';
@@ -111,6 +114,67 @@ describe('paxosd config derive', function () {
       expect(await readSettings(path('node.yaml')).catch(String)).to.include('run has no value');
       expect(server.stdout).not.to.include('request');
     });
+  });
+
+  for (const [title, script] of [
+    ['a container client', 'exec ./docker -c "read line <fifo"'],
+    ['the monitor of a Podman container', 'exec ./conmon -c "read line <fifo"'],
+    ['a shell script that runs a container client', './docker -c "read line <fifo"; exit'],
+  ] as const) {
+    it(`refuses ${title}`, async () => {
+      for (const name of ['docker', 'conmon']) copyFileSync('/bin/sh', path(name));
+      execFileSync('mkfifo', [path('fifo')]);
+      const program = new Program(title, ['sh', '-c', script], { cwd: path() });
+      // The pipe opens once the client runs, and the client exits when it is closed.
+      const pipe = await open(path('fifo'), 'w');
+      try {
+        expect(await findService(`${program.pid}`).catch(String)).to.include(
+          'Run paxosd inside that container',
+        );
+      } finally {
+        await pipe.close();
+        await program.ended;
+      }
+    });
+  }
+
+  it('names the units that would stop together with the service, before the step that stops it', async () => {
+    const unit = unitWith({
+      RequiredBy: 'web.service',
+      BoundBy: 'worker.service',
+      ConsistsOf: 'web.service',
+    });
+    const service = serviceOf(MAIN, unit);
+    expect(caveatsOf(service, undefined).join()).to.include('web.service, worker.service');
+    const [before] = (await nextSteps(service, undefined, undefined)).split('systemctl stop');
+    expect(before)
+      .to.include('paxosd@shop.service')
+      .and.include('systemctl edit --full web.service worker.service');
+    expect(await nextSteps(serviceOf(MAIN, unitWith({})), undefined, undefined)).not.to.include('edit');
+  });
+
+  it('creates a working directory below the replicated one on the other machines', async () => {
+    mkdirSync(path('data/app/run'), { recursive: true });
+    const created = async (WorkingDirectory: string): Promise<string[]> => {
+      const steps = await nextSteps(serviceOf(MAIN, unitWith({ WorkingDirectory })), path('data'), undefined);
+      return [...steps.matchAll(/install -d -o .* (\S+)$/gm)].map(([, directory]) => directory!);
+    };
+    const all = [path('data'), path('data/app'), path('data/app/run')];
+    expect(await created(path('data/app/run'))).to.eql(all);
+    expect(await created(`!${path('data/app/run')}`)).to.eql(all);
+    for (const other of [path('data'), path(), `!${path('data/missing')}`]) {
+      expect(await created(other)).to.eql([path('data')]);
+    }
+  });
+
+  it('names the environment files that it replaces with the values in the process', () => {
+    const properties = { EnvironmentFiles: '/etc/default/shop (ignore_errors=yes)' };
+    const caveats = (command: string[]): string =>
+      caveatsOf(serviceOf(MAIN, unitWith(properties, command)), undefined).join();
+    expect(caveats(['/bin/shop', '$OPTIONS'])).to.include(
+      'Later changes to /etc/default/shop have no effect',
+    );
+    expect(caveats(['/bin/shop'])).not.to.include('/etc/default/shop');
   });
 
   it('explains why it cannot use a target', async () => {

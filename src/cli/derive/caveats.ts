@@ -1,11 +1,14 @@
 /** Lists the facts that an inspection cannot establish, and the findings that need the user's action. */
+import { FILE_SYSTEM_ENTRIES } from '../../common/file-system-entries.js';
 import { formatAddress } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
 import { whyUnsupported } from '../../keep/program/keep-paths.js';
 import { writablePaths } from './data-directory.js';
 import { variablesOf } from './environment.js';
+import { pathsFor } from './files.js';
 import { omittedSettings } from './override.js';
 import type { Service } from './service.js';
+import { dependentsOf, environmentFilesOf } from './unit.js';
 
 const MAX_LISTED_PATHS = 10;
 
@@ -28,6 +31,7 @@ export function caveatsOf(service: Service, keep: string | undefined): string[] 
     ...fileCaveats(service, keep),
     ...networkCaveats(service),
     ...launchCaveats(service),
+    ...unitCaveats(service),
   ];
 }
 
@@ -45,7 +49,10 @@ function fileCaveats({ main, unit }: Service, keep: string | undefined): string[
     const rest = outside.length > MAX_LISTED_PATHS ? ` and ${outside.length - MAX_LISTED_PATHS} more` : '';
     caveats.push(`Writable, but not replicated: ${outside.slice(0, MAX_LISTED_PATHS).join(', ')}${rest}.`);
   }
-  if (keep !== undefined && whyUnsupported(keep, () => false) !== undefined) {
+  if (
+    keep !== undefined &&
+    whyUnsupported(keep, (path) => FILE_SYSTEM_ENTRIES.includes(path)) !== undefined
+  ) {
     caveats.push(
       `The node will refuse ${keep}. Move all the data to one local file system, without inner mount points.`,
     );
@@ -106,6 +113,25 @@ function launchCaveats(service: Service): string[] {
   }
   if (omitted.includes('ExecStop') || omitted.includes('KillSignal')) {
     caveats.push('The node stops the program with SIGTERM, and with SIGKILL after "stop-timeout-ms".');
+  }
+  return caveats;
+}
+
+function unitCaveats({ name, unit, launch }: Service): string[] {
+  const caveats: string[] = [];
+  const dependents = dependentsOf(unit);
+  if (dependents.length > 0) {
+    caveats.push(
+      `Stopping ${unit?.id} also stops ${dependents.join(', ')}. Make each depend on paxosd@${name}.service instead, ` +
+        'or it may not start again.',
+    );
+  }
+  const replaced = launch.is_from_unit ? [] : environmentFilesOf(unit).map((path) => path.replace(/^-/, ''));
+  if (replaced.length > 0) {
+    caveats.push(
+      `Later changes to ${replaced.join(', ')} have no effect, because the command and the variables were copied from ` +
+        `${launch.source}. Change "run" or ${pathsFor(name).environment} instead.`,
+    );
   }
   return caveats;
 }

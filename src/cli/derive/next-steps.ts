@@ -3,13 +3,15 @@
  * packages often create an empty database on every machine, and a cluster that starts here has this machine's data.
  */
 import { statSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, resolve } from 'node:path';
+import { pathExists } from '../../common/file-io.js';
 import type { Address } from '../../index.js';
+import { isWithin } from '../../keep/fs/paths.js';
 import { commandLine } from '../terminal/shell.js';
 import { pathsFor } from './files.js';
 import { nameOf } from './running-process.js';
 import type { Service } from './service.js';
-import type { Unit } from './unit.js';
+import { dependentsOf, type Unit } from './unit.js';
 
 export async function nextSteps(
   service: Service,
@@ -29,7 +31,9 @@ export async function nextSteps(
     ['kill', `${main.pid}`],
     ['tail', `--pid=${main.pid}`, '--follow', '/dev/null'],
   ];
+  const directories = keep === undefined ? [] : directoriesToCreate(keep, service);
   return [
+    ...dependentSteps(service),
     step('On this machine, create the cluster and replace the running program:', [
       ['paxosd', 'init', '--config', config, '--bootstrap'],
       ...(unit === undefined ? kill : retire(unit)),
@@ -39,7 +43,7 @@ export async function nextSteps(
       'When the proxy responds, install paxosd, the program and its configuration on each other machine, and run:',
       [
         ...(unit === undefined ? [] : retire(unit)),
-        ...(keep === undefined ? [] : [await createDirectory(keep)]),
+        ...(await Promise.all(directories.map(createDirectory))),
         ['install', '-d', dirname(config)],
         ['scp', '-p', `root@${host}:${dirname(config)}/${name}.*`, dirname(config)],
         ['scp', '-rp', `root@${host}:${dirname(override)}`, dirname(dirname(override))],
@@ -54,6 +58,25 @@ export async function nextSteps(
 
 function step(title: string, commands: readonly (readonly string[])[]): string {
   return `\n${title}\n${commands.map((words) => `  ${commandLine(words)}\n`).join('')}`;
+}
+
+/** A drop-in can only add dependencies, so each unit is replaced in full. */
+function dependentSteps({ name, unit }: Service): string[] {
+  const dependents = dependentsOf(unit);
+  if (dependents.length === 0) return [];
+  const title =
+    `These units depend on ${unit?.id} or an alias of it, and would stop with it. On every machine, replace that name with ` +
+    `paxosd@${name}.service, and point them at the proxy. Restart them once it responds:`;
+  return [step(title, [['systemctl', 'edit', '--full', ...dependents]])];
+}
+
+/** systemd enters the working directory before the node has replicated it. `install` sets the owner only of a path that it is given. */
+function directoriesToCreate(keep: string, { launch }: Service): string[] {
+  const working_directory = resolve('/', launch.working_directory.replace(/^-/, ''));
+  if (!isWithin(working_directory, keep) || !pathExists(working_directory)) return [keep];
+  const below: string[] = [];
+  for (let path = working_directory; path.length > keep.length; path = dirname(path)) below.unshift(path);
+  return [keep, ...below];
 }
 
 /** A dependency or a package upgrade can start a disabled unit. A mask prevents that, but needs the name in /etc. */

@@ -5,7 +5,7 @@ import { stateDirectories, writablePaths } from './data-directory.js';
 import { variablesOf } from './environment.js';
 import { pathsFor, section } from './files.js';
 import type { Service } from './service.js';
-import type { Properties, Unit } from './unit.js';
+import { environmentFilesOf, type Properties, type Unit } from './unit.js';
 
 /** `LimitNOFILE` in the template. */
 const TEMPLATE_OPEN_FILES = 65_536;
@@ -121,10 +121,7 @@ function environmentSettings(service: Service): string[] {
   const { name, unit, launch } = service;
   const own = variablesOf(service).size > 0 ? [pathsFor(name).environment] : [];
   // The environment of a process already includes these files.
-  const listed = launch.is_from_unit ? (unit?.properties['EnvironmentFiles'] ?? '') : '';
-  const files = [...listed.matchAll(/^(.+) \(ignore_errors=(yes|no)\)$/gm)].map(
-    ([, path = '', is_optional]) => (is_optional === 'yes' ? `-${path}` : path),
-  );
+  const files = launch.is_from_unit ? environmentFilesOf(unit) : [];
   // Otherwise this variable would lead the program to the node's data directory.
   const state = stateDirectories(unit).join(':');
   return [

@@ -1,7 +1,7 @@
 /** Reads a running program and its descendants from `/proc`. Nothing here signals, traces or changes it. */
 import { constants, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { SocketAddress } from 'node:net';
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { hasCode } from '../../common/errors.js';
 import { unlessInaccessible } from '../../common/path-errors.js';
 import { linesOf } from '../../keep/common/lines.js';
@@ -41,6 +41,19 @@ const INET = { local: 1, remote: 2, inode: 9 } as const;
 const UNIX = { flags: 3, inode: 6, path: 7 } as const;
 const UNIX_LISTENING = '00010000';
 
+/** These programs start or monitor a container. They run outside it, and stopping them need not stop it. */
+const CONTAINER_CLIENTS = new Set([
+  'docker',
+  'docker-compose',
+  'podman',
+  'podman-compose',
+  'conmon',
+  'nerdctl',
+  'ctr',
+  'systemd-nspawn',
+]);
+const SHELLS = new Set(['sh', 'dash', 'bash']);
+
 export async function readProcess(pid: number): Promise<RunningProcess> {
   const before = processInfo(pid);
   if (before === undefined) {
@@ -55,12 +68,14 @@ export async function readProcess(pid: number): Promise<RunningProcess> {
       `process ${pid} has its own root directory or network, as in a container. Run paxosd inside that container`,
     );
   }
+  const family = withDescendants(pid);
+  requireNoContainerClient(proc, family);
   const status = readFileSync(`${proc}/status`, 'utf8');
   const field = (name: string): string => new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(status)?.[1] ?? '';
   const variables = stringsIn(`${proc}/environ`);
   const environment = variables.every((variable) => /^[^=\s]+=/.test(variable)) ? variables : undefined;
   const working_directory = readlinkSync(`${proc}/cwd`);
-  const descriptors = withDescendants(pid).flatMap(descriptorsOf);
+  const descriptors = family.flatMap(descriptorsOf);
   const found = {
     pid,
     name: before.command,
@@ -78,6 +93,18 @@ export async function readProcess(pid: number): Promise<RunningProcess> {
     throw new CommandFailure(`process ${pid} exited while it was inspected. Start it and try again`);
   }
   return found;
+}
+
+/** `family` starts with the main process. Its descendants count only below a shell, because a server may run jobs in containers. */
+function requireNoContainerClient(proc: string, family: readonly number[]): void {
+  const is_shell = SHELLS.has(basename(readlinkSync(`${proc}/exe`)));
+  for (const pid of is_shell ? family : family.slice(0, 1)) {
+    const name = processInfo(pid)?.command ?? '';
+    if (!CONTAINER_CLIENTS.has(name)) continue;
+    throw new CommandFailure(
+      `process ${pid} is ${name}, which runs the program in a container, where a node cannot supervise it. Run paxosd inside that container`,
+    );
+  }
 }
 
 /** Numeric ids often differ between machines, so a name is preferred. */

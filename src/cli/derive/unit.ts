@@ -53,6 +53,20 @@ export function listIn(properties: Properties | undefined, name: string): string
   return splitWords(properties?.[name] ?? '');
 }
 
+/** The units that systemd stops together with this one. Most of them cannot start while it is masked. */
+export function dependentsOf(unit: Unit | undefined): string[] {
+  const relations = ['RequiredBy', 'RequisiteOf', 'BoundBy', 'ConsistsOf'];
+  return [...new Set(relations.flatMap((name) => listIn(unit?.properties, name)))];
+}
+
+/** The files of `EnvironmentFile`, as a unit file names them: an optional one starts with "-". */
+export function environmentFilesOf(unit: Unit | undefined): string[] {
+  const listed = unit?.properties['EnvironmentFiles'] ?? '';
+  return [...listed.matchAll(/^(.+) \(ignore_errors=(yes|no)\)$/gm)].map(([, path = '', is_optional]) =>
+    is_optional === 'yes' ? `-${path}` : path,
+  );
+}
+
 export async function readUnit(properties: Properties): Promise<Unit> {
   const id = properties['Id'] ?? '';
   const [start] = await exactProperty<[path: string, argv: string[]][]>(id, 'ExecStart');
