@@ -22,6 +22,7 @@ export interface Options {
   readonly fileSystem?: FileSystem;
   readonly release?: '0.4.0' | '0.5.0';
   readonly stride?: number;
+  readonly responses?: number;
   readonly mistake?: string;
   readonly bail?: boolean;
   readonly trace?: string;
@@ -75,6 +76,7 @@ const options = new Command('npm run test:capture --')
       .conflicts('release'),
   )
   .option('--stride <n>', 'fail only every nth system call of a fault scenario', Number)
+  .option('--responses <n>', 'run each seed until it has checked n responses, instead of for a time', Number)
   .option('--bail', 'stop at the first failure')
   .option('--trace <file>', 'write the journal and the system calls of the last failure to a file', (path) =>
     resolve(path),

@@ -28,8 +28,16 @@ function randomFault(random: SeededRandom): Fault {
   return { kind: random.pick(FAULT_KINDS), is_lasting: random.chance(0.3), skipped };
 }
 
-/** Runs random requests against the plan's program. The seed fixes the choices, but not their timing. */
-export function runSeed(environment: Environment, seed: number, plan: Plan): Promise<Outcome> {
+/**
+ * Runs random requests against the plan's program. The seed fixes the choices, but not their timing. With `responses`,
+ * it ends after that many, so that a slow machine checks as much as a fast one.
+ */
+export function runSeed(
+  environment: Environment,
+  seed: number,
+  plan: Plan,
+  responses?: number,
+): Promise<Outcome> {
   const { interceptor } = environment;
   const { tick_ms } = plan.kernel;
   const random = new SeededRandom(~seed);
@@ -67,7 +75,11 @@ export function runSeed(environment: Environment, seed: number, plan: Plan): Pro
       if (random.chance(0.01)) sleep(5 + tick_ms);
     };
     const start_ms = performance.now() + 3 * tick_ms;
-    while (performance.now() - start_ms < DURATION_MS[primary.responses < MIN_RESPONSES ? 'max' : 'min']) {
+    const isOver = (): boolean => {
+      if (responses !== undefined) return primary.responses >= responses;
+      return performance.now() - start_ms >= DURATION_MS[primary.responses < MIN_RESPONSES ? 'max' : 'min'];
+    };
+    while (!isOver()) {
       delays = 0;
       await idle(program);
       if (random.chance(0.05)) await primary.poll();

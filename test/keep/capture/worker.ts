@@ -26,7 +26,8 @@ const ALL_SCENARIOS: Readonly<Record<string, Scenario>> = {
 };
 
 const [scratch, json] = process.argv.slice(2) as [string, string];
-const { scenarios = [], seeds, kinds, release, mistake, bail, trace, stride } = JSON.parse(json) as Options;
+const options = JSON.parse(json) as Options;
+const { scenarios = [], seeds, kinds, release, mistake, bail, trace, stride } = options;
 const [first, last] = seeds ?? (scenarios.length > 0 ? [1, 0] : [1, 1000]);
 
 const subject = await loadSubject(release, mistake === undefined ? undefined : PATCHES[mistake]!.patch);
@@ -47,7 +48,7 @@ function* runs(): Generator<[title: string, run: () => Promise<Outcome>]> {
   }
   for (let seed = first; seed <= last; seed++) {
     const plan = planOf(seed, kinds);
-    yield [`seed ${seed} (${describePlan(plan)})`, () => runSeed(environment, seed, plan)];
+    yield [`seed ${seed} (${describePlan(plan)})`, () => runSeed(environment, seed, plan, options.responses)];
   }
 }
 
