@@ -1,4 +1,4 @@
-import type { Stats } from 'node:fs';
+import { fstatSync, statfsSync, type Stats } from 'node:fs';
 import { BLOCK_BYTES } from './block-checksum.js';
 import { hasCode } from './errors.js';
 import { libc } from './linux.js';
@@ -8,6 +8,24 @@ const STAT_BLOCK_BYTES = 512;
 const ZEROS = Buffer.alloc(BLOCK_BYTES);
 const HAS_LIBC = process.platform === 'linux' && ['x64', 'arm64'].includes(process.arch);
 
+const ZFS_MAGIC = 0x2fc12fc1;
+/** Reading this many zeros takes about as long as a commit of an idle ZFS pool. */
+const ZFS_MIN_SEEK_BYTES = 256 * 2 ** 20;
+
+/**
+ * Whether a file is on ZFS. There, a search for holes in a recently written file, or a reflink of it, waits until the
+ * whole pool has committed its pending writes. That can take seconds, and `fsync` does not avoid it.
+ */
+export function isOnZfs(path: string): boolean {
+  try {
+    return statfsSync(path).type === ZFS_MAGIC;
+  } catch (error) {
+    // The path may be below /proc, which need not be mounted.
+    if (hasCode(error, 'ENOENT')) return false;
+    throw error;
+  }
+}
+
 /** The size of a file without its holes. */
 export function allocatedBytes({ size, blocks }: Stats): number {
   return Math.min(size, blocks * STAT_BLOCK_BYTES);
@@ -16,8 +34,26 @@ export function allocatedBytes({ size, blocks }: Stats): number {
 /**
  * Returns the first offset from `offset` on at which a file may have bytes other than zeros, or Infinity if it
  * has none. Moves the position of `fd`. A file system without holes, or another platform, returns `offset`.
+ * So does ZFS, where reading the rest of the file is faster than the search.
  */
 export function nextData(fd: number, offset: number): number {
+  if (HAS_LIBC && isOnZfs(`/proc/self/fd/${fd}`)) {
+    const remaining_bytes = fstatSync(fd).size - offset;
+    if (remaining_bytes > 0 && remaining_bytes < ZFS_MIN_SEEK_BYTES) return offset;
+  }
+  return seekData(fd, offset);
+}
+
+/**
+ * Waits until a buffered write in progress has finished, so that no later read sees only a part of it. On ext4 and
+ * btrfs, reads take no lock, but `SEEK_DATA` takes the inode's before it looks at the offset. On XFS and ZFS, the read
+ * itself waits. The offset is beyond the end of every file, so the call searches nothing.
+ */
+export function awaitWrite(fd: number): void {
+  seekData(fd, Number.MAX_SAFE_INTEGER);
+}
+
+function seekData(fd: number, offset: number): number {
   if (!HAS_LIBC) return offset;
   try {
     return libc.lseek(fd, offset, SEEK_DATA);

@@ -232,6 +232,7 @@ export class Capture {
     const journals = new JournalDatabases(
       tree,
       log,
+      abilities,
       (file) => tracks_journals && !databases.distrusted.has(file),
     );
     this.#options = options;

@@ -7,7 +7,7 @@
  */
 import { fstatSync, type BigIntStats } from 'node:fs';
 import { BLOCK_BYTES } from '../../common/block-checksum.js';
-import { nextData } from '../../common/holes.js';
+import { awaitWrite, nextData } from '../../common/holes.js';
 import { KeepError, OR_IGNORE } from '../common/errors.js';
 import type { Work } from '../common/work.js';
 import { PIECE_BYTES } from '../store/contents.js';
@@ -45,8 +45,8 @@ export class FileReader {
 
   /** Compares a file, or an extent of it and all that it has gained. Returns its status from before that. */
   *compareFile(source: Source, { ranges, from }: Extent = { ranges: [], from: 0 }): Work<BigIntStats> {
-    // SEEK_DATA takes the inode's lock, so it waits for a buffered write that has already set ctime.
-    accessing(source.path, () => nextData(source.fd, 0));
+    // A write sets ctime before it copies its bytes, so an unchanged ctime would not reveal the rest of it.
+    accessing(source.path, () => awaitWrite(source.fd));
     const stats = fstatSync(source.fd, { bigint: true });
     const tail = Math.min(from, this.#store.table.get(source.id)?.size ?? 0);
     for (const range of joined([...ranges.filter(([start]) => start < tail), [tail, Infinity]])) {

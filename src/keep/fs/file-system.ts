@@ -23,6 +23,11 @@ export interface Abilities {
   readonly leases: 'all' | 'descriptors' | 'none';
   /** Whether `sync_file_range` write-protects mapped pages. It is cheaper than `fdatasync`; overlayfs ignores it. */
   readonly has_range_sync?: boolean;
+  /**
+   * Whether a file retained its ctime when it was deleted, as on ZFS. The journal tracker then compares in full more
+   * often (J9). This only selects the reason that it logs.
+   */
+  readonly lacks_deletion_times?: boolean;
 }
 
 export const NO_ABILITIES: Abilities = { timestamps: 'unreliable', leases: 'none' };
@@ -35,6 +40,7 @@ export function commonAbilities(a: Abilities, b: Abilities): Abilities {
       'exact',
     leases: (['none', 'descriptors'] as const).find((one) => [a.leases, b.leases].includes(one)) ?? 'all',
     has_range_sync: a.has_range_sync && b.has_range_sync,
+    lacks_deletion_times: a.lacks_deletion_times === true || b.lacks_deletion_times === true,
   };
 }
 
@@ -49,8 +55,13 @@ const CLOCK_REALTIME_COARSE = 5;
 const PAGE_BYTES = 4_096;
 const SECOND_NS = 1_000_000_000n;
 
-/** The clock may tick during an attempt to observe fine-grained timestamps. */
-const TIMESTAMP_ATTEMPTS = 3;
+/**
+ * Fine-grained timestamps must be observed in this many rounds. One could succeed by chance: since Linux 6.13, a file
+ * system with coarse timestamps, such as f2fs, uses the latest timestamp that any other file system has issued.
+ */
+const EXACT_ROUNDS = 16;
+/** A round during which the clock ticks shows nothing. */
+const MAX_ROUNDS = 2 * EXACT_ROUNDS;
 
 /** A writer that opens a file during its lease sends SIGIO, which would terminate the process. */
 export function ignoreLeaseBreaks(): void {
@@ -84,6 +95,7 @@ export function testFileSystem(directory: string): Abilities {
         timestamps: sees_stores ? resolution : 'unreliable',
         leases: has_leases ? visible_writers : 'none',
         has_range_sync,
+        lacks_deletion_times: deletesWithoutTimestamp(path, reader, resolution),
       };
     });
   } finally {
@@ -120,12 +132,24 @@ function hasExactTimestamps(fd: number): boolean {
     writeFullySync(fd, Buffer.of(1), 0);
     return fstatSync(fd, { bigint: true }).ctimeNs;
   };
-  for (let attempt = 0; attempt < TIMESTAMP_ATTEMPTS; attempt++) {
+  let exact_rounds = 0;
+  for (let round = 0; round < MAX_ROUNDS && exact_rounds < EXACT_ROUNDS; round++) {
     const before_ns = coarseClock();
     const times = new Set([write(), write(), write()]);
-    if (coarseClock() === before_ns) return times.size === 3;
+    if (times.size < 3) return false;
+    if (coarseClock() === before_ns) exact_rounds++;
   }
-  return false;
+  return exact_rounds === EXACT_ROUNDS;
+}
+
+/** Deletes the open file, and returns true if its ctime stays the same although any change would have advanced it. */
+function deletesWithoutTimestamp(path: string, fd: number, timestamps: 'exact' | 'coarse'): boolean {
+  const ctimeOf = (): bigint => fstatSync(fd, { bigint: true }).ctimeNs;
+  const before_ns = ctimeOf();
+  if (!isTrusted({ ...NO_ABILITIES, timestamps }, before_ns, coarseClock())) awaitTick();
+  const must_advance = isTrusted({ ...NO_ABILITIES, timestamps }, before_ns, coarseClock());
+  rmSync(path);
+  return must_advance && ctimeOf() === before_ns;
 }
 
 const time = new BigInt64Array(2);

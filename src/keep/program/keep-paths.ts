@@ -84,7 +84,11 @@ export function unsupportedFileSystem(path: string): string | undefined {
 export function whyUnsupported(directory: string, isIgnored: (path: string) => boolean): string | undefined {
   const type = unsupportedFileSystem(directory);
   if (type !== undefined) {
-    return `--keep: ${directory} is on ${type}, where changes can go unnoticed. Use a local file system`;
+    const remedy =
+      type === 'FUSE'
+        ? "Use a path on the file system below it; on Unraid, a pool's path such as /mnt/cache, or an exclusive share"
+        : 'Use a local file system';
+    return `--keep: ${directory} is on ${type}, where changes can go unnoticed. ${remedy}`;
   }
   const mount = mountPoints().find((path) => {
     if (!path.startsWith(`${directory}/`)) return false;

@@ -6,7 +6,7 @@
  * stale or torn entry only adds a page. The file may grow during the reading. The caller must rule out that it was
  * reused for another transaction or generation, for which `useOf` provides the evidence.
  */
-import { nextData } from '../../common/holes.js';
+import { awaitWrite } from '../../common/holes.js';
 import { readFullySync } from '../../common/file-io.js';
 import type { Work } from '../common/work.js';
 import { FRAME, FRAME_HEADER_BYTES, isPageSize, WAL_HEADER_BYTES } from './wal-frames.js';
@@ -115,8 +115,8 @@ function* listRecords(fd: number, size: number): Work<PageList | undefined> {
 function countRecords(fd: number, offset: number): number {
   const is_synced = read(fd, offset).readBigUInt64BE() === SEGMENT_MAGIC;
   if (!is_synced) return Infinity;
-  // A read can see half of the write that sets both fields. SEEK_DATA takes the inode's lock, so it waits for the rest.
-  nextData(fd, 0);
+  // A read can see half of the write that sets both fields.
+  awaitWrite(fd);
   return read(fd, offset).readUInt32BE(SEGMENT.records);
 }
 

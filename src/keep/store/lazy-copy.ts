@@ -17,7 +17,7 @@ import {
   truncateSync,
 } from 'node:fs';
 import { readFullySync, writeFullySync } from '../../common/file-io.js';
-import { changedRuns, nextData } from '../../common/holes.js';
+import { changedRuns, isOnZfs, nextData } from '../../common/holes.js';
 
 const PIECE_BYTES = 256 * 1024;
 const piece = Buffer.allocUnsafeSlow(PIECE_BYTES);
@@ -47,7 +47,7 @@ export class LazyCopy {
 
   /** Returns undefined if a reflink has completed the copy. */
   static start(path: string, size: number): LazyCopy | undefined {
-    if (size <= PIECE_BYTES) return new LazyCopy(path, size);
+    if (size <= PIECE_BYTES || isOnZfs(path)) return new LazyCopy(path, size);
     try {
       copyFileSync(path, `${path}.new`, constants.COPYFILE_FICLONE_FORCE);
     } catch {

@@ -41,6 +41,8 @@ const MAIN_JOURNAL_SCENARIOS: readonly JournalScenarioName[] = [
   'journal_mapping_between_commits',
   'journal_cut_at_each_write',
   'journal_verified',
+  'journal_slow_commit_on_zfs',
+  'journal_synced_on_zfs',
   'short_wal_commits',
   'short_wal_open_in_restore',
   'short_wal_reset',

@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import threads from 'node:worker_threads';
+import { imitateZfs, waitsForPool } from './zfs.js';
 
 type Call = (...args: unknown[]) => unknown;
 
@@ -24,6 +25,8 @@ export interface Kernel {
   readonly lacks_statx?: boolean | undefined;
   /** The inotify limit that the capture reads. It is not enforced, so only files lack watches. */
   readonly max_watches?: number | undefined;
+  /** See zfs.ts. */
+  readonly is_zfs?: boolean;
 }
 
 const cell = new Int32Array(new SharedArrayBuffer(4));
@@ -50,6 +53,8 @@ export class Interceptor {
   beforeTick: (() => void) | undefined;
   /** The total that the capture has read. */
   read_bytes = 0;
+  /** The calls that would have waited for a commit of the ZFS pool. */
+  readonly pool_waits: string[] = [];
   #is_active = false;
   #depth = 0;
   #clock_reads = 0;
@@ -118,6 +123,7 @@ export class Interceptor {
       return String(max_watches);
     }
     const result = call(...args);
+    this.#emulateZfs(name, args, result);
     if (name === 'readSync' && this.#is_active) this.read_bytes += result as number;
     if (name === 'clockGettime') this.#holdClock(args[1] as BigInt64Array);
     else this.#clock_reads = 0;
@@ -130,6 +136,12 @@ export class Interceptor {
     }
     this.#freezeTimes(stats);
     return stats;
+  }
+
+  #emulateZfs(name: string, args: unknown[], result: unknown): void {
+    if (this.kernel.is_zfs !== true) return;
+    if (waitsForPool(name, args)) this.pool_waits.push(name);
+    imitateZfs(name, result);
   }
 
   #holdClock(time: BigInt64Array): void {

@@ -74,7 +74,33 @@ function duringCut(prepare: readonly Step[], command: string): Step {
 /** The write before this breaks an assumption, so that only verification can find it. */
 const VERIFY: Step = (stage) => stage.awaitMissedWrite();
 
+/** Commits so that the database is written in a later clock tick than its journal, as after a slow flush. */
+const SLOW_COMMIT: readonly Step[] = [
+  'begin()',
+  HOLD,
+  // The commit has written the record of page 1, in three calls.
+  (stage) => stage.start(COMMIT, 3),
+  (stage) => stage.age(),
+  (stage) => stage.finish(),
+];
+
+function onZfs(scenario: Scenario): Scenario {
+  return { ...scenario, is_zfs: true };
+}
+
 export const JOURNAL_SCENARIOS = {
+  journal_slow_commit: script(ROLLBACK, ...SLOW_COMMIT, NARROWED),
+  journal_slow_commit_on_zfs: onZfs(
+    script(ROLLBACK, ...SLOW_COMMIT, FULL, (stage) => stage.expectCause('when a journal is deleted')),
+  ),
+  journal_synced_on_zfs: onZfs(
+    withinOneTick(
+      script(`${ROLLBACK}; sql("pragma synchronous=full")`, ...TRANSACTION, (stage) =>
+        stage.withoutPoolWaits(() => stage.respondExactly('narrowed')),
+      ),
+    ),
+  ),
+  journal_mapping_after_commit_on_zfs: onZfs(script(ROLLBACK, ...TRANSACTION, ...MAPPED_WRITE)),
   journal_commits: script(ROLLBACK, ...TRANSACTION, NARROWED, ...TRANSACTION, ...TRANSACTION, NARROWED),
   journal_coarse_timestamps: { ...script(ROLLBACK, ...TRANSACTION, NARROWED), tick_ms: 1_000 },
   journal_missed: script(ROLLBACK, 'update()'),

@@ -154,6 +154,7 @@ export function planOf(seed: number, kinds?: readonly string[]): Plan {
     tick_ms: random.pick([0, 0, 10, 10, 100]),
     lacks_leases: random.chance(0.1),
     lacks_statx: seed % 10 === 0,
+    is_zfs: seed % 10 === 5,
     max_watches: random.chance(0.15) ? 1 + random.below(12) : undefined,
   };
   return {
@@ -210,6 +211,7 @@ export function describePlan({ actors, kernel, has_failover, fault_rate }: Plan)
   if (kernel.tick_ms > 0) parts.push(`${kernel.tick_ms} ms timestamps`);
   if (kernel.lacks_leases === true) parts.push('no leases');
   if (kernel.lacks_statx === true) parts.push('no statx');
+  if (kernel.is_zfs === true) parts.push('ZFS');
   if (kernel.max_watches !== undefined) parts.push(`${kernel.max_watches} watches`);
   if (has_failover) parts.push('failover');
   if (fault_rate > 0) parts.push('failing calls');

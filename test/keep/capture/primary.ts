@@ -62,6 +62,8 @@ export class Primary {
   /** Whether the capture has requested a pause ahead of the next cut. */
   has_backlog = false;
   has_missed_write = false;
+  /** The last message about a database that was compared in full. */
+  full_comparison = '';
   responses = 0;
   attachments = 0;
 
@@ -121,6 +123,7 @@ export class Primary {
       node_pid: process.pid,
       notify: (notice) => {
         this.has_missed_write ||= notice.type === 'log' && notice.code === 'keep-missed';
+        if (notice.type === 'log' && notice.code === 'keep-compares') this.full_comparison = notice.text;
         if (notice.type === 'log') this.#log(`${notice.code}: ${notice.text}`);
         else if (notice.type === 'busy') this.has_backlog ||= notice.has_backlog;
       },

@@ -45,7 +45,27 @@ function directWriteWithoutWatch(max_watches: number): Scenario {
   };
 }
 
+/** No response to `command` may wait for the pool. With `has_snapshot`, the store must first copy the file. */
+function onZfs(setup: string, command: string, { has_snapshot = false } = {}): Scenario {
+  return {
+    actor: 'files',
+    is_zfs: true,
+    async play(stage) {
+      stage.run(setup);
+      await stage.settle();
+      if (has_snapshot) await stage.snapshot();
+      stage.run(command);
+      await stage.withoutPoolWaits(() => stage.settle());
+    },
+  };
+}
+
 export const SCENARIOS = {
+  zfs_overwrite: onZfs(OPEN_FILE, 'write(f, 0, 100)'),
+  zfs_sparse_file: onZfs(OPEN_FILE, `write(f, ${2 * LARGE_BYTES}, 100)`),
+  zfs_overwrite_after_snapshot: onZfs(`f = create(${LARGE_BYTES})`, 'write(f, 0, 100)', {
+    has_snapshot: true,
+  }),
   direct_write_without_watch: directWriteWithoutWatch(1),
   direct_write_takes_watch: directWriteWithoutWatch(3),
   short_mapping: sequence(CLOSED_FILE, SHORT_MAPPING),

@@ -119,6 +119,22 @@ export class Stage {
     if (actual !== (expected ?? actual)) throw new Violation(`the comparison was ${actual}`);
   }
 
+  /** Checks the reason that the capture has logged for its last full comparison of a database. */
+  expectCause(text: string): void {
+    const logged = this.#primary.full_comparison;
+    if (!logged.includes(text)) throw new Violation(`the logged cause lacks "${text}": ${logged}`);
+  }
+
+  /** Checks that neither the capture nor the store waits for a commit of the ZFS pool in `body`. */
+  async withoutPoolWaits(body: () => Promise<void>): Promise<void> {
+    const { pool_waits } = this.#environment.interceptor;
+    pool_waits.length = 0;
+    await body();
+    if (pool_waits.length > 0) {
+      throw new Violation(`these calls waited for the pool: ${pool_waits.join(', ')}`);
+    }
+  }
+
   /** Cuts until verification has reported a missed write, which the store must then have. */
   async awaitMissedWrite(): Promise<void> {
     await this.respond();
@@ -134,7 +150,12 @@ export class Stage {
   /** Before Linux 6.13, a file with a recent timestamp is compared again, which would hide some mutants. */
   async runAndAge(command: string): Promise<void> {
     this.run(command);
-    await pause(SETTLE_MS);
+    await this.age();
+  }
+
+  /** Lets the clock tick. */
+  age(): Promise<void> {
+    return pause(SETTLE_MS);
   }
 
   /** Lets the capture trust the timestamps and notice the closed files. */

@@ -1,7 +1,9 @@
 import { expect } from 'chai';
 import { execFileSync, spawnSync } from 'node:child_process';
-import * as fs from 'node:fs';
+import nodeFs, * as fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import { libc } from '../../../src/common/linux.js';
 import { MAX_SET_ASIDE_DIRECTORIES } from '../../../src/keep/checkout/displaced.js';
 import { MAX_FILE_BYTES } from '../../../src/keep/store/records.js';
@@ -208,6 +210,23 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     },
   );
 
+  (MAY_MOUNT ? it : it.skip)('completes cuts while ZFS has mounted a snapshot (needs root)', async () => {
+    const pair = newPair();
+    const snapshot = pair.primary.at('.zfs/snapshot/daily');
+    fs.mkdirSync(snapshot, { recursive: true });
+    await pair.promote();
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'snapshot', snapshot]);
+    try {
+      fs.writeFileSync(pair.primary.at('file'), 'data');
+      await pair.cut();
+    } finally {
+      execFileSync('umount', ['--lazy', snapshot]);
+    }
+    const { table } = pair.primary.replica.store;
+    expect(table.child(1, 'file')).to.be.a('number');
+    expect(table.child(1, '.zfs')).to.equal(undefined);
+  });
+
   it('compares only the data of a sparse file, and replicates a new hole', async () => {
     const pair = newPair();
     const { primary } = pair;
@@ -250,6 +269,24 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     expect(primary.logged.join()).to.include('file has changed unnoticed');
     await pair.cut();
     expect(describeTree(await pair.exported())).to.deep.equal(describeTree(primary.path));
+  });
+
+  it('does not take timestamps for exact ones because a few writes have distinct ones', () => {
+    const { state } = newPair().primary;
+    const { fstatSync } = fs;
+    let calls = 0n;
+    // Only the first timestamps advance, as on f2fs while another file system is busy.
+    const spy = mock.method(nodeFs, 'fstatSync', (fd: number, options?: fs.StatOptions) => {
+      calls++;
+      return Object.assign(fstatSync(fd, options), { ctimeNs: calls < 10n ? calls : 10n });
+    });
+    syncBuiltinESMExports();
+    try {
+      expect(testFileSystem(state).timestamps).to.not.equal('exact');
+    } finally {
+      spy.mock.restore();
+      syncBuiltinESMExports();
+    }
   });
 
   for (const [ctime_ns, trusted_ns] of [

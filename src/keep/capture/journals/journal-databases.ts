@@ -16,6 +16,7 @@ import { describeError } from '../../../common/errors.js';
 import { onReadable, type Poll } from '../../../common/linux.js';
 import type { Log } from '../../../common/logging.js';
 import type { Work } from '../../common/work.js';
+import type { Abilities } from '../../fs/file-system.js';
 import { IN, Inotify } from '../../fs/inotify.js';
 import { lstat, shown, sizeOfStamp } from '../../fs/paths.js';
 import type { LocalFile, Tree } from '../../fs/tree.js';
@@ -54,6 +55,7 @@ interface Tracked {
 export class JournalDatabases {
   readonly #tree: Tree;
   readonly #log: Log;
+  readonly #abilities: Abilities;
   readonly #mayTrack: (file: LocalFile) => boolean;
   readonly #tracked = new Map<LocalFile, Tracked>();
   readonly #causes = new WeakMap<LocalFile, FullCause>();
@@ -63,9 +65,10 @@ export class JournalDatabases {
   #has_started_opener = false;
   #last_id = 0;
 
-  constructor(tree: Tree, log: Log, mayTrack: (file: LocalFile) => boolean) {
+  constructor(tree: Tree, log: Log, abilities: Abilities, mayTrack: (file: LocalFile) => boolean) {
     this.#tree = tree;
     this.#log = log;
+    this.#abilities = abilities;
     this.#mayTrack = mayTrack;
   }
 
@@ -93,6 +96,8 @@ export class JournalDatabases {
       this.forget(file);
       result = 'error';
     }
+    // The database is written after its journal, so without a deletion time an ordinary commit fails J9.
+    if (result === 'unreported' && this.#abilities.lacks_deletion_times === true) result = 'undated';
     this.#causes.set(file, result);
     if (result !== 'first') {
       this.#log('debug', 'keep-compares', `comparing ${shown(source.path)} in full: ${FULL_CAUSES[result]}`);

@@ -38,6 +38,8 @@ export const FULL_CAUSES = {
   reused: 'its journal was emptied or reused',
   abandoned: 'it was written while its journal was not in use, or had been used before',
   unreported: 'it may have changed without a write event',
+  undated:
+    'its file system, like ZFS, does not record when a journal is deleted, so a change without a write event cannot be ruled out',
   large: 'its journals are too large or too many',
   format: 'it has reserved bytes in its pages, or several hard links',
   error: 'its journals cannot be watched or read',
