@@ -5,12 +5,12 @@ metadata:
   name: notes
 data:
   PAXOSD_KEEP: /data/
-  PAXOSD_FRONT: 0.0.0.0:8090=8000
+  PAXOSD_FRONT: '[::]:8090=8000'
   PAXOSD_FRONT_MODE: http
   PAXOSD_JOIN: notes-0.notes-nodes:7001,notes-1.notes-nodes:7001,notes-2.notes-nodes:7001
   PAXOSD_AUTO_INIT: 'true'
-  PAXOSD_LISTEN: 0.0.0.0:7001
-  PAXOSD_HTTP: 0.0.0.0:8001
+  PAXOSD_LISTEN: '[::]:7001'
+  PAXOSD_HTTP: '[::]:8001'
   PAXOSD_KEY: /run/secrets/paxosd/cluster.key
   PAXOSD_DATA_DIR: /var/lib/paxosd/node
 ---
@@ -62,6 +62,8 @@ spec:
     spec:
       # A stopping primary finishes its requests and switches over first.
       terminationGracePeriodSeconds: 125
+      # Otherwise each service sets a variable such as NOTES_PORT=tcp://…, which a program may take for its own port.
+      enableServiceLinks: false
       securityContext:
         seccompProfile: { type: RuntimeDefault }
       affinity:
