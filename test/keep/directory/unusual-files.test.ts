@@ -210,22 +210,25 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     },
   );
 
-  (MAY_MOUNT ? it : it.skip)('completes cuts while ZFS has mounted a snapshot (needs root)', async () => {
-    const pair = newPair();
-    const snapshot = pair.primary.at('.zfs/snapshot/daily');
-    fs.mkdirSync(snapshot, { recursive: true });
-    await pair.promote();
-    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'snapshot', snapshot]);
-    try {
-      fs.writeFileSync(pair.primary.at('file'), 'data');
-      await pair.cut();
-    } finally {
-      execFileSync('umount', ['--lazy', snapshot]);
-    }
-    const { table } = pair.primary.replica.store;
-    expect(table.child(1, 'file')).to.be.a('number');
-    expect(table.child(1, '.zfs')).to.equal(undefined);
-  });
+  itUnless(lacks('permission to mount', MAY_MOUNT))(
+    'completes cuts while ZFS has mounted a snapshot',
+    async () => {
+      const pair = newPair();
+      const snapshot = pair.primary.at('.zfs/snapshot/daily');
+      fs.mkdirSync(snapshot, { recursive: true });
+      await pair.promote();
+      execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'snapshot', snapshot]);
+      try {
+        fs.writeFileSync(pair.primary.at('file'), 'data');
+        await pair.cut();
+      } finally {
+        execFileSync('umount', ['--lazy', snapshot]);
+      }
+      const { table } = pair.primary.replica.store;
+      expect(table.child(1, 'file')).to.be.a('number');
+      expect(table.child(1, '.zfs')).to.equal(undefined);
+    },
+  );
 
   it('compares only the data of a sparse file, and replicates a new hole', async () => {
     const pair = newPair();
