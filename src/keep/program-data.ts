@@ -280,7 +280,10 @@ export class ProgramData {
     this.#last_role.notePrimary(peers()?.primary);
     if (peers()?.primary !== undefined) {
       this.#was_unready = this.#is_unready;
-      this.#directory?.notePrimary();
+      this.#directory?.promotion_delay.notePrimary();
+    }
+    if (this.#contents !== 'empty' && peers()?.replica_problem === undefined) {
+      this.#directory?.promotion_delay.noteStoreLoaded();
     }
     if (peers()?.primary?.names === this.names.digests) this.names.confirm();
     if (this.#contents !== 'empty') return;
@@ -460,7 +463,7 @@ export class ProgramData {
   get is_unsettled(): boolean {
     if (this.#is_primary) return false;
     if (this.#contents === 'empty') return !this.#initial.is_settled;
-    return this.#directory?.awaits_former_primary === true;
+    return this.#directory?.promotion_delay.is_active === true;
   }
 
   /** The fields of this node's report to the other members. */

@@ -60,7 +60,7 @@ import {
 import { discardedPath, MAX_SET_ASIDE } from '../databases/set-aside.js';
 import { CopyMonitor } from './copy-monitor.js';
 import { whyContainsOtherNode, whyInsideOtherNode } from './nested-paths.js';
-import { formatPatterns, parsePatterns, promotionDelayEnd } from './pattern-change.js';
+import { formatPatterns, parsePatterns, PromotionDelay } from './pattern-change.js';
 import { isLockedByCluster, openLockedForCluster } from './sharing-lock.js';
 import { forStatus } from './for-status.js';
 import { foreignCopyText, isForeignCopy } from './foreign-copy.js';
@@ -121,8 +121,7 @@ export class KeptDirectory implements KeptData {
   #logged: string | undefined;
   readonly #copies: CopyMonitor;
   #has_warned = false;
-  /** See `promotionDelayEnd`. */
-  #promotion_delay_end_ms = 0;
+  readonly promotion_delay = new PromotionDelay();
 
   constructor(options: KeptDirectoryOptions) {
     this.#options = options;
@@ -274,7 +273,7 @@ export class KeptDirectory implements KeptData {
     // A change since this process started is the user's. The primary of a shared directory renews the marker.
     limitDirectoryMarker(state_path, Math.floor(performance.timeOrigin));
     this.#is_claimed = true;
-    this.#promotion_delay_end_ms = promotionDelayEnd(rolePath(state_path), this.patterns.map(loggedPattern));
+    this.promotion_delay.noteStart(rolePath(state_path), this.patterns.map(loggedPattern));
     for (const pattern of journalPatterns(this.patterns)) {
       const text = `--keep-ignore "${pattern}" matches the -wal or -journal files of databases that are replicated. These files hold commits, so they are replicated too. Remove the pattern, or ignore the databases as well`;
       this.#options.log('warn', 'keep-ignore', text);
@@ -480,15 +479,6 @@ export class KeptDirectory implements KeptData {
     const ignore = parsePatterns(reported)?.map(loggedPattern);
     // If the replica process is not running, the epoch ends without a last cut.
     if (ignore !== undefined) this.#options.control.request('setPatterns', { ignore }).catch(() => undefined);
-  }
-
-  /** Whether this node leaves the first promotion after its start to the former primary. */
-  get awaits_former_primary(): boolean {
-    return performance.now() < this.#promotion_delay_end_ms;
-  }
-
-  notePrimary(): void {
-    this.#promotion_delay_end_ms = 0;
   }
 
   get checkout_wait(): Condition | undefined {

@@ -17,7 +17,7 @@ import { readMarker } from './marker.js';
 const MAX_REPORT_BYTES = 512;
 
 /** Enough for the nodes of one deployment to start, and short enough as a delay if the former primary is lost. */
-const FORMER_PRIMARY_WAIT_MS = 15_000;
+const FORMER_PRIMARY_WAIT_MS = 30_000;
 
 /** Returns the `ignore` field of a report, or undefined if the patterns are too long for it. */
 export function formatPatterns(patterns: readonly string[]): string | undefined {
@@ -35,13 +35,28 @@ export function parsePatterns(text: string | undefined): string[] | undefined {
   }
 }
 
-/**
- * Returns until when, by `performance.now`, a starting node must decline a promotion. `role_path` has the marker of
- * its last run, and `patterns` are in their logged form.
- */
-export function promotionDelayEnd(role_path: string, patterns: readonly string[]): number {
-  const marker = readMarker(role_path);
-  const [previous = []] = marker?.excluded ?? [];
-  const has_lost_pattern = previous.some((pattern) => !patterns.includes(pattern));
-  return marker?.state === 'replica' && has_lost_pattern ? performance.now() + FORMER_PRIMARY_WAIT_MS : 0;
+/** Makes a former replica that has lost a pattern leave the first promotion to the former primary. */
+export class PromotionDelay {
+  #is_needed = false;
+  #end_ms: number | undefined;
+
+  /** Call at the start. `role_path` has the marker of the last run, and `patterns` are in their logged form. */
+  noteStart(role_path: string, patterns: readonly string[]): void {
+    const marker = readMarker(role_path);
+    const [previous = []] = marker?.excluded ?? [];
+    this.#is_needed = marker?.state === 'replica' && previous.some((pattern) => !patterns.includes(pattern));
+  }
+
+  /** The delay begins here, because loading the store can take any time, on the former primary too. */
+  noteStoreLoaded(): void {
+    this.#end_ms ??= performance.now() + FORMER_PRIMARY_WAIT_MS;
+  }
+
+  notePrimary(): void {
+    this.#is_needed = false;
+  }
+
+  get is_active(): boolean {
+    return this.#is_needed && performance.now() < (this.#end_ms ?? Infinity);
+  }
 }
