@@ -12,9 +12,15 @@ const OUTPUT_LINES_PER_S = 100;
 /**
  * Logs an application's output line by line: truncated, sanitized and rate-limited. It always reads the
  * stream, so the application never blocks on its output, and counts suppressed lines. `call` names the call
- * if the process belongs to one.
+ * if the process belongs to one. `onText` receives every line, including the suppressed ones.
  */
-export function logOutput(stream: Readable, name: 'stdout' | 'stderr', log: Log, call?: string): void {
+export function logOutput(
+  stream: Readable,
+  name: 'stdout' | 'stderr',
+  log: Log,
+  call?: string,
+  onText?: (text: string) => void,
+): void {
   const bucket = new TokenBucket({
     burst: BURST_OUTPUT_LINES,
     per_s: OUTPUT_LINES_PER_S,
@@ -31,6 +37,7 @@ export function logOutput(stream: Readable, name: 'stdout' | 'stderr', log: Log,
     held_back = 0;
   };
   const onLine = (line: string) => {
+    onText?.(line);
     if (!bucket.take()) {
       held_back++;
       return;

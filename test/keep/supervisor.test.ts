@@ -84,6 +84,16 @@ describe('keep, the supervisor', () => {
     });
   }
 
+  it('quotes the last error of a program that exits, in preference to its other output', async () => {
+    await start(`sh -c 'echo starting >&2; echo no such file >&2; echo >&2; echo goodbye; exit 100'`);
+    expect(await end()).to.equal('exited with code 100 after the output "no such file"');
+  });
+
+  it('quotes no output of a program that was killed', async () => {
+    await start(`sh -c 'echo request served; kill -9 $$'`);
+    expect(await end()).to.equal('was killed by SIGKILL');
+  });
+
   itUnless(lacksPrograms('setsid'))('finds a daemon that is in an exec when its parent exits', async () => {
     const script = join(directory(), 'daemon');
     writeFileSync(script, '[ -n "$1" ] || { echo; exec >/dev/null; }\nexec /bin/sh "$0" again\n');

@@ -25,10 +25,13 @@
  * - `endEpoch` kills the program and all commands.
  * - Leftover processes are killed only while this node holds the start lock (`start-lock.ts`).
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { checkCommand, inheritedEnvironment, type CommandOptions } from '../../process/app-command.js';
-import { AppPipes } from '../../process/app-pipes.js';
+import { logOutput } from '../../process/app-output.js';
+import { AppPipes, type PipeUse } from '../../process/app-pipes.js';
+import { LastOutput } from './last-output.js';
 import { missingProgram } from '../../process/program-files.js';
 import { taggedFor } from '../../process/process-tags.js';
 import { ProcessTree } from '../../process/process-tree.js';
@@ -57,6 +60,9 @@ interface StartHooks {
   readonly beforeProgram?: CommandEnd;
 }
 
+/** How long a restart waits for the last output. Only a descendant that keeps the pipes open makes it wait that long. */
+const LAST_OUTPUT_MS = 100;
+
 export function commandOptions(command: string, flag: string): CommandOptions {
   return { command, flag, ownCommands: {}, env: process.env };
 }
@@ -70,6 +76,8 @@ export class Program {
   /** The pre-start command, and then the program. */
   #current: SupervisedProcess | undefined;
   #is_pre_start = false;
+  /** The output of `#current`. */
+  #last_output = new LastOutput();
   /** The other commands. They continue when the program restarts within an epoch. */
   readonly #commands = new Set<SupervisedProcess>();
   /** Records a stop or kill that was requested while no process existed yet. */
@@ -132,7 +140,7 @@ export class Program {
         .then(async (started) => {
           unlock?.();
           onStarted();
-          const reason = typeof started === 'string' ? started : (await started.exited).reason;
+          const reason = typeof started === 'string' ? started : await this.#describeExit(started);
           this.#current = undefined;
           this.#is_pre_start = false;
           clearTimeout(this.#abortTimer);
@@ -156,8 +164,9 @@ export class Program {
         const started = await this.#startOne(this.#pre_start, lock);
         if (typeof started === 'string') return started;
         onPreStart();
-        const { code, reason } = await started.exited;
-        if (code !== 0) return `was not started: the pre-start command ${command} ${reason}`;
+        const { code } = await started.exited;
+        if (code !== 0)
+          return `was not started: the pre-start command ${command} ${await this.#describeExit(started)}`;
       } finally {
         await endCommand?.();
       }
@@ -167,8 +176,21 @@ export class Program {
     return this.#startOne(this.#run, lock);
   }
 
+  /** Resolves when the processes have exited. If they did so by themselves, their last output often has the cause. */
+  async #describeExit({ exited, drained }: SupervisedProcess): Promise<string> {
+    const { reason, code } = await exited;
+    if (code === undefined || this.#is_ending) return reason;
+    await Promise.race([drained, pause(LAST_OUTPUT_MS, undefined, { ref: false })]);
+    const line = this.#last_output.line;
+    return line === undefined ? reason : `${reason} after the output "${line}"`;
+  }
+
   async #startOne(command: CommandOptions, inherited: number): Promise<SupervisedProcess | string> {
-    const [checked, pipes] = await Promise.all([checkCommand(command), AppPipes.open(this.#log)]);
+    const last_output = new LastOutput();
+    this.#last_output = last_output;
+    const take: PipeUse['take'] = (stream, name) =>
+      logOutput(stream, name, this.#log, undefined, (text) => last_output.note(name, text));
+    const [checked, pipes] = await Promise.all([checkCommand(command), AppPipes.open(this.#log, { take })]);
     if (checked.ok && !this.#is_ending) {
       this.#current = this.#launch({ ...checked, pipes, inherited });
       return this.#current;
