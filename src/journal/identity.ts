@@ -25,7 +25,7 @@ import { JournalError, RESTORE_ADVICE } from './journal-error.js';
 import { describeError, hasCode } from '../common/errors.js';
 import { FILE_SYSTEM_ENTRIES } from '../common/file-system-entries.js';
 import { createSegment, identityPath, journalPath, SEGMENT_BYTES } from './segment.js';
-import { disk, readSmallFile, unreadable, type Storage } from './storage.js';
+import { disk, readSmallFile, unreadable, unwritable, type Storage } from './storage.js';
 import { claimDirectory, claimPath, mayBeUnfinished, removeMember, removeUnfinished } from './unfinished.js';
 import { VOLUME_ID_NAME } from './volume-id.js';
 
@@ -205,7 +205,7 @@ export async function writeNewJournal(
 async function makeEmptyDirectory(directory: string): Promise<{ outermost?: string; claim: FileHandle }> {
   /* Newly created parent directories must be synced too. */
   const outermost = await mkdir(directory, { recursive: true }).catch((error: unknown) => {
-    if (!hasCode(error, 'EEXIST') && !hasCode(error, 'ENOTDIR')) throw unreadable(directory, error);
+    if (!hasCode(error, 'EEXIST') && !hasCode(error, 'ENOTDIR')) throw unwritable(directory, error);
     throw new JournalError(
       'not-a-file',
       `${directory} is not a directory. Specify an empty or new directory.`,

@@ -6,10 +6,12 @@ import { join } from 'node:path';
 import { taggedFor, newProcessTag } from '../../src/process/process-tags.js';
 import { ProcessTree } from '../../src/process/process-tree.js';
 import { isStopped, openFilesOf } from '../../src/process/processes.js';
+import { ProgramHealth } from '../../src/keep/program/health.js';
 import { PortOwner } from '../../src/keep/program/port-owner.js';
 import type { Supervision } from '../../src/keep/program/supervision.js';
 import { Program } from '../../src/keep/program/supervisor.js';
 import { AppPipes } from '../../src/process/app-pipes.js';
+import { freePorts } from '../support/cluster-ports.js';
 import { eventually, findOnPath, gone, isAlive } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { describeUnless, itUnless, lacksPrograms, lacksRoot } from '../support/skipping.js';
@@ -87,6 +89,20 @@ describe('keep, the supervisor', () => {
   it('quotes the last error of a program that exits, in preference to its other output', async () => {
     await start(`sh -c 'echo starting >&2; echo no such file >&2; echo >&2; echo goodbye; exit 100'`);
     expect(await end()).to.equal('exited with code 100 after the output "no such file"');
+  });
+
+  it('suggests correcting --front only if the program listens on another port', async () => {
+    const [wanted = 0] = await freePorts(1);
+    await start(server());
+    const options = { program, run: 'server', ports: [wanted], timeout_ms: 60_000 };
+    const health = new ProgramHealth({ ...options, log: () => {}, onChange: () => {} });
+    try {
+      expect(health.problem).to.equal(`server does not accept connections on 127.0.0.1:${wanted}`);
+      const { port } = await listening();
+      await until('the remedy', () => health.problem?.includes(`but listens on ${port}. If it`) === true);
+    } finally {
+      health.end();
+    }
   });
 
   it('quotes no output of a program that was killed', async () => {

@@ -83,7 +83,7 @@ export function explainHttp(
   const about_keys = credentials?.explain(error);
   if (about_keys !== undefined) return about_keys;
   if (error.name === 'AbortError' || error.name === 'TimeoutError') {
-    return `no response within ${timeout_ms} ms; check that this is the address given with --http`;
+    return `no response within ${timeout_ms} ms; the node may be stopped, overloaded or unreachable`;
   }
   if (error instanceof SyntaxError) return NOT_A_NODE;
   if ('code' in error && typeof error.code === 'string' && error.code.startsWith('HPE_')) {

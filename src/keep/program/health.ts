@@ -10,8 +10,9 @@ import type { Log } from '../../common/logging.js';
 import type { ProgramCondition } from '../../cluster/members/program-status.js';
 import { describeProcesses, isStopped, processesWithOpen } from '../../process/processes.js';
 import { isListening } from '../proxy/dial.js';
+import { forStatus } from './for-status.js';
 import { HealthCheck } from './health-check.js';
-import { LOOPBACK_HOSTS, PortOwner, socketsAt, type LoopbackHost } from './port-owner.js';
+import { LOOPBACK_HOSTS, PortOwner, portsOf, socketsAt, type LoopbackHost } from './port-owner.js';
 import type { Program } from './supervisor.js';
 import { atNextTick } from '../../common/ticks.js';
 
@@ -27,6 +28,8 @@ const DAEMON_GONE_MS = 3_000;
 
 /** The program counts as stopped by a signal after this many consecutive checks, so a brief stop is ignored. */
 const STOPPED_CHECKS = 2;
+
+const MAX_LISTED_PORTS = 5;
 
 export interface ProgramHealthOptions {
   readonly program: Program;
@@ -56,6 +59,9 @@ export class ProgramHealth {
   /** When there was last no problem to report. A warning follows `WARN_MS` later. */
   #complete_ms = performance.now();
   #logged: string | undefined;
+  /** The ports on which the program listened while it lacked one of `#ports`, and when they were found. */
+  #program_ports: readonly number[] = [];
+  #ports_found_ms = performance.now();
   /** Begins when the program first listens. */
   #user_check: HealthCheck | undefined;
   #has_listened = false;
@@ -134,7 +140,24 @@ export class ProgramHealth {
     if (port === undefined) return undefined;
     return is_foreign === true
       ? `${run} is running, but another process listens on its port ${port}. Stop that process`
-      : `${run} does not accept connections on 127.0.0.1:${port}. If it has finished starting, check the port after "=" in --front`;
+      : `${run} does not accept connections on 127.0.0.1:${port}${this.#remedyFor(port)}`;
+  }
+
+  /** A program that is starting or crashing listens nowhere, and its settings are not the cause. */
+  #remedyFor(port: number): string {
+    if (this.#program_ports.includes(port))
+      return ', but only at another address. Make it listen on 127.0.0.1';
+    const others = this.#program_ports.filter((one) => !this.#options.ports.includes(one));
+    if (others.length === 0) return '';
+    const listed = others.slice(0, MAX_LISTED_PORTS).join(', ');
+    return `, but listens on ${listed}. If it has finished starting, correct the port after "=" in --front`;
+  }
+
+  /** This reads the descriptors of all processes, so it is repeated only once per `CHECK_MS`. */
+  #findProgramPorts(): void {
+    if (performance.now() < this.#ports_found_ms + CHECK_MS) return;
+    this.#ports_found_ms = performance.now();
+    this.#program_ports = forStatus(() => portsOf(this.#options.program.serverPids()), []);
   }
 
   get timeout_ms(): number {
@@ -196,6 +219,8 @@ export class ProgramHealth {
     const { program, log, onChange } = this.#options;
     const is_stopped_externally = isStopped(this.listener ?? pid) && !program.is_frozen;
     this.#stopped_checks = is_stopped_externally ? this.#stopped_checks + 1 : 0;
+    // This precedes the probes, so that a port that has just been opened is not reported as unreachable.
+    if (this.#ports.some(({ host }) => host === undefined)) this.#findProgramPorts();
     for (const port of this.#ports) {
       if (port.host !== undefined && port.owner.isProgram(port.host) === false) port.host = undefined;
       if (port.host === undefined) await probe(port);

@@ -161,6 +161,16 @@ export function socketsAt(port: number, host: LoopbackHost): string[] {
   return [];
 }
 
+/** Returns the TCP ports on which the processes listen, at any address, in ascending order. */
+export function portsOf(pids: readonly number[]): number[] {
+  const sockets = new Set(pids.flatMap((pid) => openFilesOf(pid) ?? []));
+  const ports = ['tcp', 'tcp6']
+    .flatMap((table) => [...listeningIn(linesOf(`/proc/self/net/${table}`, ROW_BYTES))])
+    .filter((row) => sockets.has(`socket:[${row[SOCKET.inode]}]`))
+    .map((row) => Number.parseInt(row[SOCKET.local]?.split(':')[1] ?? '', 16));
+  return [...new Set(ports)].sort((a, b) => a - b);
+}
+
 /**
  * Yields the columns of each listening socket. These rows come first, after the heading. The rest lists every
  * recent connection, and reading it on a busy machine would block the node long enough to cause an election.
