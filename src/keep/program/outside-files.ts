@@ -17,7 +17,7 @@ const FIRST_OWN_DESCRIPTOR = 3;
 const MAX_DESCRIPTORS = 2_000;
 
 /** Files that describe one run of the program, and places that never have its data. */
-const TRANSIENT = /^\/(dev|proc|run|sys|var\/(cache|log))\/|\.(lock|log|pid)$| \(deleted\)$/;
+const TRANSIENT = /^\/(dev|proc|run|sys|var\/(cache|log))\/|\.(lock|log|pid)$|\/(lock|LOCK)$| \(deleted\)$/;
 const TEMPORARY = /^(\/var)?\/tmp\//;
 
 /**
