@@ -162,7 +162,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-proxy-port':
     'No `--front` of the primary matches one of this node, so its clients are not forwarded.',
   'keep-proxy-untrusted':
-    'The proxy discarded forwarding headers from a local peer that is not in `--front-trust`.',
+    'The proxy discarded forwarding headers from a loopback or private address that is not in `--front-trust`.',
   'keep-refused': 'The proxy refused a connection at its connection limit.',
   'keep-restarts':
     'The program is restarted to check that it can start on a replicated database, or to replicate its directory.',

@@ -44,7 +44,7 @@ import { endpointsOf, readProxyHeader, type Endpoints } from './proxy-protocol.j
 import { Router, type ProxyMode, type RouterOptions } from './router.js';
 import { SocketChannel } from './socket-channel.js';
 import { resetNow } from './sockets.js';
-import { TrustedHosts, type Subnet } from './trusted-hosts.js';
+import { isPrivateAddress, TrustedHosts, type Subnet } from './trusted-hosts.js';
 import { TunnelServer, type StreamRequest, type TunnelStream } from './tunnel.js';
 
 /** The interval between checks while a drain or a shutdown waits. */
@@ -143,11 +143,11 @@ export class ProgramProxy {
     });
   }
 
-  /** Any remote client can send forwarding headers, but a local peer that does is probably a reverse proxy. */
+  /** Any remote client can send forwarding headers, but a peer in a private network that does is probably a reverse proxy. */
   #onRequest(request: IncomingMessage, { address }: Endpoints): void {
     this.#arrival_ms = performance.now();
-    if (this.#has_warned_untrusted || !isLoopback({ address, port: '' })) return;
-    if (!hasForwardingHeader(request) || this.#trusted.has(address)) return;
+    if (this.#has_warned_untrusted || !hasForwardingHeader(request)) return;
+    if (this.#trusted.has(address) || !isPrivateAddress(address)) return;
     this.#has_warned_untrusted = true;
     const text = `the proxy discards the X-Forwarded-* headers from ${address}, so the program sees neither the client's address nor HTTPS. If that is your reverse proxy, add --front-trust ${address}`;
     this.#log('warn', 'keep-proxy-untrusted', text);
