@@ -2,7 +2,8 @@
  * The entry point of `--run` with `--keep`: runs a program on one node of the cluster at a time, and replicates its
  * files (docs/design/replication.md). Every node has one `ProgramManager`.
  *
- * The state machine in `primary/state-machine.ts` makes the decisions. This class connects it to the components:
+ * The decisions are made in `primary`: by the state machine in `state-machine.ts`, by `LocalFailures` and
+ * `QuorumWatch`, and in `own-report.ts`. This class connects them to the components:
  *
  *     ProgramProxy, OutputGate    clients' connections, and the output that waits for the log
  *     Program, ExecServer         the program's processes, and the commands of `paxosd exec`
@@ -28,11 +29,7 @@ import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import { OptionError } from '../cluster/common/options.js';
 import { afterTimeout } from '../cluster/common/platform.js';
-import type {
-  ProgramCondition,
-  ProgramReport,
-  ReplicationReport,
-} from '../cluster/members/program-status.js';
+import type { ProgramReport } from '../cluster/members/program-status.js';
 import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
 import { KeepError } from './common/errors.js';
 import { contentsOf, entryFormatOf, formatChunk, isTree, type LogContents } from './common/log-entries.js';
@@ -43,7 +40,9 @@ import { Candidates } from './primary/candidates.js';
 import { PrimaryEpoch, WAL_ADVICE } from './primary/epoch.js';
 import { checkedStep } from './primary/invariants.js';
 import { LogClient } from './primary/log-client.js';
-import { LostEpochs } from './primary/lost-epochs.js';
+import { LocalFailures } from './primary/local-failures.js';
+import { eligibilityReport, programCondition, servedEpoch, type Findings } from './primary/own-report.js';
+import { QuorumWatch } from './primary/quorum-watch.js';
 import { forStatus } from './program/for-status.js';
 import { StartLock } from './program/start-lock.js';
 import { programUrl, type Supervision } from './program/supervision.js';
@@ -58,7 +57,7 @@ import { Stats } from './stats.js';
 import { StrayDatabases } from './databases/node/stray-database.js';
 import { ProgramData, type DataSettings } from './program-data.js';
 import { atEveryTick, atNextTick } from '../common/ticks.js';
-import { hasFailed, hasOtherFiles, isAbandoned, isFailing, isLeaving } from './primary/state-machine.js';
+import { hasFailed, hasOtherFiles, isAbandoned, isLeaving } from './primary/state-machine.js';
 import { hasOutputSinceCapture } from './primary/cycle.js';
 import { newProgramState, timeoutsFor, type ProgramState } from './primary/state.js';
 import type { Member, ProgramEffect, ProgramEvent, ProgramTimer } from './primary/events.js';
@@ -73,9 +72,6 @@ const MEMBERS_MS = 50;
 const QUIET_MEMBERS_MS = 500;
 const MACHINE_MS = 1_000;
 
-/** As long as a replica waits for a silent tunnel. */
-const MAX_POLLS_WITHOUT_QUORUM = 12;
-
 /** While the log is idle, an eligible replica skips this many polls of its machine in a row, except for the volumes. */
 const SKIPPED_MACHINE_POLLS = 4;
 
@@ -87,9 +83,6 @@ const LEAVE_MS = 6_000;
 
 /** A program that exits this soon after its start may be unable to open a database in WAL mode. */
 const EARLY_EXIT_MS = 30_000;
-
-/** A program that becomes unhealthy again within this time of a restart fails over. */
-const RELAPSE_MS = 600_000;
 
 /** These events occur for every response or poll, and change nothing that other members need to know. */
 function isFrequent(event: ProgramEvent): boolean {
@@ -131,7 +124,8 @@ export class ProgramManager {
   readonly #strays: StrayDatabases;
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
   readonly #proxy: ProgramProxy;
-  readonly #lost = new LostEpochs();
+  readonly #failures: LocalFailures;
+  readonly #quorum = new QuorumWatch();
   readonly #timers = new Map<ProgramTimer, () => void>();
   readonly #poller = new Poller({
     active_ms: MEMBERS_MS,
@@ -153,7 +147,6 @@ export class ProgramManager {
   /** Serializes all work on the program's files. */
   #work: Promise<void> = Promise.resolve();
   #is_checking = false;
-  #polls_without_quorum = 0;
   /** The commit index at the last full poll of this machine, and the polls skipped since. */
   #machine_poll = { committed: -1, skipped: 0 };
   #replica_version = '';
@@ -165,14 +158,6 @@ export class ProgramManager {
   #is_stopping = false;
   #is_handed_over = false;
   #is_serving = false;
-  /** Why the program failed when it last ran here; undefined once it has served again. */
-  #failure: string | undefined;
-  /** Why the last preparation failed here; undefined once the program serves on any node. */
-  #preparation_failure: string | undefined;
-  /** Doubles after each timeout, so that a slow program starts eventually. */
-  #start_timeout_ms: number;
-  /** When this node last ended an unhealthy run. */
-  #unhealthy_ms = -Infinity;
 
   constructor(options: ProgramManagerOptions) {
     const { files: paths, run, fronts } = options;
@@ -180,7 +165,7 @@ export class ProgramManager {
     const { log } = this.#stats;
     const ports = fronts.map(({ port }) => port);
     this.#options = { ...options, log };
-    this.#start_timeout_ms = options.start_timeout_ms;
+    this.#failures = new LocalFailures(options.start_timeout_ms);
     this.#unreplicated = new UnreplicatedFiles({
       ...options,
       pids: () => this.#program.serverPids(),
@@ -379,7 +364,7 @@ export class ProgramManager {
   readonly #onViolation = ({ message }: Error): void => {
     const text = `${message}. Discarding the buffered output and restarting the program from the replicated state; please report this`;
     this.#options.log('error', 'keep-lost', text);
-    this.#lost.note(message);
+    this.#failures.lost_epochs.note(message);
     this.#poller.wake();
   };
 
@@ -461,11 +446,11 @@ export class ProgramManager {
       if (!isWanted()) return;
       this.#epoch = this.#newEpoch(number, peers, mode);
       this.#data.record('running');
-      this.#preparation_failure = undefined;
+      this.#failures.preparation = undefined;
       this.#dispatch({ type: 'prepared', epoch: number });
     } catch (error) {
-      this.#preparation_failure = describeError(error);
-      this.#options.log('error', 'keep-failed', this.#preparation_failure);
+      this.#failures.preparation = describeError(error);
+      this.#options.log('error', 'keep-failed', this.#failures.preparation);
       this.#data.migration.abandon();
       if (isWanted()) this.#dispatch({ type: 'unprepared', epoch: number });
     }
@@ -479,7 +464,7 @@ export class ProgramManager {
       // `LostEpochs` is for faults that may end by themselves. A wrong `--keep` path needs an operator, so it only
       // counts towards the program's failures, as every `lost-track` does.
       const is_wrong_path = error instanceof KeepError && error.code === 'bypassed';
-      if (!is_wrong_path) this.#lost.note(describeError(error));
+      if (!is_wrong_path) this.#failures.lost_epochs.note(describeError(error));
       this.#data.migration.abandon();
       this.#dispatch({ type: 'lost-track' });
     };
@@ -556,7 +541,7 @@ export class ProgramManager {
     log('info', 'keep-starts', `starting ${run}`, { epoch: epoch.number });
     epoch.started({
       ports: fronts.map(({ port }) => port),
-      timeout_ms: this.#start_timeout_ms,
+      timeout_ms: this.#failures.start_timeout_ms,
       onChange: () =>
         epoch.awaits_poll ? this.#dispatch({ type: 'timer', timer: 'poll' }) : this.#publish(),
     });
@@ -700,7 +685,7 @@ export class ProgramManager {
     peers.raiseFormat();
     if (this.#data.has_hung_volume) this.#leaveHungVolume(peers, eligible[0]);
     const { primary: reported } = peers;
-    if (reported?.runs === epochs.epoch) this.#preparation_failure = undefined;
+    if (reported?.runs === epochs.epoch) this.#failures.preparation = undefined;
     this.#proxy.poll(reported !== undefined);
     peers.poll();
     return (
@@ -739,29 +724,25 @@ export class ProgramManager {
     const { health } = epoch;
     const failure = health?.takeFailure();
     if (failure !== undefined) this.#recover(failure);
-    // The timeout is doubled below, so the second test makes this happen once per run.
-    if (health?.is_overdue !== true || this.#start_timeout_ms !== health.timeout_ms) return;
-    this.#failure = `the program did not become ready within ${health.timeout_ms} ms (--start-timeout-ms): ${health.problem}`;
-    this.#start_timeout_ms *= 2;
-    this.#options.log('error', 'keep-failed', `${this.#failure}. Failing over if another node is eligible`);
+    if (health?.is_overdue !== true) return;
+    const overdue = this.#failures.onOverdue(health.timeout_ms, health.problem);
+    if (overdue === undefined) return;
+    this.#options.log('error', 'keep-failed', `${overdue}. Failing over if another node is eligible`);
   }
 
-  /** Restarts an unhealthy program, or fails over if that was tried recently and would abort no command. */
+  /** Restarts an unhealthy program, or fails over. */
   #recover(failure: string): void {
     const { primary, node, epochs } = this.#state;
     if (primary?.stage !== 'running') return;
-    const may_move = performance.now() - this.#unhealthy_ms < RELAPSE_MS && !this.#exec.is_busy;
-    const to = may_move ? this.#candidates?.eligible(epochs).find((one) => one.node !== node) : undefined;
-    this.#unhealthy_ms = performance.now();
+    const successor = this.#candidates?.eligible(epochs).find((one) => one.node !== node);
+    const to = this.#failures.onUnhealthy(failure, successor, this.#exec.is_busy);
     const action =
       to === undefined
         ? 'Restarting the program'
         : `A restart did not help; failing over to member ${to.node}`;
     this.#options.log('error', 'keep-unhealthy', `${failure}. ${action}`);
     this.#program.stop(ABORT_TIMEOUT_MS);
-    if (to === undefined) return;
-    this.#failure = failure;
-    this.#dispatch({ type: 'move', to });
+    if (to !== undefined) this.#dispatch({ type: 'move', to });
   }
 
   get #is_idle_replica(): boolean {
@@ -770,19 +751,11 @@ export class ProgramManager {
     return is_eligible && (primary?.node ?? self) !== self && committed === this.#machine_poll.committed;
   }
 
-  /** A primary without a quorum cannot learn that it was replaced, so its clients would wait indefinitely. */
-  #pollQuorum(): void {
-    this.#polls_without_quorum = this.#peers?.lacks_quorum === true ? this.#polls_without_quorum + 1 : 0;
-    if (this.#polls_without_quorum < MAX_POLLS_WITHOUT_QUORUM) return;
-    this.#polls_without_quorum = 0;
-    this.#proxy.resetConnections();
-  }
-
   #pollMachine(): Promise<void> {
     // A rotated key must be in the credentials before a failover needs them.
     void this.#peers?.credentials().catch(() => undefined);
     this.#data.pollVolumes();
-    this.#pollQuorum();
+    if (this.#quorum.poll(this.#peers?.lacks_quorum === true)) this.#proxy.resetConnections();
     if (this.#is_idle_replica && this.#machine_poll.skipped < SKIPPED_MACHINE_POLLS) {
       this.#machine_poll.skipped++;
       return Promise.resolve();
@@ -800,16 +773,15 @@ export class ProgramManager {
   /** Why the program might not work here. Such a node is the last choice at a failover. */
   get #warning(): string | undefined {
     if (this.#is_serving) return this.#epoch?.problem;
-    const failure =
-      this.#failure && `the program failed here; ${this.#retryCommand} tries it again: ${this.#failure}`;
+    const { program, cause } = this.#failures;
+    const failure = program && `the program failed here; ${this.#retryCommand} tries it again: ${program}`;
     const ports = this.#peers?.primary?.fronts.split(',').length ?? 0;
     const fronts =
       ports > this.#options.fronts.length ? 'it has fewer --front flags than the primary' : undefined;
     return this.#data.warning(
       fronts ??
         failure ??
-        this.#preparation_failure ??
-        this.#lost.warning ??
+        cause ??
         (this.#state.primary ? undefined : this.#candidates?.upgradeWait(this.#state.epochs)),
     );
   }
@@ -819,29 +791,23 @@ export class ProgramManager {
     return `"paxosd move-program ${address === undefined ? this.#state.node : formatAddress(address)}"`;
   }
 
-  /** Undefined unless this node is the primary. */
-  get #condition(): ProgramCondition | undefined {
-    const { primary } = this.#state;
-    if (primary === undefined) return undefined;
-    if (primary.is_frozen) return 'paused';
-    if (isLeaving(this.#state)) return 'stopping';
-    return primary.stage === 'resting' ? 'failed' : (this.#epoch?.health?.condition ?? 'starting');
-  }
-
   /** Why the program must not run here. */
   get #ineligible(): Condition | undefined {
     return this.#data.ineligible ?? conditionIf('epoch-unreadable', this.#epoch_problem);
   }
 
-  /** Whether the leader should promote another member, although no condition makes this node ineligible. */
-  get #declines_promotion(): boolean {
-    // During a switchover this node promotes its successor itself, after replicating the last commits.
-    const is_shutting_down = this.#is_stopping && !isLeaving(this.#state) && !this.#proxy.is_draining;
-    const is_overdue = this.#epoch?.health?.is_overdue === true;
-    // A program that has recovered must not be moved because of its earlier failures.
-    const is_failing = isFailing(this.#state) && !this.#is_serving;
-    const has_failed = is_overdue || is_failing || this.#lost.needs_failover;
-    return this.#data.is_unsettled || is_shutting_down || has_failed;
+  get #findings(): Findings {
+    const { cause, lost_epochs } = this.#failures;
+    const shutdown = this.#proxy.is_draining ? 'draining' : 'stopping';
+    return {
+      is_serving: this.#is_serving,
+      ineligible: (this.#ineligible ?? this.#epoch?.capture.fault)?.text,
+      warning: this.#warning,
+      has_obstacle: (cause ?? this.#data.conflict) !== undefined,
+      needs_failover: this.#epoch?.health?.is_overdue === true || lost_epochs.needs_failover,
+      is_unsettled: this.#data.is_unsettled,
+      lifecycle: this.#is_stopping ? shutdown : 'running',
+    };
   }
 
   get #proxy_ports(): string[] {
@@ -855,38 +821,26 @@ export class ProgramManager {
     if (this.#is_serving === was_serving) return;
     this.#stats.traffic.setRunning(this.#is_serving);
     if (!this.#is_serving) return;
-    this.#failure = undefined;
+    this.#failures.program = undefined;
     const text = `this node is the primary: ${run} accepts connections. Clients can use any node; here the port is ${this.#proxy_ports.join(', ')}`;
     log('info', 'keep-runs', text, { epoch: this.#state.primary?.epoch ?? 0 });
   }
 
   /** Sends this node's state to the other members, if it has changed. */
   #publish(): void {
-    const { primary, session } = this.#state;
+    const state = this.#state;
     this.#updateServing();
-    // A failure of the program lasts until it serves here again. A warning of `LostEpochs` expires instead.
-    if (hasFailed(this.#state) && !this.#is_serving && this.#lost.warning === undefined) {
-      this.#failure ??= this.#stats.problem;
-    }
+    if (hasFailed(state) && !this.#is_serving) this.#failures.onRepeatedExits(this.#stats.problem);
     this.#peers?.publish({
-      session: clientId(session),
-      runs: this.#is_serving && this.#state.program === 'running' ? (primary?.epoch ?? 0) : 0,
+      session: clientId(state.session),
+      runs: servedEpoch(state, this.#is_serving),
       fronts: this.#proxy_ports.join(),
       ...this.#data.report,
-      ...this.#eligibility_report,
+      ...eligibilityReport(state, this.#findings),
       tunnel: true,
       pid: this.#epoch?.health?.listener ?? this.#program.pid,
-      health: this.#condition,
+      health: programCondition(state, this.#epoch?.health?.condition),
     });
-  }
-
-  get #eligibility_report(): Pick<ReplicationReport, 'is_failing' | 'problem' | 'is_warning'> {
-    const ineligible = this.#ineligible ?? this.#epoch?.capture.fault;
-    if (ineligible !== undefined) return { is_failing: true, problem: ineligible.text };
-    const problem = this.#warning;
-    const blocker = this.#failure ?? this.#preparation_failure ?? this.#lost.warning ?? this.#data.conflict;
-    const is_warning = problem !== undefined && blocker === undefined;
-    return { is_failing: this.#declines_promotion, problem, ...(is_warning && { is_warning }) };
   }
 
   /** Whether the proxy queues requests until there is a new primary. The node then stays ready for its load balancer. */
