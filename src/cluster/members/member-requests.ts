@@ -19,6 +19,7 @@ import { pairText, type MemberList } from './member-list.js';
 import { acceptsMemberChange, type AgentOptions } from '../common/options.js';
 import { list } from './plan.js';
 import type { CommandTimeout } from '../common/command-timeout.js';
+import { phaseOf } from './program-phase.js';
 
 type Requester = Pick<ClientConnection, 'send' | 'close' | 'is_local' | 'remote'> &
   Partial<Pick<ClientConnection, 'role'>>;
@@ -170,7 +171,7 @@ export class MemberRequests {
     const { status, primary, members, voters } = this.#options.replication;
     if (status === undefined || primary !== undefined || voters <= 1) return false;
     const member = members.find(({ node }) => node === this.#memberNamed(name)?.id);
-    return member?.is_present === true && member.health === 'paused';
+    return member?.is_present === true && phaseOf(member) === 'paused';
   }
 
   /** After a successful switchover, the client is redirected to the leader, which makes the change. */

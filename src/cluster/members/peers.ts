@@ -50,6 +50,7 @@ import { atNextTick } from '../../common/ticks.js';
 import { LinkMonitor, type BrokenLink } from './link-monitor.js';
 import { claimsLeadership, EXCLUSION_TEXTS, type Exclusion } from './isolation.js';
 import type { PaceMonitor } from './pace-monitor.js';
+import { PEER_TRAITS, peerStatusOf, type PeerStatus } from './peer-status.js';
 import { probeLink } from '../../net/common/link-probe.js';
 
 /** Upper bound on the wait for a peer to record this incarnation. */
@@ -60,12 +61,6 @@ const MAX_GREETING_TIMEOUT_MS = 400;
  * releases with keys support greetings.
  */
 const KEYED_GREETING_TIMEOUT_MS = 2_000;
-
-/**
- * Minimum time before a peer counts as unreachable. A process on a busy machine can stall this long,
- * regardless of the leader timeout.
- */
-const MIN_IDLE_MS = 800;
 
 const EXCLUSION_REMEDIES: Readonly<Record<Exclusion, string>> = {
   isolated:
@@ -114,7 +109,12 @@ export interface PeersOptions {
   onForgotten(other: Address | undefined): void;
 }
 
-/** Tracks the other members: which are reachable, whose votes count, and whether they form a quorum. */
+/**
+ * Tracks the other members: which are reachable, whose votes count, and whether they form a quorum.
+ *
+ * Safety depends only on `accepts` and `send`, which pass no message that `Greetings` forbids. Everything else follows
+ * from one `PeerStatus` per peer, and affects only availability.
+ */
 export class Peers {
   readonly #options: PeersOptions;
   readonly #greetings: Greetings;
@@ -197,11 +197,9 @@ export class Peers {
     const { state, trust } = this.#options;
     this.#checkReleases();
     const others = this.#others.filter((index) => memberAt(state.learner.membership, index)?.role !== 'gone');
-    const unreachable = others.filter((index) => !this.#isRecentlyActive(index));
+    const unreachable = others.filter((index) => !PEER_TRAITS[this.statusOf(index)].is_sending);
     // Resolve rejected peers again too, because their name may point to the wrong node.
-    this.#resolver.seek(
-      others.filter((index) => unreachable.includes(index) || this.refusal(index) !== undefined),
-    );
+    this.#resolver.seek([...unreachable, ...others.filter((index) => this.statusOf(index) === 'rejected')]);
     trust?.renew(others, unreachable);
     this.#poller.poll();
     this.#options.pace.tick();
@@ -254,7 +252,7 @@ export class Peers {
     const isSlow = (index: AgentIndex): boolean =>
       index === state.config.self
         ? pace.pace === 'slow'
-        : this.#isRecentlyActive(index) && this.#links.checksOf(index).peer_pace === 'slow';
+        : PEER_TRAITS[this.statusOf(index)].is_sending && this.#links.checksOf(index).peer_pace === 'slow';
     return state.learner.membership.members.filter((member) => isSlow(indexOf(member))).map(({ id }) => id);
   }
 
@@ -434,10 +432,21 @@ export class Peers {
     this.#greetings.greetAll();
   }
 
+  statusOf(peer: AgentIndex): PeerStatus {
+    const { state, clock } = this.#options;
+    const facts = {
+      is_rejected: this.refusal(peer) !== undefined,
+      idle_ms: this.lastSeen(peer)?.ms_ago,
+      sends_greetings: this.#greetings.greets(peer),
+      exclusion: this.#links.exclusionOf(peer),
+      uptime_ms: clock.now_ms() - this.#started_ms,
+    };
+    return peerStatusOf(facts, state.config);
+  }
+
   peerState(peer: AgentIndex): PeerState {
     const reported = this.#reported.get(peer) ?? NOTHING_REPORTED;
-    const is_present =
-      this.#last_received.has(peer) && this.#isPresent(peer) && !this.#links.isExcluded(peer);
+    const { is_present } = PEER_TRAITS[this.statusOf(peer)];
     const ignoring = is_present ? this.#ignored_configurations.refusal(peer) : undefined;
     return {
       refusal: this.refusal(peer) ?? (is_present ? ignoring : this.#options.trust?.refusalOf(peer)),
@@ -462,7 +471,7 @@ export class Peers {
     const { membership } = this.#options.state.learner;
     return this.#others.flatMap((index) => {
       const { role, address = this.#unlogged.get(index) } = memberAt(membership, index) ?? {};
-      const is_active = this.#isRecentlyActive(index) && this.#greetings.mayAccept(index);
+      const is_active = PEER_TRAITS[this.statusOf(index)].is_sending && this.#greetings.mayAccept(index);
       return address === undefined || role === 'gone' || is_active ? [] : [{ index, address }];
     });
   }
@@ -590,7 +599,9 @@ export class Peers {
     const { config, learner } = this.#options.state;
     const { membership } = learner;
     const { voters } = membership;
-    const away = voters.filter((voter) => voter !== config.self && !this.#isPresent(voter));
+    const away = voters.filter(
+      (voter) => voter !== config.self && !PEER_TRAITS[this.statusOf(voter)].may_vote,
+    );
     const present = voters.length - away.length;
     if (present >= quorumSize(voters.length) || isUsingClaim(this.#options.state)) return undefined;
     const names = away.map((voter) => formatAddress(addressAt(membership, voter) ?? NOWHERE)).join(' and ');
@@ -598,24 +609,5 @@ export class Peers {
     const failover = this.#options.whyNoFailover?.();
     const missing = `${found}, and a majority is needed: no votes from ${names}`;
     return { code: 'no-quorum', text: failover === undefined ? missing : `${missing}. ${failover}` };
-  }
-
-  /**
-   * Whether a peer can be expected to vote. A peer that sends greetings must have been active recently. An
-   * older release may be idle without sending anything, and a peer that was never seen may still be starting.
-   */
-  #isPresent(peer: AgentIndex): boolean {
-    const { request_timeout_ms } = this.#options.state.config;
-    if (this.#greetings.refusal(peer) !== undefined) return false;
-    const now_ms = this.#options.clock.now_ms();
-    const last = this.#last_received.get(peer);
-    if (last === undefined) return now_ms - this.#started_ms <= request_timeout_ms;
-    return !this.#greetings.greets(peer) || this.#isRecentlyActive(peer);
-  }
-
-  #isRecentlyActive(peer: AgentIndex): boolean {
-    const { leader_timeout_ms } = this.#options.state.config;
-    const at_ms = this.#last_received.get(peer)?.at_ms ?? -Infinity;
-    return this.#options.clock.now_ms() - at_ms <= Math.max(2 * leader_timeout_ms, MIN_IDLE_MS);
   }
 }

@@ -4,6 +4,7 @@ import type { Role } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { Condition } from '../common/condition.js';
 import type { PortMapping } from '../common/port-mappings.js';
+import { phaseOf } from './program-phase.js';
 
 /** A member's report on the managed program, sent in its greeting. */
 export type ReplicationReport = NonNullable<Greeting['keeps']>;
@@ -219,8 +220,8 @@ export class ProgramWatch {
       } else before.last_seen_ms = last_seen_ms;
     }
     // A paused primary reports no epoch, but its program has not restarted.
-    const epochOf = ({ node, runs, health }: ReplicationMember): number =>
-      health === 'paused' ? (this.#reported_epochs.get(node) ?? runs) : runs;
+    const epochOf = (member: ReplicationMember): number =>
+      phaseOf(member) === 'paused' ? (this.#reported_epochs.get(member.node) ?? member.runs) : member.runs;
     this.#reported_epochs = new Map(members.map((member) => [member.node, epochOf(member)]));
   }
 
@@ -256,7 +257,7 @@ function movedFrom(
   // A different session means that the node has restarted and has not run the program since.
   const is_same_session = there?.session === before.session;
   // A primary whose last report is a pause has not stopped its program in an orderly way.
-  if (is_same_session && there.health === 'paused') {
+  if (is_same_session && phaseOf(there) === 'paused') {
     return { from: before.member, after_ms: Math.round(there.idle_ms) };
   }
   const is_over = (is_same_session && there.runs === 0) || before.member === self;
@@ -273,7 +274,7 @@ export function keptStatus(
   const { program, file, bytes, epoch, starts, set_aside } = report;
   const fronts = members.find(({ node }) => node === self)?.fronts ?? '';
   const { address, pid, health } =
-    primary ?? members.find((one) => one.is_present && one.health !== undefined) ?? {};
+    primary ?? members.find((one) => one.is_present && phaseOf(one) !== 'replica') ?? {};
   return {
     program,
     file,

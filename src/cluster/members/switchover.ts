@@ -1,5 +1,6 @@
 import { formatAddress } from '../../core/types/address.js';
 import type { Member } from '../../core/types/membership.js';
+import { phaseOf } from './program-phase.js';
 import { primaryAmong, type ReplicationMember } from './program-status.js';
 
 /** The next primary, and the session in which it will log the program's changes. */
@@ -81,7 +82,7 @@ export class SwitchoverMonitor {
         : failed(`${name} is now the primary, but ${target.problem}`);
     }
     // Under load, a primary may pause its program more often than every `STEADY_MS`.
-    if (target.health !== 'paused') this.#served_ms = 0;
+    if (phaseOf(target) !== 'paused') this.#served_ms = 0;
     if (primary !== undefined && waited_ms > STOP_MS) {
       return failed(`the switchover did not complete: the primary is member ${primary}`);
     }

@@ -8,6 +8,7 @@ import { formatAddress } from '../../core/types/address.js';
 import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
 import type { Admission } from './session.js';
 import type { ProgramState } from '../primary/state.js';
+import { phaseOf } from '../../cluster/members/program-phase.js';
 
 /** The result can be outdated after the next `await`. */
 export function admission(
@@ -17,10 +18,9 @@ export function admission(
 ): Admission {
   const wait = (text: string): Admission => ({ type: 'wait', text });
   if (primary === undefined) {
-    // This node is a replica. Only a primary reports the epoch in which its program runs, or the program's health.
     const self = peers?.members.find(({ node }) => node === peers.self);
     const other = peers?.members.find(
-      (member) => member !== self && member.is_present && (member.runs > 0 || member.health !== undefined),
+      (member) => member !== self && member.is_present && phaseOf(member) !== 'replica',
     );
     if (self === undefined || other === undefined) return wait('the cluster has no primary');
     return { type: 'replica', self: formatAddress(self.address), primary: formatAddress(other.address) };

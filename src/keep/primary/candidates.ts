@@ -24,6 +24,7 @@ import { WaitLog } from './wait-log.js';
 import { MixedCluster } from '../legacy/mixed-cluster.js';
 import { preferAdoptingPrimary } from '../legacy/missed-writes.js';
 import type { Mode } from '../program/mode.js';
+import { phaseOf } from '../../cluster/members/program-phase.js';
 
 /**
  * The minimum time between an election or a failed attempt and the transfer of leadership to the primary. A
@@ -204,7 +205,7 @@ export class Candidates {
   #stalled(epochs: Epochs): ReplicationMember | undefined {
     if (this.#copying(epochs) !== undefined) return undefined;
     return this.#reachable().find(
-      ({ node, health }) => node === epochs.node && (health === 'starting' || health === 'paused'),
+      (member) => member.node === epochs.node && ['starting', 'paused'].includes(phaseOf(member)),
     );
   }
 

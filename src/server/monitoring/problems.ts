@@ -16,6 +16,7 @@ import { SLOW_FLUSH_SHARE } from './event-log.js';
 import { emptyDirectory, unreplicatedDatabases, withoutProgram } from './program-problems.js';
 import { settingProblems } from './shared-settings.js';
 import type { BrokenLink } from '../../cluster/members/link-monitor.js';
+import { phaseOf } from '../../cluster/members/program-phase.js';
 
 /** Warn below this fraction of free space, because a full disk stops the node. */
 const MIN_FREE_SHARE = 0.1;
@@ -138,7 +139,9 @@ function withoutSpace({ list, reports }: ProblemInputs): Problem[] {
 function withoutEligibleReplica({ members, answering, may_fail, pair, broken_links }: MemberList): Problem[] {
   const has_spare_voter = answering > quorumSize(members.filter(({ role }) => role === 'voter').length);
   if (may_fail !== 0 || !has_spare_voter || pair !== undefined || broken_links !== undefined) return [];
-  if (!members.some(({ runs_program, program }) => runs_program === true || program?.health === 'paused')) {
+  if (
+    !members.some(({ runs_program, program }) => runs_program === true || phaseOf(program ?? {}) === 'paused')
+  ) {
     return [];
   }
   const advice =

@@ -2,6 +2,7 @@ import type { MemberList } from '../../cluster/members/member-list.js';
 import { list as listed } from '../../cluster/members/plan.js';
 import { IMPORT_GUIDE, type KeptStatus } from '../../cluster/members/program-status.js';
 import type { Problem, SelfReport } from './cluster-view.js';
+import { phaseOf } from '../../cluster/members/program-phase.js';
 
 type Reports = ReadonlyMap<number, SelfReport>;
 type MemberProgram = KeptStatus & { readonly member: number };
@@ -46,7 +47,7 @@ function describeReasons(programs: readonly MemberProgram[]): string | undefined
 }
 
 function describePause(members: MemberList['members']): string | undefined {
-  const paused = members.find(({ program }) => program?.health === 'paused');
+  const paused = members.find(({ program }) => phaseOf(program ?? {}) === 'paused');
   if (paused === undefined) return undefined;
   return `Node ${paused.id} has paused it until a majority responds. If this persists, check the nodes’ load, disks and network.`;
 }
