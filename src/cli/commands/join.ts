@@ -32,10 +32,19 @@ const RETRY_MS = 500;
  */
 const MAX_REFUSALS = 10;
 
+const BEFORE_FIRST_START =
+  'If the cluster does not exist yet, run "paxosd init --bootstrap" on the first machine';
+
+/** With `--auto-init`, a node only joins after it has seen a member, and then no longer takes part in a first start. */
+const AFTER_AUTO_INIT =
+  'This node has seen an existing cluster, so --auto-init does not create one. Start a member that has its data. ' +
+  'If all data is lost, restart this node and the other waiting ones; they then create a new, empty cluster';
+
 export interface JoinFlags extends AddressFlags {
   readonly dataDir: string;
   readonly key?: string;
   readonly learner?: true;
+  readonly autoInit?: true;
 }
 
 /** Why an attempt failed. `is_refusal` marks a cause that waiting may not remove. */
@@ -93,7 +102,7 @@ export function hasIdentity(directory: string): boolean {
 }
 
 async function tryJoin(
-  { dataDir, learner }: JoinFlags,
+  { dataDir, learner, autoInit }: JoinFlags,
   { self, listen, others }: OwnAddress,
   credentials: Credentials | undefined,
 ): Promise<{ readonly id: number } | JoinFailure> {
@@ -104,7 +113,7 @@ async function tryJoin(
         'this machine. To create a cluster, run "paxosd init --bootstrap" first',
     );
   }
-  const found = await findCluster(others, credentials);
+  const found = await findCluster(others, credentials, autoInit ? AFTER_AUTO_INIT : BEFORE_FIRST_START);
   if ('waiting' in found) return found;
   // A member that is added but cannot start would block all other membership changes.
   await requireInitialisable(dataDir);
@@ -137,10 +146,11 @@ async function requireBindable(address: Address): Promise<void> {
   await once(server.close(), 'close');
 }
 
-/** Finds a member that knows a leader. */
+/** Finds a member that knows a leader. `remedy` applies if no member responds. */
 async function findCluster(
   nodes: readonly Address[],
   credentials: Credentials | undefined,
+  remedy: string,
 ): Promise<{ readonly node: Address; readonly list: MemberList } | JoinFailure> {
   const responses = await Promise.all(
     nodes.map((node) => requestMembers(node, 'list', LIST_TIMEOUT_MS, credentials)),
@@ -156,9 +166,7 @@ async function findCluster(
     const waiting = `the node at ${formatAddress(running)} rejects this node; all members need the same --key file`;
     return { waiting, is_refusal: true };
   }
-  const waiting =
-    `no member responds at ${nodes.map(formatAddress).join(', ')}. ` +
-    'If the cluster does not exist yet, run "paxosd init --bootstrap" on the first machine';
+  const waiting = `no member responds at ${nodes.map(formatAddress).join(', ')}. ${remedy}`;
   return { waiting: waiting + (await dualStackHint(nodes)) };
 }
 
