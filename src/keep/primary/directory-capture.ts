@@ -63,6 +63,9 @@ const REST_MS_PER_BYTE = 3 / 2 ** 20;
  */
 const IDLE_CUT_MS = 1_000 - IDLE_CHECK_MS / 2;
 
+/** Even a link of 1 Mbit/s carries a chunk of this length to two replicas in about a second. */
+const MAX_SMALL_LENGTH = 64 * 1024;
+
 export interface DirectoryCaptureOptions {
   readonly control: Pick<ControlClient, 'request' | 'has_changes'>;
   readonly program: Pick<Program, 'freeze' | 'thaw' | 'pids'>;
@@ -283,6 +286,11 @@ export class DirectoryCapture {
 
   get count(): number {
     return this.#chunks.length;
+  }
+
+  /** Whether a slow link may need seconds for one of the chunks. */
+  get is_large(): boolean {
+    return this.#chunks.some((chunk) => isAttachmentName(chunk) || chunk.length > MAX_SMALL_LENGTH);
   }
 
   part(number: number): string | undefined {
