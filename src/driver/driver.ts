@@ -39,6 +39,7 @@ import type {
 } from './ports.js';
 import { Timers } from './timers.js';
 import { traceEffect, traceEvent } from './trace.js';
+import { FlushAllowance } from './flush-allowance.js';
 
 /** Fetched entries passed to the core in one step: about a millisecond of work. */
 export const MAX_FETCHED_PER_STEP = 256;
@@ -149,6 +150,7 @@ export class Driver {
   #fetched: (Event & { type: 'fetched'; readonly decrees: Decree[] }) | undefined;
   readonly #batch_timers: BatchTimers;
   readonly #probe: LeaderProbe;
+  readonly #allowance = new FlushAllowance();
 
   constructor(options: DriverOptions) {
     this.#options = options;
@@ -189,10 +191,15 @@ export class Driver {
   }
 
   #onTimer(timer: TimerName): void {
-    const { leader_timeout_ms } = this.#options.state.config;
-    if (timer === 'progress' && this.#attachments?.prolongsProgress() === true) {
-      this.#timers.set(timer, leader_timeout_ms, leader_timeout_ms);
-    } else this.dispatch({ type: 'timer', timer });
+    const { state, ports } = this.#options;
+    const { leader_timeout_ms } = state.config;
+    const flush_ms = (): number => ports.quorumFlush_ms?.() ?? 0;
+    const extension_ms =
+      timer === 'progress' && this.#attachments?.prolongsProgress() === true
+        ? leader_timeout_ms
+        : this.#allowance.extend(timer, state.election, flush_ms, leader_timeout_ms);
+    if (extension_ms > 0) this.#timers.set(timer, extension_ms, extension_ms);
+    else this.dispatch({ type: 'timer', timer });
   }
 
   /** The leader's process has exited, so the leader timeout expires early. */
@@ -474,6 +481,7 @@ export class Driver {
         return this.#reply(effect.connection, undefined);
       case 'set-timer':
         if (effect.timer === 'leader') this.#probe.onMessage();
+        this.#allowance.onSet(effect.timer);
         return this.#timers.set(effect.timer, effect.min_ms, effect.max_ms);
       case 'clear-timer':
         return this.#timers.clear(effect.timer);

@@ -115,6 +115,8 @@ export interface Ports {
   drain(done: () => void): void;
   /** Checks whether a process listens on an agent's port. Returns a function that cancels the check. */
   queryPort(agent: AgentIndex, onAnswer: (answer: PortStatus) => void): () => void;
+  /** The time in which the fastest quorum completes a flush; 0 or absent if the disks are fast. */
+  readonly quorumFlush_ms?: () => number;
   /** Streams the log of a peer, including entries that are chosen later. */
   fetchLog(peer: AgentIndex, sink: LogSink): LogFetch;
 }

@@ -2,14 +2,14 @@
  * The entry point of `--run` with `--keep`: runs a program on one node of the cluster at a time, and replicates its
  * files (docs/design/replication.md). Every node has one `ProgramManager`.
  *
- * The decisions are made in `primary`: by the state machine in `state-machine.ts`, by `LocalFailures` and
- * `QuorumWatch`, and in `own-report.ts`. This class connects them to the components:
+ * The decisions are made in `primary`: by the state machine in `state-machine.ts`, by `PrimaryMonitor`,
+ * `LocalFailures` and `QuorumWatch`, and in `own-report.ts`. This class connects them to the components:
  *
  *     ProgramProxy, OutputGate    clients' connections, and the output that waits for the log
  *     Program, ExecServer         the program's processes, and the commands of `paxosd exec`
  *     ProgramData, PrimaryEpoch   the program's files, and their capture on the primary
  *     LogClient                   requests to the log
- *     Candidates                  the reports of the other members
+ *     Candidates, Failovers       the reports of the other members
  *
  * `#dispatch` passes an event to the state machine, and `#execute` performs each effect, whose result is a later event.
  * Periodic checks supply the other events, and `#publish` reports this node's state to the members.
@@ -38,6 +38,8 @@ import { admission } from './exec/admission.js';
 import { ExecServer } from './exec/server.js';
 import { Candidates } from './primary/candidates.js';
 import { PrimaryEpoch, WAL_ADVICE } from './primary/epoch.js';
+import { Failovers } from './primary/failovers.js';
+import { DEFAULT_GRACE_MS } from './primary/primary-monitor.js';
 import { checkedStep } from './primary/invariants.js';
 import { LogClient } from './primary/log-client.js';
 import { LocalFailures } from './primary/local-failures.js';
@@ -109,6 +111,9 @@ export interface ProgramManagerOptions extends DataSettings {
   readonly max_connections: number;
   readonly proxy: ProxySettings;
   readonly start_timeout_ms: number;
+  /** Undefined for the default. */
+  readonly grace_ms: number | undefined;
+  readonly is_last_resort: boolean;
   readonly supervision: Supervision;
   readonly data_dir: string;
 }
@@ -135,6 +140,7 @@ export class ProgramManager {
   });
   #peers: ReplicationPeers | undefined;
   #candidates: Candidates | undefined;
+  #failovers: Failovers | undefined;
   #client: LogClient | undefined;
   #state: ProgramState = newProgramState(0);
   #events: ProgramEvent[] = [];
@@ -238,6 +244,8 @@ export class ProgramManager {
       onInput: (has_bytes) => this.#dispatch({ type: 'input', has_bytes }),
       onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
       onResponse: (total_ms, delay_ms) => this.#stats.traffic.note(total_ms, delay_ms),
+      isPaused: () => this.#is_serving && this.#state.program === 'frozen',
+      grace_ms: () => this.#grace_ms,
       pacedBytes: () => this.#epoch?.capture.paced_bytes,
       peers: () => this.#peers,
     });
@@ -266,6 +274,7 @@ export class ProgramManager {
       report: () => this.#report,
       copy: () => this.#data.copy,
       isProxyFull: () => this.#proxy.limits.is_at_connection_limit,
+      retainedPrimary: () => (this.#failovers?.monitor.verdict ? undefined : this.#state.epochs.node),
       onChange: () => this.#poller.wake(),
       moveTo: (target) => this.#switchOver(target),
       stop: () => this.#stop(),
@@ -274,6 +283,7 @@ export class ProgramManager {
     const { freeze_ms } = timeoutsFor(peers.leader_timeout_ms);
     this.#state = newProgramState(peers.self, { files: Math.max(1, files.length), freeze_ms });
     this.#candidates = new Candidates(peers, log);
+    this.#failovers = new Failovers(peers, this.#grace_ms, log);
     await this.#exec.listen(this.#options.data_dir);
     this.#pollReplica();
     await this.#pollMachine();
@@ -297,6 +307,7 @@ export class ProgramManager {
     await this.#proxy.finish(() => this.#has_candidate);
     for (const cancel of [this.#stopMachinePolls, ...this.#timers.values()]) cancel?.();
     this.#poller.stop();
+    this.#failovers?.stop();
     this.#watcher?.close();
     this.#disconnect();
     const until_ms = performance.now() + LEAVE_MS;
@@ -310,6 +321,10 @@ export class ProgramManager {
     this.#proxy.close();
     this.#exec.close();
     this.#client?.close();
+  }
+
+  get #grace_ms(): number {
+    return this.#options.grace_ms ?? Math.max(DEFAULT_GRACE_MS, this.#peers?.leader_timeout_ms ?? 0);
   }
 
   get #contents(): LogContents {
@@ -380,7 +395,9 @@ export class ProgramManager {
       case 'freeze':
         return this.#program.freeze();
       case 'thaw':
-        return this.#program.thaw();
+        this.#program.thaw();
+        this.#poller.wake();
+        return this.#proxy.onPauseEnd();
       case 'kill':
         return this.#program.kill();
       case 'stop':
@@ -390,6 +407,7 @@ export class ProgramManager {
       case 'check-epoch':
         return void this.#await(effect.request_id, this.#client?.read(effect.text));
       case 'promote':
+        this.#notePromotion();
         return void this.#await(effect.request_id, this.#client?.request(effect.text));
       case 'send':
         this.#poller.wake();
@@ -413,6 +431,17 @@ export class ProgramManager {
       case 'clear-timer':
         this.#timers.get(effect.timer)?.();
     }
+  }
+
+  /** A primary names its successor in a switchover, and also after its program or its replication has failed. */
+  #notePromotion(): void {
+    const { epochs, promotion, primary, node } = this.#state;
+    const has_failed =
+      epochs.node === node &&
+      this.#state.last_primary_epoch === epochs.epoch &&
+      (primary === undefined || primary.target?.is_failover === true);
+    const is_planned = this.#is_stopping || (primary?.target !== undefined && !has_failed);
+    if (promotion !== undefined && !is_planned) this.#failovers?.onPromote(epochs, promotion, has_failed);
   }
 
   /* --- The program and its files --- */
@@ -570,8 +599,8 @@ export class ProgramManager {
     if (chunks === undefined || epoch === undefined || epoch !== this.#epoch) return;
     const { is_partial } = epoch.capture;
     this.#withLatest(!is_partial, (is_latest) => {
-      const { is_idle } = epoch.capture;
-      this.#dispatch({ type: 'captured', request_id, chunks, is_latest, is_partial, is_idle });
+      const { is_idle, is_large } = epoch.capture;
+      this.#dispatch({ type: 'captured', request_id, chunks, is_latest, is_partial, is_idle, is_large });
       if (epoch.is_serving !== this.#is_serving) this.#publish();
     });
   }
@@ -627,6 +656,7 @@ export class ProgramManager {
     this.#gate.drop();
     this.#program.endEpoch();
     this.#proxy.resetConnections();
+    this.#proxy.onPauseEnd();
     this.#exec.abort();
     this.#epoch?.capture.stop();
     // Releases the start lock once any preparation has ended.
@@ -665,7 +695,8 @@ export class ProgramManager {
   #pollMembers(): boolean {
     const peers = this.#peers;
     const candidates = this.#candidates;
-    if (peers === undefined || candidates === undefined) return true;
+    const failovers = this.#failovers;
+    if (peers === undefined || candidates === undefined || failovers === undefined) return true;
     // In case inotify is unavailable.
     this.#pollReplica();
     const { epochs, primary } = this.#state;
@@ -676,10 +707,11 @@ export class ProgramManager {
       this.#options.log('debug', 'keep-failed', describeError(error));
     }
     this.#publish();
-    const eligible = candidates.eligible(epochs);
-    const { leads } = peers;
-    const text = JSON.stringify([leads, eligible]);
-    if (text !== this.#members_text) this.#dispatch({ type: 'members', leads, eligible });
+    failovers.poll(epochs);
+    const members = candidates.membersEvent(epochs, failovers.monitor.verdict !== undefined);
+    const { leads, eligible } = members;
+    const text = JSON.stringify(members);
+    if (text !== this.#members_text) this.#dispatch(members);
     this.#members_text = text;
     candidates.followPrimary(epochs);
     peers.raiseFormat();
@@ -690,6 +722,7 @@ export class ProgramManager {
     peers.poll();
     return (
       reported === undefined ||
+      failovers.is_urgent ||
       leads !== (reported.node === peers.self) ||
       this.#is_stopping ||
       this.#proxy.problem !== undefined
@@ -742,7 +775,7 @@ export class ProgramManager {
         : `A restart did not help; failing over to member ${to.node}`;
     this.#options.log('error', 'keep-unhealthy', `${failure}. ${action}`);
     this.#program.stop(ABORT_TIMEOUT_MS);
-    if (to !== undefined) this.#dispatch({ type: 'move', to });
+    if (to !== undefined) this.#dispatch({ type: 'move', to: { ...to, is_failover: true } });
   }
 
   get #is_idle_replica(): boolean {
@@ -755,7 +788,7 @@ export class ProgramManager {
     // A rotated key must be in the credentials before a failover needs them.
     void this.#peers?.credentials().catch(() => undefined);
     this.#data.pollVolumes();
-    if (this.#quorum.poll(this.#peers?.lacks_quorum === true)) this.#proxy.resetConnections();
+    if (this.#quorum.poll(this.#peers?.lacks_quorum === true, this.#grace_ms)) this.#proxy.resetConnections();
     if (this.#is_idle_replica && this.#machine_poll.skipped < SKIPPED_MACHINE_POLLS) {
       this.#machine_poll.skipped++;
       return Promise.resolve();
@@ -803,8 +836,9 @@ export class ProgramManager {
       is_serving: this.#is_serving,
       ineligible: (this.#ineligible ?? this.#epoch?.capture.fault)?.text,
       warning: this.#warning,
-      has_obstacle: (cause ?? this.#data.conflict) !== undefined,
+      expects_failure: (cause ?? this.#data.conflict) !== undefined,
       needs_failover: this.#epoch?.health?.is_overdue === true || lost_epochs.needs_failover,
+      is_cut_off: this.#state.primary !== undefined && this.#failovers?.monitor.is_cut_off === true,
       is_unsettled: this.#data.is_unsettled,
       lifecycle: this.#is_stopping ? shutdown : 'running',
     };
@@ -833,13 +867,15 @@ export class ProgramManager {
     if (hasFailed(state) && !this.#is_serving) this.#failures.onRepeatedExits(this.#stats.problem);
     this.#peers?.publish({
       session: clientId(state.session),
-      runs: servedEpoch(state, this.#is_serving),
+      runs: servedEpoch(state, this.#is_serving, this.#peers.has_quorum),
       fronts: this.#proxy_ports.join(),
       ...this.#data.report,
       ...eligibilityReport(state, this.#findings),
       tunnel: true,
       pid: this.#epoch?.health?.listener ?? this.#program.pid,
       health: programCondition(state, this.#epoch?.health?.condition),
+      ...(state.primary?.is_stalled === true && { is_stalled: true }),
+      ...(this.#options.is_last_resort && { is_last_resort: true }),
     });
   }
 
@@ -865,6 +901,7 @@ export class ProgramManager {
       connections: this.#proxy.counts.connections,
       proxy: this.#proxy.counts,
       fronts: this.#proxy.fronts,
+      grace_ms: this.#grace_ms,
       // An absolute path may name a file outside the directory, which is specific to this machine.
       patterns: data.directory && this.#options.directory?.patterns.filter((one) => !one.startsWith('/')),
       url: programUrl(this.#options.supervision, this.#options.fronts[0]?.listen, this.#peers?.address),
@@ -880,6 +917,7 @@ export class ProgramManager {
         this.#epoch?.problem ??
         (ineligible && `this node cannot be the primary: ${ineligible.text}`) ??
         this.#proxy.problem,
+      awaited_primary: this.#failovers?.monitor.is_in_grace === true ? epochs.node : undefined,
       holds_requests: this.#holdsRequests || undefined,
     };
     return { ...this.#stats.report(about, replica_dir), ...data, copy: this.#data.copy };

@@ -21,7 +21,7 @@ export interface NodePortsOptions {
   readonly here: LocalEndpoint;
   readonly clock: Clock;
   readonly socket: Pick<AgentSocket, 'flush' | 'drain'>;
-  readonly peers: Pick<Ports, 'send'>;
+  readonly peers: Pick<Ports, 'send'> & { flush_ms(): number };
 }
 
 /** Connects the driver to real timers and the network. */
@@ -38,6 +38,7 @@ export function nodePorts({ state, here, clock, socket, peers }: NodePortsOption
     flush: () => socket.flush(),
     drain: (done) => void socket.drain().then(done),
     queryPort: (agent, onAnswer) => probePort(here, place(agent), onAnswer),
+    quorumFlush_ms: () => peers.flush_ms(),
     fetchLog: (peer, receiver) =>
       fetchLog({
         ...receiver,

@@ -61,6 +61,7 @@ import { FLUSHES_PER_TEST, PaceMonitor } from '../cluster/members/pace-monitor.j
 import { flushRepeatedly } from '../common/probe-file.js';
 import { watchWork } from '../cluster/common/work-watch.js';
 import { journalPath } from '../journal/segment.js';
+import { FlushTimes } from '../cluster/members/flush-times.js';
 
 /** The period of the work on the data directory that must not depend on commits. */
 const MAINTENANCE_MS = 1_000;
@@ -356,6 +357,7 @@ export class Node implements StatusSource {
         this.replication.onReport(from, greeting.keeps);
       },
       onUnknownSender: (from, greeting) => this.#peers.onUnknownGreeting(from, greeting),
+      onUnknownSource: (from, greeting) => this.#peers.onWrongSource(from, greeting),
       onDone: (from) => this.#onPeerDone(from),
       isReady: () => this.#has_started,
       onDropped: (code) => this.#refused.count(code),
@@ -381,6 +383,8 @@ export class Node implements StatusSource {
   #newPeers(): Peers {
     const { options, identity, state, journal, began, notes, security, clock, log, application } =
       this.#recovered;
+    const flush_times = new FlushTimes(clock.now_ms);
+    this.#recovered.flushes.watch(flush_times);
     return new Peers({
       identity,
       state,
@@ -391,6 +395,7 @@ export class Node implements StatusSource {
       log,
       directory: options.data_dir,
       pace: this.#pace,
+      flush_times,
       socket: this.#socket,
       here: security.here,
       trust: security.trust,
@@ -597,6 +602,8 @@ export class Node implements StatusSource {
         (this.#versions.appReport.standby !== undefined ||
           replacementCondition(application, true) === undefined),
       isSlow: () => this.#pace.is_in_doubt,
+      sharedFlush_ms: () => this.#peers.flush_ms(1),
+      isRetained: (member) => this.replication.isRetained(member),
       backup: () => backupCopyText(this.#backup.status, this.#backup.is_sync),
       syncProblem: () => this.#backup.sync_problem,
       command: this.#peers.command,

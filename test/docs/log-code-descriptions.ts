@@ -130,6 +130,10 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-calls': "A reminder that the program's outgoing mail and calls are not buffered.",
   'keep-ended': 'The program exited.',
   'keep-failed': 'An operation needed to run the program failed, or its start timed out.',
+  'keep-failed-over':
+    'The program serves again after a failover that this node started. `outage_ms` is the time without it.',
+  'keep-failover':
+    'This node has promoted a new primary. The line has the cause, and how long the former one had stalled.',
   'keep-follows': 'Another node is the primary, and this node has a replica.',
   'keep-foreign': "Another process listens on the program's port. Stop it.",
   'keep-full':
@@ -182,7 +186,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'log-dropped': 'Log lines were dropped because standard error was blocked.',
   'member-accepted': 'A member that was rejected or isolated takes part again.',
   'member-isolated':
-    'A running member has no working links to a majority or is too slow, so the cluster continues without it. Check its firewall and disk.',
+    'A running member has no working links to a majority or is too slow, so it must not lead. Check its firewall and disk.',
   'member-found': "A member's host name was resolved.",
   'member-notes': 'The member metadata could not be written. The node retries.',
   'member-refused': "A member's votes are ignored, for example because its disk was replaced.",
@@ -226,7 +230,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'service-manager': 'systemd could not be notified.',
   signal: 'The node received a signal.',
   'skipped-entry': 'Ignored an application whose state includes a skipped entry.',
-  'slow-disk': 'Flushes are too slow for the leader timeout. The message suggests a `--leader-timeout-ms`.',
+  'slow-disk': 'A flush took more than half of the leader timeout. If that recurs, use a faster disk.',
   'slow-reader': 'A client does not read its responses.',
   'small-send-buffer': 'The UDP send buffer is too small. Raise `net.core.wmem_max`.',
   snapshot: 'A snapshot was created.',

@@ -163,7 +163,7 @@ describe('keep, candidates for primary', () => {
     expect(loggedWith({})).to.deep.equal(['keep-waits']);
   });
 
-  it('waits longer for the source of a migration, until its directory is committed', () => {
+  it('leaves the source of a migration to its longer grace period, until its directory is committed', () => {
     const eligible = (idle_ms: number, directory = 'copying'): number[] => {
       const members = [0, idle_ms, idle_ms].map((ms, i) => ({
         ...PRIMARY,
@@ -176,8 +176,15 @@ describe('keep, candidates for primary', () => {
       return new Candidates(peers, () => undefined).eligible(epochs).map(({ node }) => node);
     };
     expect(eligible(5_000)).to.deep.equal([1, 2]);
-    expect(eligible(11_000)).to.deep.equal([1]);
     expect(eligible(5_000, 'files')).to.deep.equal([1]);
+  });
+
+  it('prefers any working member to a last resort, and that to one with a problem', () => {
+    const reports = [{ is_last_resort: true }, { problem: 'its port is in use' }, { behind: 5 }];
+    const members = reports.map((report, i) => ({ ...PRIMARY, node: i + 1, idle_ms: 0, ...report }));
+    const peers = { self: 1, leader_timeout_ms: 400, voters: 3, members } as unknown as ReplicationPeers;
+    const epochs = { ...NO_EPOCH, node: 4, has_files: true, is_directory: true } as const;
+    expect(new Candidates(peers, () => undefined).eligible(epochs).map(({ node }) => node)).to.eql([3, 1, 2]);
   });
 
   it('prefers a member of 0.4.0 while one can take over, and excludes it once the log has the new layout', () => {

@@ -31,9 +31,9 @@ describe('keep, failures of the program on one node', () => {
   it('disconnects the clients after 12 consecutive polls without a quorum', () => {
     const watch = new QuorumWatch();
     const poll = (times: number): number =>
-      Array.from({ length: times }, () => watch.poll(true)).indexOf(true);
+      Array.from({ length: times }, () => watch.poll(true, 5_000)).indexOf(true);
     expect(poll(11)).to.equal(-1);
-    watch.poll(false);
+    watch.poll(false, 5_000);
     expect(poll(12)).to.equal(11);
   });
 });
@@ -43,17 +43,18 @@ describe('keep, the eligibility that a node reports', () => {
     is_serving: false,
     ineligible: undefined,
     warning: undefined,
-    has_obstacle: false,
+    expects_failure: false,
     needs_failover: false,
+    is_cut_off: false,
     is_unsettled: false,
     lifecycle: 'running',
   };
   const report = (findings: Partial<Findings>, failures = 0): ReturnType<typeof eligibilityReport> =>
     eligibilityReport({ ...newProgramState(1), failures }, { ...healthy, ...findings });
 
-  it('distinguishes a condition, an obstacle and a warning', () => {
+  it('distinguishes a condition, an expected failure and a warning', () => {
     expect(report({ ineligible: 'full', warning: 'old' })).to.eql({ is_failing: true, problem: 'full' });
-    expect(report({ warning: 'port', has_obstacle: true })).to.eql({ is_failing: false, problem: 'port' });
+    expect(report({ warning: 'port', expects_failure: true })).to.eql({ is_failing: false, problem: 'port' });
     expect(report({ warning: 'old' })).to.eql({ is_failing: false, problem: 'old', is_warning: true });
   });
 

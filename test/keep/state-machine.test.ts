@@ -366,6 +366,39 @@ describe('keep, the state machine of the primary', () => {
     expect([apply(state, responded()), isFailing(state)]).to.deep.equal([[{ type: 'start' }], false]);
   });
 
+  it('as the leader, promotes no other member while the primary is within its grace period', () => {
+    const state = newProgramState(3);
+    apply(state, { type: 'epoch', epochs: MINE });
+    const members = { type: 'members', leads: true, eligible: [{ node: 3, session: 9 }] } as const;
+    expect(step(state, { ...members, awaits_primary: true })).to.deep.equal([]);
+    expect(step(state, members)).to.deep.equal([
+      { type: 'set-timer', timer: 'failover', after_ms: FAILOVER_DELAY_MS },
+    ]);
+  });
+
+  it('reports a stall while it waits for a small request, but not for a capture or an upload', () => {
+    const expire: Input[] = [
+      { type: 'timer', timer: 'freeze' },
+      { type: 'timer', timer: 'stall' },
+    ];
+    const upload: Input = (request_id) => ({
+      type: 'captured',
+      request_id,
+      chunks: 1,
+      is_latest: false,
+      is_large: true,
+    });
+    const state = running();
+    const isStalledAfter = (...events: readonly Input[]): boolean => {
+      apply(state, ...events);
+      return state.primary!.is_stalled;
+    };
+    expect(isStalledAfter(output(1), ...expire)).to.equal(false);
+    expect(isStalledAfter(upload, ...expire)).to.equal(false);
+    expect(isStalledAfter(responded(), output(2), captured(1), ...expire)).to.equal(true);
+    expect(isStalledAfter(responded())).to.equal(false);
+  });
+
   it('as the leader, promotes another member after the primary has been missing for the failover delay', () => {
     const state = newProgramState(3);
     const members = (...eligible: readonly number[]): ProgramEvent => ({

@@ -26,6 +26,8 @@ import { hasReplicated } from '../../keep/databases/node/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../cluster/common/descriptors.js';
 import { joinsLocalCluster } from './local-cluster.js';
+import { DEFAULT_GRACE_MS } from '../../keep/primary/primary-monitor.js';
+import { wholeNumber } from './values.js';
 
 /**
  * The entry cache and the flight recorder are smaller than for an application, because a program has only one
@@ -41,6 +43,7 @@ export interface KeepFlags extends ProxyFlags, SupervisionFlags {
   readonly front?: readonly ProxyPorts[];
   readonly frontMaxConnections?: number;
   readonly startTimeoutMs?: number;
+  readonly lastResort?: true;
   readonly keepRenamed?: true;
   readonly keepAdopt?: true;
   readonly keepIgnore?: readonly string[];
@@ -50,6 +53,9 @@ export interface KeepFlags extends ProxyFlags, SupervisionFlags {
  * The version of the replication log format. Nodes with different versions would apply the log differently.
  */
 const REPLICA_VERSION = 'kept-1';
+
+/** Ten minutes. A longer value is probably in the wrong unit. */
+const MAX_GRACE_MS = 600_000;
 
 const MAX_PORT = 65_535;
 
@@ -81,6 +87,11 @@ export function addKeepFlags(command: Command): Command {
       '--start-timeout-ms <ms>',
       `time for the program to become ready or write to its database before failover (default: ${DEFAULT_START_TIMEOUT_MS})`,
       positiveInteger('--start-timeout-ms'),
+    )
+    .option(
+      '--failover-grace-ms <ms>',
+      `time for which a silent or isolated primary may stall before another node starts the program (default: ${DEFAULT_GRACE_MS}, or the leader timeout if that is longer)`,
+      wholeNumber(1, MAX_GRACE_MS),
     )
     .option(
       '--keep-ignore <pattern>',
@@ -135,7 +146,11 @@ export function checkKeepFlags(
   const missing = Object.entries(given)
     .filter(([, value]) => value === undefined)
     .map(([flag]) => flag);
-  if (missing.length === 3) return;
+  if (missing.length === 3) {
+    if (flags.failoverGraceMs === undefined && flags.lastResort === undefined) return;
+    const flag = flags.lastResort ? '--last-resort' : '--failover-grace-ms';
+    throw new OptionError(`${flag}: has no effect without --run, --keep and --front`);
+  }
   if (missing.length > 0) {
     throw new OptionError(
       `${missing.join(' and ')}: missing; replicating a program requires --run, --keep and --front`,
@@ -216,6 +231,8 @@ export function programManagerFrom(
     max_connections: maxConnections(flags),
     proxy: proxySettings(flags),
     start_timeout_ms: startTimeoutMs,
+    grace_ms: flags.failoverGraceMs,
+    is_last_resort: flags.lastResort === true,
     supervision: supervisionFrom(flags, proxySettings(flags).modes),
     data_dir,
     log,
@@ -234,6 +251,7 @@ export function keepArguments(flags: KeepFlags, node: number): string[] {
       ? []
       : ['--front-max-connections', String(flags.frontMaxConnections)]),
     ...(flags.startTimeoutMs === undefined ? [] : ['--start-timeout-ms', String(flags.startTimeoutMs)]),
+    ...(flags.failoverGraceMs === undefined ? [] : ['--failover-grace-ms', String(flags.failoverGraceMs)]),
     ...(flags.keepRenamed === undefined ? [] : ['--keep-renamed']),
   ];
   const addresses = frontsOf(flags, node);

@@ -18,6 +18,7 @@ export interface ProxyFlags {
   readonly frontAcceptProxy?: true;
   readonly frontDrainMs?: number;
   readonly frontWaitMs?: number;
+  readonly failoverGraceMs?: number;
 }
 
 const DEFAULT_DRAIN_MS = 10_000;
@@ -49,7 +50,7 @@ export function addProxyFlags(command: Command): Command {
     )
     .option(
       '--front-wait-ms <ms>',
-      `time that a client waits for a primary (default: ${DEFAULT_WAIT_MS})`,
+      `time that a client waits for a primary (default: ${DEFAULT_WAIT_MS}, or twice --failover-grace-ms if that is longer)`,
       milliseconds('--front-wait-ms', MAX_WAIT_MS),
     );
 }
@@ -120,7 +121,7 @@ export function proxySettings(flags: ProxyFlags): ProxySettings {
     trusted: flags.frontTrust ?? [],
     accepts_proxy: flags.frontAcceptProxy === true,
     drain_ms: flags.frontDrainMs ?? DEFAULT_DRAIN_MS,
-    wait_ms: flags.frontWaitMs ?? DEFAULT_WAIT_MS,
+    wait_ms: flags.frontWaitMs ?? Math.max(DEFAULT_WAIT_MS, 2 * (flags.failoverGraceMs ?? 0)),
   };
 }
 

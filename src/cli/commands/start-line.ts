@@ -11,6 +11,7 @@ const OWN_FLAGS = new Set([
   '--listen',
   '--address',
   '--learner',
+  '--last-resort',
   '--keep-renamed',
   '--keep-adopt',
   '--restore-if-empty',

@@ -114,6 +114,10 @@ export function addStart(program: Command): Command {
       'listen address for the status page, /metrics, /status and the other routes (default: disabled)',
       addressOf('--http'),
     )
+    .option(
+      '--last-resort',
+      'make this node the primary only if no other can run the program; for a distant or weak machine',
+    )
     .option('--http-requests', 'accept client requests over HTTP; without a key they are not authenticated');
   return (
     addBackupFlags(addKeepFlags(addPairFlags(addNodeFlags(command))))

@@ -25,7 +25,8 @@ export const FLAG_GROUPS: Groups = {
     'start-timeout-ms stop-timeout-ms',
   Proxy:
     'front-mode front-trust front-accept-proxy front-drain-ms front-wait-ms front-max-connections public-url',
-  'Membership and failover': 'address learner witness tiebreaker readmit-ms heartbeat-ms leader-timeout-ms',
+  'Membership and failover':
+    'address learner witness last-resort tiebreaker readmit-ms failover-grace-ms heartbeat-ms leader-timeout-ms',
   Security:
     'tls-cert tls-key tls-name http-name plain anonymous app-user insecure allow-remote-members allow-remote-done',
   'Limits and storage':

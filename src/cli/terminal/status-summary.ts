@@ -97,6 +97,7 @@ function programFields(kept: KeptView): Field[] {
       'Program',
       member === null ? `not running${stopped}` : `on node ${member}${since} (${conditionText(kept)})`,
     ],
+    ['Failed over', kept.last_failover ?? ''],
     ['URL', url],
     ['Data', bytes === 0 ? file : `${file} (${sizeText(bytes)})`],
   ];
@@ -132,6 +133,7 @@ function notesOf(view: ShownView, nodes: readonly AgentStatus[]): string[] {
       return remark !== '' && member.report?.ready === true ? [`${member.address}: ${remark}`] : [];
     }),
     ...(kept ? notesOnFiles(kept) : []),
+    ...(kept?.placement === undefined ? [] : [kept.placement]),
     // The primary's own status has the same lines.
     ...(nodes.some(({ address }) => address === kept?.primary) ? [] : (kept?.costly ?? [])),
     ...nodes.flatMap((node) => warningsOf(node, isReachable)),

@@ -58,7 +58,7 @@ export interface GreetingsOptions extends Omit<GreetingContext, 'notes'> {
   /** The greeting fields that describe this node's state rather than its identity. */
   peerState(): Pick<
     Greeting,
-    'committed' | 'changes' | 'release' | 'unfit' | 'unfit_code' | 'links' | 'pace'
+    'committed' | 'changes' | 'release' | 'unfit' | 'unfit_code' | 'links' | 'pace' | 'flush_ms'
   > &
     AppReport;
   greet(to: AgentIndex, greeting: Greeting): void;

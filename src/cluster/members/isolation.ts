@@ -10,7 +10,8 @@
  *
  * A voter that reports itself as slow (`pace-monitor.ts`) is excluded likewise, if that other voter is fast.
  *
- * The others ignore an excluded voter as a leader or candidate, and the usual failover follows. Its votes still
+ * The others ignore an excluded voter as a leader or candidate, and elect another. An isolated primary is replaced
+ * after its grace period, while a slow one keeps the program and commits as a client. The votes of both still
  * count, because another voter may fail in a way that these checks do not detect. Without the second
  * condition nothing changes, so a cluster in which TCP fails everywhere still commits small entries over UDP.
  *
@@ -32,7 +33,7 @@ export type LinkFault = (typeof LINK_FAULTS)[number];
 /** The faults that one voter has found, by peer. */
 export type LinkFaults = ReadonlyMap<AgentIndex, LinkFault>;
 
-/** A `moderate` machine keeps its roles, but is no reason to take them from a `slow` one. */
+/** A `moderate` machine keeps the leadership, but is no reason to take it from a `slow` one. */
 export const PACES = ['fast', 'moderate', 'slow'] as const;
 export type Pace = (typeof PACES)[number];
 
@@ -51,9 +52,6 @@ export const EXCLUSION_TEXTS: Readonly<Record<Exclusion, string>> = {
  */
 export const SETTLE_MS = 2_500;
 
-/** A machine that was too slow is distrusted for this long, which prevents roles from circulating. */
-export const PROBATION_MS = 60 * 60_000;
-
 export interface VoterReport {
   readonly faults: LinkFaults;
   /** Undefined if its release reports none. */
@@ -68,8 +66,6 @@ export interface ExclusionInputs {
   /** Whether a voter could lead and run the program. */
   readonly canServe: (voter: AgentIndex) => boolean;
   readonly isExcluded: (voter: AgentIndex) => boolean;
-  /** Whether a voter was excluded as too slow within `PROBATION_MS`. */
-  readonly wasTooSlow?: (voter: AgentIndex) => boolean;
 }
 
 export function excludedVoters(inputs: ExclusionInputs): Map<AgentIndex, Exclusion> {
@@ -95,13 +91,11 @@ function hasFasterSuccessor(
   slow: AgentIndex,
   linked: readonly AgentIndex[],
 ): boolean {
-  const { reports, isExcluded, wasTooSlow, canServe } = inputs;
+  const { reports, isExcluded, canServe } = inputs;
   const fast = linked.filter((voter) => reports.get(voter)?.pace === 'fast');
   const not_slow = linked.filter((voter) => reports.get(voter)?.pace !== 'slow');
-  // A failover slows the successor briefly, which must not end the exclusion.
+  // An election slows the successor briefly, which must not end the exclusion.
   if (isExcluded(slow)) return hasSuccessor(inputs, not_slow);
-  // The fast voter need not win the election, so two moderate ones could otherwise replace each other indefinitely.
-  if (wasTooSlow?.(slow) === true) return hasSuccessor(inputs, fast);
   return hasSuccessor({ ...inputs, canServe: (voter) => fast.includes(voter) && canServe(voter) }, not_slow);
 }
 

@@ -15,7 +15,6 @@ import {
   formatLinkFaults,
   PACES,
   parseLinkFaults,
-  PROBATION_MS,
   SETTLE_MS,
   type Exclusion,
   type LinkFault,
@@ -23,6 +22,7 @@ import {
   type Pace,
   type VoterReport,
 } from './isolation.js';
+import { quorumSize } from '../../core/types/quorum.js';
 
 /** Nodes greet and tick at least once a second. */
 const MAX_TICK_MS = 1_000;
@@ -32,6 +32,9 @@ const SILENCE_MS = 1_200;
 const MIN_ROUND_TRIP_MS = 3_000;
 
 const PROBE_INTERVAL_MS = 2_000;
+
+/** The shortest of this many probes counts as the round-trip time, because load only ever adds to it. */
+const ROUND_TRIP_SAMPLES = 5;
 
 /** On a slow link, probes overlap. Beyond this number, the oldest is cancelled. */
 const MAX_PROBES = 8;
@@ -82,6 +85,8 @@ interface Link {
   since_probe_ms: number;
   /** The time for which the peer's greetings vouch, and which has not been counted yet. */
   vouched_ms: number;
+  /** The round-trip times that the latest successful probes have shown. */
+  readonly round_trips_ms: number[];
   /** The functions that cancel the latest probes. */
   readonly probes: (() => void)[];
 }
@@ -91,8 +96,6 @@ export class LinkMonitor {
   readonly #links = new Map<AgentIndex, Link>();
   readonly #settling_links = new Settling<BrokenLink>(({ member, peer }) => `${member} ${peer}`);
   readonly #settling_exclusions = new Settling<[AgentIndex, Exclusion]>(([voter]) => `${voter}`);
-  /** When each voter was last excluded as too slow. */
-  readonly #too_slow_ms = new Map<AgentIndex, number>();
   #ticked_ms: number;
   #own_faults: LinkFaults = new Map();
   /** Updated at each tick, because `canServe` itself reads the state of the peers. */
@@ -129,6 +132,13 @@ export class LinkMonitor {
     });
   }
 
+  /** `member` may be this node. */
+  reportOf(member: AgentIndex): VoterReport {
+    const { self, pace } = this.#options;
+    if (member === self) return { faults: this.#own_faults, pace: pace() };
+    return this.#links.get(member)?.reported ?? { faults: new Map(), pace: undefined };
+  }
+
   checksOf(peer: AgentIndex): PeerChecks {
     const reported = this.#links.get(peer)?.reported;
     return {
@@ -161,6 +171,7 @@ export class LinkMonitor {
         since_connection_ms: 0,
         since_probe_ms: 0,
         vouched_ms: 0,
+        round_trips_ms: [],
         probes: [],
       });
       return;
@@ -217,7 +228,6 @@ export class LinkMonitor {
       voters: voters.length,
       canServe,
       isExcluded: (voter) => this.isExcluded(voter),
-      wasTooSlow: (voter) => now_ms() - (this.#too_slow_ms.get(voter) ?? -Infinity) < PROBATION_MS,
     });
     this.#setExcluded(new Map(this.#settling_exclusions.update([...excluded], elapsed_ms)));
   }
@@ -235,11 +245,35 @@ export class LinkMonitor {
       if (link.probes.length === MAX_PROBES) link.probes.shift()?.();
       // A release that reports no pace would count the padding as a client without TLS.
       const is_padded = link.reported.pace !== undefined;
-      link.probes.push(this.#options.probe(peer, is_padded, () => (link.since_connection_ms = 0)));
+      link.probes.push(this.#probe(peer, link, is_padded));
     }
     const limit_ms = Math.max(MIN_ROUND_TRIP_MS, 2 * this.#options.leader_timeout_ms);
     if (link.since_echo_ms > limit_ms) return 'udp';
     return link.since_connection_ms > PROBE_INTERVAL_MS + limit_ms ? 'tcp' : undefined;
+  }
+
+  #probe(peer: AgentIndex, link: Link, is_padded: boolean): () => void {
+    const { probe, now_ms } = this.#options;
+    const started_ms = now_ms();
+    return probe(peer, is_padded, () => {
+      link.since_connection_ms = 0;
+      // The padding needs a second round trip after the handshake.
+      link.round_trips_ms.push((now_ms() - started_ms) / (is_padded ? 2 : 1));
+      if (link.round_trips_ms.length > ROUND_TRIP_SAMPLES) link.round_trips_ms.shift();
+    });
+  }
+
+  /** The time in which a majority of the voters, including this node, can respond; undefined if it is unknown. */
+  get majority_round_trip_ms(): number | undefined {
+    const voters = this.#options.voters();
+    if (!voters.includes(this.#options.self)) return undefined;
+    const times_ms = voters.flatMap((voter) => {
+      if (voter === this.#options.self) return [0];
+      const samples_ms = this.#links.get(voter)?.round_trips_ms ?? [];
+      const is_known = samples_ms.length === ROUND_TRIP_SAMPLES && !this.#own_faults.has(voter);
+      return is_known ? [Math.round(Math.min(...samples_ms))] : [];
+    });
+    return times_ms.sort((a, b) => a - b)[quorumSize(voters.length) - 1];
   }
 
   #setExcluded(excluded: ReadonlyMap<AgentIndex, Exclusion>): void {
@@ -247,7 +281,6 @@ export class LinkMonitor {
     const before = this.#excluded;
     this.#excluded = excluded;
     for (const [voter, exclusion] of excluded) {
-      if (exclusion === 'too-slow') this.#too_slow_ms.set(voter, this.#ticked_ms);
       if (!before.has(voter)) onExclusion(voter, exclusion);
     }
     for (const voter of before.keys()) if (!excluded.has(voter)) onExclusion(voter, undefined);

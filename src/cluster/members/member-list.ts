@@ -380,7 +380,8 @@ function presenceOf({ refusal, is_present, idle_ms }: PeerState): Presence {
   return idle_ms === undefined ? 'unheard' : 'silent';
 }
 
-function activityOf({ ineligible }: PeerState, leads: boolean, role: Role): string {
+function activityOf({ ineligible, exclusion }: PeerState, leads: boolean, role: Role): string {
+  if (exclusion !== undefined) return ABSENT[exclusion];
   const part = leads ? 'leads' : role === 'joining' ? 'copies' : 'follows';
   return ineligible === undefined ? part : `${part}; ${ineligible.text}`;
 }

@@ -1,16 +1,15 @@
 /**
- * Determines whether this machine completes durable writes fast enough for a leader or primary (spec.md, "Slow
+ * Determines whether this machine completes durable writes fast enough for a leader (spec.md, "Slow
  * machines"). The other voters compare the result with their own (`isolation.ts`).
  *
  * Normally this only times the flushes that the node makes anyway. One that takes half a leader timeout starts a
  * check: test writes to the same volume, repeated until they are fast again. The time includes the event loop, so a
  * machine that lacks CPU time or memory fails the check like one with a slow disk.
  *
- * A primary may be slow because of its own work, which would follow it to the next machine. Time in which the machine
- * does much work is therefore not counted. That is an estimate, so a machine that was slow also does not count as
- * `fast` for an hour, which prevents roles from circulating.
+ * A machine may be slow because of a large write, which every voter has to store. That must not demote the replica
+ * of a pair, or mark a node as faulty. Time in which the machine does much work is therefore not counted.
  */
-import { PROBATION_MS, SETTLE_MS, type Pace } from './isolation.js';
+import { SETTLE_MS, type Pace } from './isolation.js';
 
 /** The flushes of one test. A disk that allows a few writes per second would complete a single one at once. */
 export const FLUSHES_PER_TEST = 4;
@@ -25,13 +24,13 @@ const LATEST_WEIGHT = 1 / 8;
 /** A machine is slow if it has passed no test for this long, or for four leader timeouts if that is more. */
 const MIN_SLOW_MS = 2_500;
 
-/** After another `SETTLE_MS` it may have lost its roles, and must pass this many tests in a row. */
+/** After another `SETTLE_MS` it may have lost the leadership, and must pass this many tests in a row. */
 const RECOVERY_TESTS = 10;
 
 /** By then a failed test is followed by this pause, because the tests compete with the journal for a slow disk. */
 const RETEST_MS = 10_000;
 
-/** The work may be another process's, which would not follow the roles. This allows for a long migration. */
+/** The work may be another process's, which burdens no other voter. This allows for a long migration. */
 const MAX_BUSY_MS = 5 * 60_000;
 
 /** A longer gap between two ticks is a pause of this process. */
@@ -65,7 +64,6 @@ export class PaceMonitor {
   readonly #checks = new Map<string, Check>();
   #average_ms = 0;
   #ticked_ms: number;
-  #probation_until_ms = -Infinity;
   pace: Pace = 'fast';
 
   constructor(options: PaceMonitorOptions) {
@@ -109,13 +107,12 @@ export class PaceMonitor {
     for (const [directory, started_ms] of this.#flushes) {
       if (now_ms - started_ms > this.#slow_flush_ms) this.#startCheck(directory);
     }
-    if (failed_ms >= this.#lasting_ms) this.#probation_until_ms = now_ms + PROBATION_MS;
-    this.pace = this.#paceAfter(failed_ms, now_ms);
+    this.pace = this.#paceAfter(failed_ms);
   }
 
-  #paceAfter(failed_ms: number, now_ms: number): Pace {
+  #paceAfter(failed_ms: number): Pace {
     if (failed_ms >= this.#slow_ms) return 'slow';
-    if (now_ms < this.#probation_until_ms || failed_ms >= this.#slow_ms / 2) return 'moderate';
+    if (failed_ms >= this.#slow_ms / 2) return 'moderate';
     return this.#average_ms < FAST_SHARE * this.#options.leader_timeout_ms ? 'fast' : 'moderate';
   }
 

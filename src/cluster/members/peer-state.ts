@@ -40,7 +40,7 @@ export interface PeerState {
   readonly refusal: string | undefined;
   /** Whether it can be expected to vote. */
   readonly is_present: boolean;
-  /** Set if it is running, but the cluster continues without it (`isolation.ts`). It is then not present. */
+  /** Set if it is running, but must not lead (`isolation.ts`). An isolated member is not present. */
   readonly exclusion?: Exclusion | undefined;
   readonly checks?: PeerChecks;
   /** Undefined if no message has arrived since this node started. */
@@ -73,6 +73,8 @@ export interface PeerState {
   readonly keeps?: Greeting['keeps'];
   /** Set if it was started with `--witness`. */
   readonly witness?: true;
+  /** Its `FlushTimes.flush_ms`, if its disk is slow. */
+  readonly flush_ms?: number | undefined;
   /** Its access to the tiebreaker, if it has one. */
   readonly tiebreaker?: Greeting['tiebreaker'];
 }
@@ -89,7 +91,7 @@ export const NOTHING_REPORTED: ReportedState = {
 
 /** `behind` is the sender's lag in entries. */
 export function reportedBy(
-  greeting: AppReport & Pick<Greeting, 'release' | 'unfit' | 'unfit_code' | 'committed'>,
+  greeting: AppReport & Pick<Greeting, 'release' | 'unfit' | 'unfit_code' | 'committed' | 'flush_ms'>,
   behind: number,
 ): ReportedState {
   const {
@@ -102,7 +104,7 @@ export function reportedBy(
     standby,
     keeps,
   } = greeting;
-  const { committed, witness, tiebreaker } = greeting;
+  const { committed, witness, tiebreaker, flush_ms } = greeting;
   const { cutover_failure, lacks_save, serves_reads } = greeting;
   return {
     committed,
@@ -118,6 +120,7 @@ export function reportedBy(
     keeps,
     ...(witness === true && { witness }),
     ...(tiebreaker && { tiebreaker }),
+    ...(flush_ms !== undefined && { flush_ms }),
     next: next_version === '' ? undefined : { version: next_version, state: entryBefore(next_state) },
     saved: saved > 0 ? saved : undefined,
     unanswered_from: entryBefore(unanswered_from),

@@ -15,7 +15,7 @@ import type { Exclusion } from './isolation.js';
  */
 export type PeerStatus = 'rejected' | 'awaited' | 'unseen' | 'silent' | 'quiet' | Exclusion | 'active';
 
-export interface PeerFacts {
+export interface PeerObservation {
   readonly is_rejected: boolean;
   /** The time since its last message; undefined if none has arrived. */
   readonly idle_ms: number | undefined;
@@ -29,11 +29,12 @@ export interface PeerFacts {
 const MIN_IDLE_MS = 800;
 
 export function peerStatusOf(
-  { is_rejected, idle_ms, sends_greetings, exclusion, uptime_ms }: PeerFacts,
+  { is_rejected, idle_ms, sends_greetings, exclusion, uptime_ms }: PeerObservation,
   times: { readonly leader_timeout_ms: number; readonly request_timeout_ms: number },
 ): PeerStatus {
-  if (idle_ms === undefined)
+  if (idle_ms === undefined) {
     return !is_rejected && uptime_ms <= times.request_timeout_ms ? 'awaited' : 'unseen';
+  }
   if (idle_ms > Math.max(2 * times.leader_timeout_ms, MIN_IDLE_MS)) {
     return sends_greetings || is_rejected ? 'silent' : 'quiet';
   }
@@ -46,7 +47,7 @@ interface Traits {
   readonly is_sending: boolean;
   /** This node waits for its vote, instead of reporting that there is no quorum. */
   readonly may_vote: boolean;
-  /** It counts as a working member: in the status, for membership changes and as a successor. */
+  /** It counts as a working member, in the status and for membership changes. */
   readonly is_present: boolean;
 }
 
@@ -57,6 +58,6 @@ export const PEER_TRAITS: Readonly<Record<PeerStatus, Traits>> = {
   silent: { is_sending: false, may_vote: false, is_present: false },
   quiet: { is_sending: false, may_vote: true, is_present: true },
   isolated: { is_sending: true, may_vote: true, is_present: false },
-  'too-slow': { is_sending: true, may_vote: true, is_present: false },
+  'too-slow': { is_sending: true, may_vote: true, is_present: true },
   active: { is_sending: true, may_vote: true, is_present: true },
 };

@@ -48,7 +48,8 @@ import { blocking, type BlockingCondition, type Condition } from '../common/cond
 import { ineligibleFields } from '../common/peer-condition.js';
 import { atNextTick } from '../../common/ticks.js';
 import { LinkMonitor, type BrokenLink } from './link-monitor.js';
-import { claimsLeadership, EXCLUSION_TEXTS, type Exclusion } from './isolation.js';
+import { claimsLeadership, EXCLUSION_TEXTS, type Exclusion, type VoterReport } from './isolation.js';
+import { quorumFlush_ms, type FlushTimes } from './flush-times.js';
 import type { PaceMonitor } from './pace-monitor.js';
 import { PEER_TRAITS, peerStatusOf, type PeerStatus } from './peer-status.js';
 import { probeLink } from '../../net/common/link-probe.js';
@@ -62,13 +63,23 @@ const MAX_GREETING_TIMEOUT_MS = 400;
  */
 const KEYED_GREETING_TIMEOUT_MS = 2_000;
 
+/** The consequence for this node, and the remedy. */
 const EXCLUSION_REMEDIES: Readonly<Record<Exclusion, string>> = {
   isolated:
-    'Allow UDP and TCP between the node ports, in both directions, and check the MTU and the limit on open files',
-  'too-slow': 'Check the disk, and the limits on I/O, CPU time and memory',
+    'the cluster continues without it. Allow UDP and TCP between the node ports, in both directions, and check the MTU and the limit on open files',
+  'too-slow': 'another node leads. Check the disk, and the limits on I/O, CPU time and memory',
 };
 
 const NOWHERE: Address = { address: '', port: '' };
+
+/** A wrong source address is reported for this long after the last greeting from it. */
+const WRONG_SOURCE_MS = 5_000;
+
+/** A member that sends from another address than its own, as with `--listen 0.0.0.0` on a machine that has several. */
+export interface WrongSource {
+  readonly member: number;
+  readonly source: string;
+}
 
 export interface PeersOptions {
   readonly directory: string;
@@ -81,6 +92,7 @@ export interface PeersOptions {
   readonly notes: MemberMetadataMap;
   readonly socket: AgentSocket;
   readonly pace: PaceMonitor;
+  readonly flush_times: FlushTimes;
   /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
   readonly clock: Clock;
@@ -127,6 +139,8 @@ export class Peers {
   readonly #unlogged = new Map<AgentIndex, Address>();
   /** A membership reported by a peer that is newer than the one in this node's log. */
   #newer_membership: Membership | undefined;
+  /** The last unexpected address from which each peer's greeting has come. */
+  readonly #wrong_sources = new Map<AgentIndex, { source: string; at_ms: number }>();
   readonly #ignored_configurations = new IgnoredConfigurations();
   readonly #started_ms: number;
   readonly #poller: MembershipPoller;
@@ -235,7 +249,7 @@ export class Peers {
         if (exclusion === undefined) {
           log('info', 'member-accepted', `member ${voter + 1} is no longer excluded`);
         } else {
-          const text = `member ${voter + 1} can no longer lead or run the program, because it ${EXCLUSION_TEXTS[exclusion]}; "paxosd status" has the details`;
+          const text = `member ${voter + 1} can no longer lead or be promoted, because it ${EXCLUSION_TEXTS[exclusion]}; "paxosd status" has the details`;
           log('warn', 'member-isolated', text);
         }
       },
@@ -245,6 +259,45 @@ export class Peers {
 
   get broken_links(): readonly BrokenLink[] {
     return this.#links.broken;
+  }
+
+  /** The last report of a member, which may be this node, on its links and its pace. */
+  linkReportOf(member: AgentIndex): VoterReport {
+    return this.#links.reportOf(member);
+  }
+
+  /** The time in which the fastest `count` voters that are running complete a flush; 0 if their disks are fast. */
+  flush_ms(count = quorumSize(this.#options.state.learner.membership.voters.length)): number {
+    const { state, flush_times } = this.#options;
+    const flushes_ms = state.learner.membership.voters.flatMap((voter) => {
+      if (voter === state.config.self) return [flush_times.flush_ms];
+      return PEER_TRAITS[this.statusOf(voter)].is_present ? [this.#reported.get(voter)?.flush_ms ?? 0] : [];
+    });
+    return quorumFlush_ms(flushes_ms, count);
+  }
+
+  get majority_round_trip_ms(): number | undefined {
+    return this.#links.majority_round_trip_ms;
+  }
+
+  /** Records the source of a greeting that was dropped, if it names a member of this cluster as its sender. */
+  onWrongSource({ name, address }: UnknownSender, greeting: Greeting): void {
+    const { state, clock } = this.#options;
+    const index = indexOfName(state.config.agents, name);
+    if (index === undefined || !this.#others.includes(index) || greeting.members !== listOf(state.config)) {
+      return;
+    }
+    this.#wrong_sources.set(index, { source: formatAddress(address), at_ms: clock.now_ms() });
+  }
+
+  get wrong_sources(): WrongSource[] {
+    const now_ms = this.#options.clock.now_ms();
+    return [...this.#wrong_sources]
+      .filter(
+        ([peer, { at_ms }]) =>
+          now_ms - at_ms < WRONG_SOURCE_MS && !PEER_TRAITS[this.statusOf(peer)].is_sending,
+      )
+      .map(([peer, { source }]) => ({ member: peer + 1, source }));
   }
 
   get slow_members(): number[] {
@@ -259,12 +312,14 @@ export class Peers {
   #ownState(): ReturnType<GreetingsOptions['peerState']> {
     const { committed, membership } = this.#options.state.learner;
     const ineligible = ineligibleFields(this.#options.ineligible());
+    const { flush_ms } = this.#options.flush_times;
     return {
       committed,
       changes: membership.no,
       release: VERSION,
       links: this.#links.report,
       pace: this.#options.pace.pace,
+      ...(flush_ms > 0 && { flush_ms }),
       ...ineligible,
       ...this.#options.application(),
     };
@@ -434,14 +489,14 @@ export class Peers {
 
   statusOf(peer: AgentIndex): PeerStatus {
     const { state, clock } = this.#options;
-    const facts = {
+    const observed = {
       is_rejected: this.refusal(peer) !== undefined,
       idle_ms: this.lastSeen(peer)?.ms_ago,
       sends_greetings: this.#greetings.greets(peer),
       exclusion: this.#links.exclusionOf(peer),
       uptime_ms: clock.now_ms() - this.#started_ms,
     };
-    return peerStatusOf(facts, state.config);
+    return peerStatusOf(observed, state.config);
   }
 
   peerState(peer: AgentIndex): PeerState {
@@ -587,10 +642,7 @@ export class Peers {
     if (text !== undefined) return { code: 'rejected', text };
     const code = this.#links.exclusionOf(this.#options.state.config.self);
     if (code !== undefined) {
-      return {
-        code,
-        text: `this node ${EXCLUSION_TEXTS[code]}, so the cluster continues without it. ${EXCLUSION_REMEDIES[code]}`,
-      };
+      return { code, text: `this node ${EXCLUSION_TEXTS[code]}, so ${EXCLUSION_REMEDIES[code]}` };
     }
     return this.#options.appCondition() ?? this.#quorumCondition();
   }

@@ -5,6 +5,7 @@ import type { Greeting } from '../../core/types/message.js';
 import type { Condition } from '../common/condition.js';
 import type { PortMapping } from '../common/port-mappings.js';
 import { phaseOf } from './program-phase.js';
+import type { Failover } from './failover-history.js';
 
 /** A member's report on the managed program, sent in its greeting. */
 export type ReplicationReport = NonNullable<Greeting['keeps']>;
@@ -21,6 +22,32 @@ export interface ReplicationMember extends ReplicationReport {
   readonly idle_ms: number;
   /** The number of entries that the member lacked at its last progress report. */
   readonly behind: number;
+  /** Whether it reports the pace `slow`. */
+  readonly is_slow?: boolean;
+}
+
+/**
+ * Orders the candidates for the primary, lowest first. A node on which the program might not work comes even after
+ * one that the user has marked as the last resort, because a slow service is better than none.
+ */
+export function rankOf({ problem, is_last_resort }: ReplicationReport): number {
+  return (problem === undefined ? 0 : 2) + (is_last_resort === true ? 1 : 0);
+}
+
+/** This node's contact with a voter, which may be a witness or this node itself. */
+export interface VoterContact {
+  readonly node: number;
+  /** Undefined if it has no managed program. */
+  readonly report: ReplicationReport | undefined;
+  /** The time since its last message; undefined until it has sent a greeting. */
+  readonly idle_ms: number | undefined;
+  /** Whether its votes are ignored. */
+  readonly is_rejected: boolean;
+  /** Whether it lacks working links to a majority. In a pair: whether this node cannot connect to it. */
+  readonly is_isolated: boolean;
+  readonly is_slow: boolean;
+  /** The voters from which it receives nothing, by its own report. */
+  readonly silent_peers: readonly number[];
 }
 
 /**
@@ -51,6 +78,8 @@ export interface ProgramReport {
   /** The `--front` flags and, if a directory is replicated, the `--keep-ignore` patterns. */
   readonly fronts?: readonly (PortMapping & { readonly mode: string })[];
   readonly patterns?: readonly string[] | undefined;
+  /** The grace period of a stalled primary. */
+  readonly grace_ms?: number | undefined;
   /** The size of the local replica. */
   readonly bytes: number;
   /** The size of the program's WAL; 0 if it does not run here. */
@@ -79,6 +108,8 @@ export interface ProgramReport {
   readonly missed_write?: string | undefined;
   /** There is no primary, and the proxy holds HTTP requests for the next one. Absent otherwise. */
   readonly holds_requests?: true | undefined;
+  /** The member ID of a primary that has stalled and is within its grace period. Absent otherwise. */
+  readonly awaited_primary?: number | undefined;
   /** Absent if there are none. */
   readonly set_aside?: SetAside | undefined;
   /** One line for each replaced file that another process still has open on this node. Absent if there are none. */
@@ -143,7 +174,16 @@ export interface HeldBack {
 /** The `kept` section of `/status`: the managed program as seen by one node. */
 export interface KeptStatus extends Omit<
   ProgramReport,
-  'wal_bytes' | 'held_back' | 'lately' | 'problem' | 'not_ready' | 'proxy' | 'fronts' | 'patterns' | 'traffic'
+  | 'wal_bytes'
+  | 'held_back'
+  | 'lately'
+  | 'problem'
+  | 'not_ready'
+  | 'proxy'
+  | 'fronts'
+  | 'patterns'
+  | 'traffic'
+  | 'grace_ms'
 > {
   /** The address of the primary; null if this node knows of none. */
   readonly runs_on: string | null;
@@ -156,6 +196,8 @@ export interface KeptStatus extends Omit<
   /** The program's main process on the primary, and its `ProgramCondition`; absent if unknown. */
   readonly pid?: number | undefined;
   readonly health?: string | undefined;
+  /** The latest failovers, oldest first. Absent if this node knows of none. */
+  readonly failovers?: readonly Failover[] | undefined;
   /** The proxy addresses of this node. */
   readonly ports: readonly string[];
   /**
@@ -219,7 +261,7 @@ export class ProgramWatch {
         if (member === self) onRuns(movedFrom(before, members, self, now));
       } else before.last_seen_ms = last_seen_ms;
     }
-    // A paused primary reports no epoch, but its program has not restarted.
+    // A paused primary may report no epoch, but its program has not restarted.
     const epochOf = (member: ReplicationMember): number =>
       phaseOf(member) === 'paused' ? (this.#reported_epochs.get(member.node) ?? member.runs) : member.runs;
     this.#reported_epochs = new Map(members.map((member) => [member.node, epochOf(member)]));
@@ -292,6 +334,7 @@ export function keptStatus(
     ...(report.copy && { copy: report.copy }),
     ...(report.volume_problem !== undefined && { volume_problem: report.volume_problem }),
     ...(report.missed_write !== undefined && { missed_write: report.missed_write }),
+    ...(report.awaited_primary !== undefined && { awaited_primary: report.awaited_primary }),
     ...(report.holds_requests && { holds_requests: true }),
     ...(primary?.node === self ? primaryFields(report) : { unkept: [], held_back: null }),
     runs_on: primary === undefined ? null : formatAddress(primary.address),

@@ -17,6 +17,7 @@ import {
   type ProgramMoved,
   type ReplicationMember,
   type ReplicationReport,
+  type VoterContact,
 } from './program-status.js';
 import { EXCLUSION_TEXTS } from './isolation.js';
 import type { Members } from './members.js';
@@ -39,11 +40,17 @@ import type { AttachmentStore } from '../../snapshots/attachment-store.js';
 import { nextConfiguration } from './plan.js';
 import { blocking, type BlockingCondition, type Condition } from '../common/condition.js';
 import type { FlushTimer } from './pace-monitor.js';
+import { FailoverHistory } from './failover-history.js';
+import { knownLeader } from '../../core/liveness/election.js';
+import type { PortStatus } from '../../driver/ports.js';
+import { probePort } from '../../net/common/probe-port.js';
+
+export type { PortStatus };
 
 export interface ReplicationPeersOptions {
   readonly state: AgentState;
   readonly driver: InProcessDriver & Pick<Driver, 'dispatch'>;
-  readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'journalOf' | 'whyNotAll'>;
+  readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'journalOf' | 'whyNotAll' | 'linkReportOf'>;
   readonly attachments: Pick<AttachmentStore, 'release' | 'releaseAll'>;
   /** The name of this node's journal. */
   readonly journal: string;
@@ -70,6 +77,8 @@ export interface LocalProgram {
   readonly report: () => ProgramReport;
   readonly copy: () => ProgramReport['copy'];
   readonly isProxyFull: () => boolean;
+  /** The primary, unless it is to be replaced. */
+  readonly retainedPrimary: () => number | undefined;
   /** Called when the leader or the report of another member has changed. */
   readonly onChange: () => void;
   /** Switches over to `target`. Resolves when the program has stopped here, or on a timeout. */
@@ -93,6 +102,7 @@ export class ReplicationPeers {
   #own: ReplicationReport | undefined;
   readonly #reports = new Map<AgentIndex, string>();
   readonly #watch: ProgramWatch;
+  readonly failovers = new FailoverHistory();
   #manager: LocalProgram | undefined;
   #is_moving = false;
   #stopping: Promise<void> | undefined;
@@ -130,9 +140,16 @@ export class ReplicationPeers {
     this.#reports.set(from, text);
   }
 
-  /** Updates the record of the current primary. */
+  /** Updates the records of the current primary and of the failovers. */
   poll(): void {
-    this.#watch.poll(this.members);
+    const { members } = this;
+    this.#watch.poll(members);
+    for (const { failovers } of members) this.failovers.merge(failovers);
+  }
+
+  /** Whether the member is the primary, and there is no reason to replace it yet. */
+  isRetained(node: number): boolean {
+    return this.#manager?.retainedPrimary() === node;
   }
 
   /** The local report; undefined if this node has no managed program. */
@@ -153,7 +170,10 @@ export class ReplicationPeers {
   /** The `kept` section of `/status`; undefined if this node has no managed program. */
   get status(): KeptStatus | undefined {
     const { report, members, self } = this;
-    return report && keptStatus(report, members, self, (member) => this.#watch.since_ms(member));
+    if (report === undefined) return undefined;
+    const failovers = this.failovers.records;
+    const status = keptStatus(report, members, self, (member) => this.#watch.since_ms(member));
+    return failovers.length === 0 ? status : { ...status, failovers };
   }
 
   /** This node's member ID, from 1. */
@@ -174,6 +194,49 @@ export class ReplicationPeers {
   /** A leader that is unreachable for this long is replaced. */
   get leader_timeout_ms(): number {
     return this.#options.state.config.leader_timeout_ms;
+  }
+
+  get heartbeat_ms(): number {
+    return this.#options.state.config.heartbeat_ms;
+  }
+
+  get leadership(): 'self' | 'other' | 'none' {
+    if (this.leads) return 'self';
+    return knownLeader(this.#options.state) === undefined ? 'none' : 'other';
+  }
+
+  /** Whether there are two voters, and the log names a tiebreaker. */
+  get is_pair(): boolean {
+    const { voters, tiebreaker } = this.#options.state.learner.membership;
+    return voters.length === 2 && tiebreaker !== undefined;
+  }
+
+  get contacts(): VoterContact[] {
+    const { state, peers } = this.#options;
+    return state.learner.membership.voters.map((voter) => {
+      const { keeps, idle_ms, release, refusal, exclusion, checks } = peers.peerState(voter);
+      const { faults, pace } = peers.linkReportOf(voter);
+      const is_self = voter === state.config.self;
+      const greeted_ms = release === undefined ? undefined : idle_ms;
+      return {
+        node: voter + 1,
+        report: is_self ? this.#own : keeps,
+        idle_ms: is_self ? 0 : greeted_ms,
+        is_rejected: !is_self && refusal !== undefined,
+        is_isolated: exclusion === 'isolated' || (this.is_pair && checks?.own_fault === 'tcp'),
+        is_slow: pace === 'slow',
+        silent_peers: [...faults].filter(([, fault]) => fault === 'down').map(([peer]) => peer + 1),
+      };
+    });
+  }
+
+  /** See `probePort`. */
+  queryPort(node: number, onAnswer: (answer: PortStatus) => void): () => void {
+    const { state, here } = this.#options;
+    const address = peerAddress(state, here, indexOf({ id: node }));
+    if (address !== undefined) return probePort(here, address, onAnswer);
+    const immediate = setImmediate(onAnswer, 'unknown');
+    return () => clearImmediate(immediate);
   }
 
   get leads(): boolean {
@@ -257,6 +320,11 @@ export class ReplicationPeers {
     return this.#options.conditions().some(({ code }) => code === 'no-quorum');
   }
 
+  /** Whether this node is part of a majority that has a leader. */
+  get has_quorum(): boolean {
+    return this.leadership !== 'none' && !this.lacks_quorum;
+  }
+
   get own(): ReplicationReport | undefined {
     return this.#own;
   }
@@ -296,7 +364,11 @@ export class ReplicationPeers {
 
   /** Sends this node's report to the other members if it has changed. */
   publish(report: ReplicationReport): void {
-    const own = { ...report, problem: report.problem?.slice(0, MAX_PROBLEM_LENGTH) };
+    const own = {
+      ...report,
+      problem: report.problem?.slice(0, MAX_PROBLEM_LENGTH),
+      failovers: this.failovers.text,
+    };
     const text = JSON.stringify(own);
     if (text === this.#last) return;
     this.#last = text;
@@ -306,7 +378,7 @@ export class ReplicationPeers {
 
   get members(): ReplicationMember[] {
     const { state, peers } = this.#options;
-    return state.learner.membership.members.flatMap((member) => {
+    return state.learner.membership.members.flatMap((member): ReplicationMember[] => {
       const { id: node, role, address } = member;
       if (node === this.self) {
         return this.#own === undefined
@@ -315,12 +387,13 @@ export class ReplicationPeers {
       }
       const peerState = peers.peerState(indexOf(member));
       const { keeps, refusal, is_present, idle_ms = Infinity, behind = Infinity } = peerState;
-      if (keeps === undefined || refusal !== undefined || peerState.exclusion) return [];
-      return [{ node, address, role, is_present, idle_ms, behind, ...keeps }];
+      if (keeps === undefined || refusal !== undefined || peerState.exclusion === 'isolated') return [];
+      const is_slow = peerState.checks?.peer_pace === 'slow';
+      return [{ node, address, role, is_present, idle_ms, behind, is_slow, ...keeps }];
     });
   }
 
-  /** The reports that `members` omits because of an exclusion, each with the reason why it cannot be the primary. */
+  /** The reports of the excluded members, each with the reason why a switchover must not choose it. */
   get #excluded(): ReplicationMember[] {
     const { state, peers } = this.#options;
     return state.learner.membership.members.flatMap((member) => {
@@ -348,7 +421,7 @@ export class ReplicationPeers {
       return { ok: false, text: 'a switchover is already in progress; try again when it has finished' };
     }
     const { members } = this.#options.state.learner.membership;
-    const target = chooseSwitchoverTarget(members, [...this.members, ...this.#excluded], self, wanted);
+    const target = chooseSwitchoverTarget(members, [...this.#excluded, ...this.members], self, wanted);
     if (!target.ok) return target;
     this.#is_moving = true;
     try {

@@ -1,7 +1,7 @@
 import { formatAddress } from '../../core/types/address.js';
 import type { Member } from '../../core/types/membership.js';
 import { phaseOf } from './program-phase.js';
-import { primaryAmong, type ReplicationMember } from './program-status.js';
+import { primaryAmong, rankOf, type ReplicationMember } from './program-status.js';
 
 /** The next primary, and the session in which it will log the program's changes. */
 export interface SwitchoverTarget {
@@ -14,7 +14,7 @@ export type SwitchoverOutcome =
   /** `is_timeout`: the target may still become the primary. */
   | { readonly ok: false; readonly text: string; readonly is_timeout?: true };
 
-/** Returns the member `wanted` if it is eligible. Without `wanted`, prefers a member with no known problem and the least lag. */
+/** Returns the member `wanted` if it is eligible. Without `wanted`, chooses by `rankOf` and then by lag. */
 export function chooseSwitchoverTarget(
   members: readonly Member[],
   reports: readonly ReplicationMember[],
@@ -24,12 +24,11 @@ export function chooseSwitchoverTarget(
   const others = members.filter(({ id, role }) => id !== primary && role !== 'gone');
   const candidates = others.filter(({ id }) => wanted === undefined || id === wanted);
   const reasons = candidates.flatMap((member) => whyNoTarget(member, reports) ?? []);
-  const rank = ({ problem }: ReplicationMember): number => (problem === undefined ? 0 : 1);
   const [best] = reports
     .filter(({ node }) =>
       candidates.some((member) => member.id === node && whyNoTarget(member, reports) === undefined),
     )
-    .toSorted((a, b) => rank(a) - rank(b) || a.behind - b.behind || a.node - b.node);
+    .toSorted((a, b) => rankOf(a) - rankOf(b) || a.behind - b.behind || a.node - b.node);
   if (best !== undefined) return { ok: true, node: best.node, session: best.session };
   return { ok: false, text: reasons.length === 0 ? 'there is no other member' : reasons.join('; ') };
 }
@@ -74,7 +73,7 @@ export class SwitchoverMonitor {
     const primary = primaryAmong(members)?.node;
     const waited_ms = now_ms - this.#start_ms;
     if (this.#serving_at_ms !== undefined) this.#served_ms += now_ms - this.#serving_at_ms;
-    this.#serving_at_ms = primary === this.#wanted ? now_ms : undefined;
+    this.#serving_at_ms = phaseOf(target) === 'serving' && primary === this.#wanted ? now_ms : undefined;
     if (primary === this.#wanted) {
       if (this.#served_ms < STEADY_MS) return undefined;
       return target.problem === undefined

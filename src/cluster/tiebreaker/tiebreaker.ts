@@ -47,6 +47,10 @@ export interface TiebreakerOptions {
   readonly isFit: () => boolean;
   /** Whether its latest writes were slow. */
   readonly isSlow?: () => boolean;
+  /** The time of a flush on the faster of the two voters; 0 if its disk is fast. */
+  readonly sharedFlush_ms?: () => number;
+  /** Whether a member is the primary of the managed program, and must not be replaced yet. Its demotion would do that. */
+  readonly isRetained?: (member: number) => boolean;
   /** See `PairInputs.backup`. */
   readonly backup: () => string;
   /** See `PairInputs.sync_problem`. */
@@ -277,7 +281,7 @@ export class Tiebreaker {
 
   #tick(): void {
     const { state, peers, now_ms, log } = this.#options;
-    this.#detector.tick(this.#peer);
+    this.#detector.tick(this.#peer, this.#options.sharedFlush_ms?.());
     const demoted = this.#membership.members.find(({ demoted_ms }) => demoted_ms !== undefined);
     if (demoted !== undefined) this.#onDemotedTick(peers.peerState(indexOf(demoted)));
     else if (!isUsingClaim(state)) this.#readmission.onUndemotedTick();
@@ -347,6 +351,8 @@ export class Tiebreaker {
     const is_leaving =
       other.leaving !== undefined || this.#membership.members.some(({ leaving }) => leaving === true);
     if (is_leaving || isContested(peer)) return undefined;
+    // The leadership moves to the primary, which then renews the claim without a restart of the program.
+    if (this.#options.isRetained?.(other.id) === true) return undefined;
     if (this.#isSpent(peer)) return 'the claim must be renewed';
     return this.#new_marker === undefined ? undefined : 'the tiebreaker is being replaced';
   }
@@ -390,6 +396,13 @@ export class Tiebreaker {
     });
   }
 
+  #mayClaim({ peer }: ClaimTarget): boolean {
+    const { state, isRetained } = this.#options;
+    if (whyNoClaim(state) !== undefined || state.not_ready?.blocks_election === true) return false;
+    // Once the claim is taken, the peer cannot continue alone, so waiting for it would only prolong the outage.
+    return !state.catchup.installs && (this.#findings.outcome === 'won' || isRetained?.(peer) !== true);
+  }
+
   #claim(): void {
     const { state, dispatch, isFit, isSlow, now_ms, log } = this.#options;
     if (!this.#detector.has_failure || this.#phase !== 'running' || isUsingClaim(state)) return;
@@ -399,13 +412,7 @@ export class Tiebreaker {
     if (target === undefined || peer === undefined || !this.#detector.isDue(peer, isFit(), isSlow?.())) {
       return;
     }
-    if (
-      whyNoClaim(state) !== undefined ||
-      state.not_ready?.blocks_election === true ||
-      state.catchup.installs
-    ) {
-      return;
-    }
+    if (!this.#mayClaim(target)) return;
     if (findings.outcome === 'won') return dispatch({ type: 'claim', generation: target.generation });
     if (findings.outcome === 'lost' || this.#is_claiming || now_ms() < this.#claim_due_ms) return;
     if (findings.outcome === undefined) {

@@ -21,6 +21,10 @@ const INELIGIBLE = 25;
 /** A slow network may need this long for large values. */
 const LARGE_VALUE = 12;
 
+/** If both disks are slow, neither voter is at fault, and the waits allow for the flushes of a commit or an election. */
+const COMMIT_FLUSHES = 2;
+const ELECTION_FLUSHES = 6;
+
 const FIRST_READMISSION = 25;
 const MAX_READMISSION_GROWTH = 32;
 /** A claim within this time after a readmission doubles the next delay. */
@@ -32,6 +36,8 @@ export class FailureDetector {
   #committed = 0;
   #idle_ticks = 0;
   #failed_ticks = 0;
+  /** The time of a flush on the faster voter, in leader timeouts. */
+  #flush_timeouts = 0;
   /** The journal position when the failure began. */
   #appended = 0;
 
@@ -41,9 +47,10 @@ export class FailureDetector {
     return this.#failed_ticks > 0;
   }
 
-  /** `peer` is undefined unless this node is one of two voters. */
-  tick(peer: PeerState | undefined): void {
+  /** `peer` is undefined unless this node is one of two voters. `flush_ms` is that of the faster one. */
+  tick(peer: PeerState | undefined, flush_ms = 0): void {
     const { state } = this;
+    this.#flush_timeouts = flush_ms / state.config.leader_timeout_ms;
     const leader = knownLeader(state);
     if (leader !== undefined) this.#led_last = leader === state.config.self;
     const is_stalled = this.#tickProgress();
@@ -77,7 +84,8 @@ export class FailureDetector {
     const usual = this.#led_last || peer.ineligible?.code === 'stopping' ? first : second;
     const is_slower = is_slow && !this.#isUnreachable(peer) && peer.checks?.peer_pace === 'fast';
     const wait = is_fit && !is_slower ? (peer.idle_ms === undefined ? UNSEEN_PEER : usual) : INELIGIBLE;
-    return this.#failed_ticks > wait * TICKS_PER_TIMEOUT;
+    const allowance = this.#isUnreachable(peer) ? 0 : ELECTION_FLUSHES * this.#flush_timeouts;
+    return this.#failed_ticks > (wait + allowance) * TICKS_PER_TIMEOUT;
   }
 
   #isUnreachable({ idle_ms = Infinity }: PeerState): boolean {
@@ -91,7 +99,8 @@ export class FailureDetector {
     const has_work = term !== undefined && (term.in_flight.size > 0 || committed < term.gap);
     this.#idle_ticks = has_work && committed === this.#committed ? this.#idle_ticks + 1 : 0;
     this.#committed = committed;
-    return this.#idle_ticks >= ((term?.large_length ?? 0) > 0 ? LARGE_VALUE : 1) * TICKS_PER_TIMEOUT;
+    const limit = ((term?.large_length ?? 0) > 0 ? LARGE_VALUE : 1) + COMMIT_FLUSHES * this.#flush_timeouts;
+    return this.#idle_ticks >= limit * TICKS_PER_TIMEOUT;
   }
 }
 

@@ -152,6 +152,12 @@ const KEEPS = {
   is_warning: optional(FLAG),
   /** The member's ignore patterns as a JSON array, if they differ from the cluster's. */
   ignore: optional(TEXT),
+  /** On the primary: the log has accepted none of its requests for 2 s, although it is not uploading. */
+  is_stalled: optional(FLAG),
+  /** The member was started with `--last-resort`. */
+  is_last_resort: optional(FLAG),
+  /** The latest failovers that the member knows of, separated by commas. */
+  failovers: optional(TEXT),
 };
 
 /** The sender's access to the tiebreaker (spec.md, "Tiebreaker"). */
@@ -246,6 +252,8 @@ const GREETING = {
   tiebreaker: optional({ kind: 'object', required: true, fields: TIEBREAKER }),
   /** The code of the reason in `unfit`. Absent in releases up to 0.4.0. */
   unfit_code: optional(TEXT),
+  /** The time that a flush of the sender's journal may take now (spec.md, "Slow machines"); absent if it is short. */
+  flush_ms: optional(counter()),
 };
 
 /**

@@ -17,9 +17,10 @@ import type { ReplicationPeers } from '../../cluster/members/replication-peers.j
 import { contentsOf, type Epochs } from '../common/log-entries.js';
 import type { Upstream } from '../proxy/router.js';
 import { databaseSources, directorySources, waitFor, wantsDirectory, type Sources } from './first-primary.js';
-import { latestPrimary, type ReplicationMember } from '../../cluster/members/program-status.js';
+import { latestPrimary, rankOf, type ReplicationMember } from '../../cluster/members/program-status.js';
 import { timeoutsFor } from './state.js';
-import type { Member } from './events.js';
+import type { Member, MembersEvent } from './events.js';
+import { membersEvent } from './primary-monitor.js';
 import { WaitLog } from './wait-log.js';
 import { MixedCluster } from '../legacy/mixed-cluster.js';
 import { preferAdoptingPrimary } from '../legacy/missed-writes.js';
@@ -40,12 +41,6 @@ const STALL_MS = 2_000;
  * together.
  */
 const GONE_MS = 1_000;
-
-/**
- * The source of a migration may be unreachable this much longer. The copy loads it heavily, the service is
- * paused anyway, and a failover would discard all progress.
- */
-const MIGRATION_GRACE_MS = 10_000;
 
 export class Candidates {
   readonly #peers: ReplicationPeers;
@@ -69,17 +64,21 @@ export class Candidates {
     this.legacy = new MixedCluster(peers);
   }
 
-  /** `source` is the member whose directory a migration is copying. */
+  /** `source` is the member whose directory a migration is copying. `PrimaryMonitor` decides when it has failed. */
   #reachable(source?: number): ReplicationMember[] {
     const { members, leader_timeout_ms } = this.#peers;
-    const { failover_ms } = timeoutsFor(leader_timeout_ms);
-    return members.filter(
-      ({ node, idle_ms }) => idle_ms <= failover_ms + (node === source ? MIGRATION_GRACE_MS : 0),
-    );
+    const { silence_ms } = timeoutsFor(leader_timeout_ms);
+    return members.filter(({ node, idle_ms }) => idle_ms <= silence_ms || node === source);
   }
 
   #reachableVoters(source?: number): ReplicationMember[] {
     return this.#reachable(source).filter(({ role }) => role === 'voter');
+  }
+
+  /** Returns the `members` event for the state machine. `is_replaced`: `PrimaryMonitor` has a verdict. */
+  membersEvent(epochs: Epochs, is_replaced: boolean): MembersEvent {
+    const is_reachable = this.#reachable().some(({ node }) => node === epochs.node);
+    return membersEvent(this.#peers.leads, this.eligible(epochs), epochs, { is_replaced, is_reachable });
   }
 
   /** Whether enough voters are up for the log to respond. */
@@ -92,10 +91,7 @@ export class Candidates {
     );
   }
 
-  /**
-   * Returns the eligible members, best first: those without a known problem, then this node, then by
-   * replication lag.
-   */
+  /** Returns the eligible members, best first: by `rankOf`, then this node, then by replication lag. */
   eligible(epochs: Epochs): Member[] {
     const source = this.#copying(epochs)?.node;
     if (source !== undefined) this.copying_ms = performance.now();
@@ -106,8 +102,7 @@ export class Candidates {
     const { legacy } = this;
     const { self } = this.#peers;
     const is_first_directory = contentsOf(epochs) === 'empty' && wantsDirectory(voters);
-    const rank = ({ node, problem }: ReplicationMember): number =>
-      (problem === undefined ? 0 : 2) + (node === self ? 0 : 1);
+    const rank = (member: ReplicationMember): number => 2 * rankOf(member) + (member.node === self ? 0 : 1);
     return suitable.members
       .filter((member) => canBePromoted(member) && !legacy.excludes(member.node, epochs, is_first_directory))
       .toSorted((a, b) => rank(a) - rank(b) || a.behind - b.behind || a.node - b.node)
@@ -191,6 +186,8 @@ export class Candidates {
       serving ?? (now_ms - this.#progress.at_ms >= STALL_MS ? this.#stalled(epochs) : undefined);
     this.#leads_ms = leads ? (this.#leads_ms ?? now_ms) : undefined;
     if (this.#leads_ms === undefined || primary === undefined || primary.node === self) return;
+    // A slow primary commits faster as a client. If all nodes are slow, the election would be a long outage.
+    if (primary.is_slow === true) return;
     // This node may have become the leader because the primary has just failed or is changing its address.
     if (now_ms - primary.idle_ms < this.#leads_ms + TRANSFER_MS) return;
     if (now_ms - this.#transferred_ms < TRANSFER_MS) return;

@@ -95,6 +95,7 @@ export function startCycle(state: ProgramState, out: ProgramEffect[], primary: P
     output,
     is_blocked: false,
     is_partial: false,
+    is_large: false,
     is_idle: false,
     chunk: 0,
     chunks: 0,
@@ -135,6 +136,7 @@ export function onCaptured(
 
   if (chunks !== 'blocked' && chunks > 0) {
     cycle.chunks = chunks;
+    cycle.is_large = captured.is_large === true;
     return sendChunk(state, out, primary, cycle);
   }
 

@@ -10,6 +10,8 @@ export interface Member {
   readonly session: number;
   /** The format of an epoch in which it is promoted. If absent, that follows from the contents of the log. */
   readonly entry_format?: Extract<EntryFormat, 'tree'>;
+  /** On the target of a `move`: the reason is an unhealthy program, and not a request or a shutdown. */
+  readonly is_failover?: true;
 }
 
 export type ProgramEvent =
@@ -19,9 +21,15 @@ export type ProgramEvent =
   | { readonly type: 'epoch'; readonly epochs: Epochs }
   /**
    * Whether this node is the leader, or the list of eligible members, has changed. The list includes this node, and
-   * has the best member first (`Candidates.eligible`).
+   * has the best member first (`Candidates.eligible`). It omits a primary that is to be replaced. With
+   * `awaits_primary`, it omits one that is unreachable, but still within its grace period (`PrimaryMonitor`).
    */
-  | { readonly type: 'members'; readonly leads: boolean; readonly eligible: readonly Member[] }
+  | {
+      readonly type: 'members';
+      readonly leads: boolean;
+      readonly eligible: readonly Member[];
+      readonly awaits_primary?: boolean;
+    }
   /** `prepare` has succeeded. */
   | { readonly type: 'prepared'; readonly epoch: number }
   /** `prepare` cannot succeed for now, for example because the disk is full or the port is in use. */
@@ -59,6 +67,8 @@ export type ProgramEvent =
   /** A `set-timer` has expired. */
   | { readonly type: 'timer'; readonly timer: ProgramTimer };
 
+export type MembersEvent = Extract<ProgramEvent, { type: 'members' }>;
+
 /** The result of a `capture`. The caller retains the chunks for retries until the next `capture`. */
 export interface Captured {
   readonly type: 'captured';
@@ -69,6 +79,8 @@ export interface Captured {
   readonly is_latest: boolean;
   /** Whether the chunks only stage a part of a large change. The next capture then follows at once. */
   readonly is_partial?: boolean;
+  /** Whether a slow link may need seconds for a chunk. Waiting for the log is then no stall. */
+  readonly is_large?: boolean;
   /** Whether nothing was found, and the caller dispatches `changed` at the next file system event. */
   readonly is_idle?: boolean;
 }
@@ -117,6 +129,7 @@ export type ProgramEffect =
  * - `idle`: capture and check the epoch. It may expire early, so that the check accompanies a heartbeat.
  * - `retry`: repeat a failed request.
  * - `freeze`: the log has not confirmed the epoch in time.
+ * - `stall`: it still has not, `STALL_MS` after the last confirmation.
  * - `failover`: the cluster has had no eligible primary for `FAILOVER_DELAY_MS`.
  * - `backoff`: start a program again that has failed repeatedly.
  * - `steady`: reset the failure count.
@@ -127,6 +140,7 @@ export type ProgramTimer =
   | 'idle'
   | 'retry'
   | 'freeze'
+  | 'stall'
   | 'failover'
   | 'backoff'
   | 'steady'

@@ -15,9 +15,11 @@ export interface Findings {
   /** Why it might not work here. Such a node is promoted only if no other is eligible. */
   readonly warning: string | undefined;
   /** Whether the program has failed here, or another process has its port or files. */
-  readonly has_obstacle: boolean;
+  readonly expects_failure: boolean;
   /** Whether it has exceeded its start timeout, or its replication has failed repeatedly. */
   readonly needs_failover: boolean;
+  /** Whether it is the primary, and has been isolated for the grace period. The leader may not check links itself. */
+  readonly is_cut_off: boolean;
   /** Whether the node's initial databases are still unknown. */
   readonly is_unsettled: boolean;
   /** `draining`: the node stops, but still waits for the requests in progress. */
@@ -27,9 +29,9 @@ export interface Findings {
 export type EligibilityReport = Pick<ReplicationReport, 'is_failing' | 'problem' | 'is_warning'>;
 
 export function eligibilityReport(state: ProgramState, findings: Findings): EligibilityReport {
-  const { ineligible, warning, has_obstacle } = findings;
+  const { ineligible, warning, expects_failure } = findings;
   if (ineligible !== undefined) return { is_failing: true, problem: ineligible };
-  const is_warning = warning !== undefined && !has_obstacle;
+  const is_warning = warning !== undefined && !expects_failure;
   return {
     is_failing: declinesPromotion(state, findings),
     problem: warning,
@@ -43,7 +45,9 @@ function declinesPromotion(state: ProgramState, findings: Findings): boolean {
   const is_shutting_down = findings.lifecycle === 'stopping' && !isLeaving(state);
   // A program that has recovered must not be moved because of its earlier failures.
   const is_failing = isFailing(state) && !findings.is_serving;
-  return findings.is_unsettled || is_shutting_down || is_failing || findings.needs_failover;
+  return (
+    findings.is_unsettled || is_shutting_down || is_failing || findings.needs_failover || findings.is_cut_off
+  );
 }
 
 /** Returns undefined unless this node is the primary. `run` is the condition of the program's current run. */
@@ -58,7 +62,15 @@ export function programCondition(
   return primary.stage === 'resting' ? 'failed' : (run ?? 'starting');
 }
 
-/** Returns the epoch in which clients can use the program on this node, or 0. */
-export function servedEpoch({ primary, program }: ProgramState, is_serving: boolean): number {
-  return is_serving && program === 'running' ? (primary?.epoch ?? 0) : 0;
+/**
+ * Returns the epoch in which clients can use the program on this node, or 0. With a quorum, a pause lasts only until
+ * the next commit, so a slow primary stays routable. Without one, the node may have been replaced.
+ */
+export function servedEpoch(
+  { primary, program }: ProgramState,
+  is_serving: boolean,
+  has_quorum: boolean,
+): number {
+  const is_available = program === 'running' || (program === 'frozen' && has_quorum);
+  return is_serving && is_available ? (primary?.epoch ?? 0) : 0;
 }

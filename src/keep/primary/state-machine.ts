@@ -3,8 +3,8 @@
  * effects (`events.ts`), which `ProgramManager` executes in order. It reads no clock and never waits, so the
  * replication model in the tests runs the same code under simulated faults.
  *
- * When the cluster has no eligible primary, the leader logs the promotion of the best member. That member learns of
- * it from its own replica, and its epoch then passes through these stages:
+ * When the primary is ineligible and its grace period is over (`primary-monitor.ts`), the leader logs the promotion of
+ * the best member. That member learns of it from its own replica, and its epoch then passes through these stages:
  *
  *     waiting ──► preparing ──► confirming ──► running ──► leaving ──► left
  *
@@ -56,6 +56,9 @@ import { newRequestId, type PrimaryState, type ProgramState } from './state.js';
 /** Gives a new leader time to receive the reports of all members. */
 export const FAILOVER_DELAY_MS = 200;
 
+/** A primary reports a stall if the log has accepted none of its requests for this long. */
+export const STALL_MS = 2_000;
+
 /** After this many failures within `STEADY_MS`, the program fails over or its restart is delayed. */
 const MAX_FAILURES = 3;
 const STEADY_MS = 60_000;
@@ -90,6 +93,7 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
     case 'members':
       state.leads = event.leads;
       state.eligible = event.eligible;
+      state.awaits_primary = event.awaits_primary === true;
       return;
     case 'prepared':
       if (primary?.stage !== 'preparing' || primary.epoch !== event.epoch) return;
@@ -172,6 +176,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     is_reading: false,
     input_check: undefined,
     is_frozen: false,
+    is_stalled: false,
     target: undefined,
     is_shutdown: false,
   };
@@ -181,7 +186,9 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
 function endEpoch(state: ProgramState, out: ProgramEffect[]): void {
   state.primary = undefined;
   out.push({ type: 'disconnect' });
-  for (const timer of ['poll', 'idle', 'retry', 'freeze'] as const) out.push({ type: 'clear-timer', timer });
+  for (const timer of ['poll', 'idle', 'retry', 'freeze', 'stall'] as const) {
+    out.push({ type: 'clear-timer', timer });
+  }
   if (state.program === 'none' || state.program === 'dying') return;
   state.program = 'dying';
   out.push({ type: 'kill' });
@@ -205,7 +212,8 @@ function isPrimaryMissing(state: ProgramState): boolean {
     node === epochs.node && session === epochs.session;
   const has_given_up =
     isPrimary(state) && state.primary === undefined && state.last_primary_epoch === epochs.epoch;
-  return has_given_up || (leads && eligible.length > 0 && !eligible.some(isPrimary));
+  if (has_given_up) return true;
+  return leads && !state.awaits_primary && eligible.length > 0 && !eligible.some(isPrimary);
 }
 
 function promoteBest(state: ProgramState, out: ProgramEffect[]): void {
@@ -370,6 +378,7 @@ function onAccepted(
   out.push({ type: 'set-timer', timer: 'freeze', after_ms: state.freeze_ms + grace_ms });
   if (primary.is_frozen) {
     primary.is_frozen = false;
+    primary.is_stalled = false;
     if (state.program === 'frozen') state.program = 'running';
     out.push({ type: 'thaw' });
   }
@@ -388,6 +397,27 @@ function onFailed(state: ProgramState, out: ProgramEffect[], request_id: number)
   scheduleRetry(out, primary);
 }
 
+function freeze(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
+  if (primary.is_frozen) return;
+  primary.is_frozen = true;
+  if (state.program === 'running') state.program = 'frozen';
+  out.push({ type: 'freeze' });
+  setStallTimer(state, out);
+}
+
+/** The timer starts with the freeze, so a pause of this process, which the others see as silence, is not counted twice. */
+function setStallTimer({ freeze_ms }: ProgramState, out: ProgramEffect[]): void {
+  out.push({ type: 'set-timer', timer: 'stall', after_ms: Math.max(STALL_MS - freeze_ms, freeze_ms) });
+}
+
+/** A long capture or a large upload is the program's own work, which would take as long on the next primary. */
+function checkStall(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
+  const { cycle, is_frozen } = primary;
+  if (!is_frozen) return;
+  if (cycle === undefined || cycle.type === 'capture' || cycle.is_large) setStallTimer(state, out);
+  else primary.is_stalled = true;
+}
+
 function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer): void {
   const { primary } = state;
   switch (timer) {
@@ -403,10 +433,10 @@ function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer)
       if (primary !== undefined) retry(state, out, primary);
       return;
     case 'freeze':
-      if (primary === undefined || primary.is_frozen) return;
-      primary.is_frozen = true;
-      if (state.program === 'running') state.program = 'frozen';
-      out.push({ type: 'freeze' });
+      if (primary !== undefined) freeze(state, out, primary);
+      return;
+    case 'stall':
+      if (primary !== undefined) checkStall(state, out, primary);
       return;
     case 'failover':
       return promoteBest(state, out);

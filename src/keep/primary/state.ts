@@ -7,19 +7,19 @@ import { NO_EPOCH, type Epochs } from '../common/log-entries.js';
 import type { Member } from './events.js';
 
 /**
- * The program is frozen if its epoch is unconfirmed for this long. A member that is unreachable for longer
- * (`FAILOVER_MS`) is ineligible.
+ * The program is frozen if its epoch is unconfirmed for this long. A member without a message for longer
+ * (`SILENCE_MS`) is silent, and is not promoted.
  */
 export const FREEZE_MS = 300;
-const FAILOVER_MS = 400;
+const SILENCE_MS = 400;
 
-/** Scales both timeouts with the leader timeout, which is raised on slow machines. */
+/** Scales both timeouts with the leader timeout. */
 export function timeoutsFor(leader_timeout_ms: number): {
   readonly freeze_ms: number;
-  readonly failover_ms: number;
+  readonly silence_ms: number;
 } {
-  const failover_ms = Math.max(FAILOVER_MS, leader_timeout_ms);
-  return { freeze_ms: (failover_ms * FREEZE_MS) / FAILOVER_MS, failover_ms };
+  const silence_ms = Math.max(SILENCE_MS, leader_timeout_ms);
+  return { freeze_ms: (silence_ms * FREEZE_MS) / SILENCE_MS, silence_ms };
 }
 
 type Stage =
@@ -70,6 +70,8 @@ export interface PrimaryState {
   input_check: EarlyCheck;
   /** Whether `freeze` is in effect. It also applies to commands that run while the program does not. */
   is_frozen: boolean;
+  /** Whether a small request was still pending when the `stall` timer expired, and none was accepted since. */
+  is_stalled: boolean;
   /** The target of a requested switchover. */
   target: Member | undefined;
   /** Whether the node stops without a successor. */
@@ -84,6 +86,8 @@ export interface ReplicationCycle {
   is_blocked: boolean;
   /** Whether the changeset continues in the next cycle. */
   is_partial: boolean;
+  /** Whether its chunks are so large that a slow link may need a long time for them. */
+  is_large: boolean;
   /** Whether the cycle covers no output, and `changed` will report the next commit. */
   is_idle: boolean;
   type: 'capture' | 'check-epoch' | 'send';
@@ -112,6 +116,8 @@ export interface ProgramState {
   last_primary_epoch: number;
   leads: boolean;
   eligible: readonly Member[];
+  /** Whether the primary is missing from `eligible`, but still within its grace period. */
+  awaits_primary: boolean;
   /** Defined while this node considers itself the primary. */
   primary: PrimaryState | undefined;
   program: 'none' | 'running' | 'frozen' | 'dying';
@@ -137,6 +143,7 @@ export function newProgramState(node: number, { files = 1, freeze_ms = FREEZE_MS
     last_primary_epoch: 0,
     leads: false,
     eligible: [],
+    awaits_primary: false,
     primary: undefined,
     program: 'none',
     failures: 0,

@@ -82,12 +82,22 @@ export interface ProxyOptions
     ProxySettings,
     Pick<
       RouterOptions,
-      'upstream' | 'isProgram' | 'listenerOf' | 'onInput' | 'onOutput' | 'onResponse' | 'pacedBytes' | 'peers'
+      | 'upstream'
+      | 'isProgram'
+      | 'listenerOf'
+      | 'onInput'
+      | 'onOutput'
+      | 'onResponse'
+      | 'pacedBytes'
+      | 'peers'
+      | 'grace_ms'
     > {
   /** By front. */
   readonly listen: readonly Address[];
   readonly program_ports: readonly number[];
   readonly max_connections: number;
+  /** Whether this node is the primary, and has paused its program. `onPauseEnd` must follow. */
+  readonly isPaused?: () => boolean;
   readonly log: Log;
 }
 
@@ -103,6 +113,8 @@ export class ProgramProxy {
   readonly #servers: Server[] = [];
   readonly #clients = new Set<Socket>();
   readonly #tunnels = new Set<TunnelServer>();
+  /** The streams that wait for the end of a pause, each with the function that continues it. */
+  readonly #paused_streams = new Set<() => void>();
   /** The number of `drain` calls in progress. */
   #drains = 0;
   /** The number of those calls that are still waiting for requests. */
@@ -219,13 +231,20 @@ export class ProgramProxy {
     this.#router.resetConnections();
   }
 
+  /** Call when the program resumes, or its epoch ends. */
+  onPauseEnd(): void {
+    const waiting = [...this.#paused_streams];
+    this.#paused_streams.clear();
+    for (const resume of waiting) resume();
+  }
+
   /** Serves the clients that another node forwards over `socket`. See `AcceptTunnel`. */
   acceptTunnel(socket: Socket): () => void {
     const tunnel = new TunnelServer(
       socket,
       this.fronts,
       (stream, request) => this.#onStream(stream, request),
-      this.#options.peers()?.leader_timeout_ms,
+      this.#options.grace_ms?.(),
     );
     this.#tunnels.add(tunnel);
     socket.on('close', () => this.#tunnels.delete(tunnel));
@@ -337,12 +356,27 @@ export class ProgramProxy {
     else relay(client, connection.channel);
   }
 
-  #onStream(stream: TunnelStream, { front, epoch, is_http, client }: StreamRequest): void {
-    const { modes, listen, upstream } = this.#options;
-    const is_primary = listen[front] !== undefined && upstream(front)?.type === 'here';
+  /**
+   * A paused program gets no new request, because a successor could still serve that. The stream waits here, because on
+   * slow machines the program runs only briefly between pauses, and a distant node's retries could miss all of them.
+   */
+  #onStream(stream: TunnelStream, request: StreamRequest): void {
+    const { listen, upstream, isPaused } = this.#options;
+    const is_paused = isPaused?.() === true;
+    const is_primary =
+      listen[request.front] !== undefined && (is_paused || upstream(request.front)?.type === 'here');
     const release = is_primary ? this.limits.admit() : undefined;
     if (release === undefined) return stream.reset();
     stream.onClosed(release);
+    if (!is_paused) return this.#serveStream(stream, request);
+    const resume = (): void =>
+      upstream(request.front)?.type === 'here' ? this.#serveStream(stream, request) : stream.reset();
+    this.#paused_streams.add(resume);
+    stream.onClosed(() => this.#paused_streams.delete(resume));
+  }
+
+  #serveStream(stream: TunnelStream, { front, epoch, is_http, client }: StreamRequest): void {
+    const { modes } = this.#options;
     // While `--front-mode` is being changed node by node, the forwarding node may relay a client's raw bytes. The
     // primary then parses them itself, so that the program still gets no forged header.
     if (modes[front] === 'http' && !is_http) {

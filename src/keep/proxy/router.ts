@@ -75,7 +75,6 @@ export interface TunnelDialer {
   /** With a cluster key, the connection is encrypted and authenticated. */
   readonly dialTunnel: (address: Address) => Socket;
   readonly has_key: boolean;
-  readonly leader_timeout_ms?: number;
 }
 
 export interface RouterOptions extends Gate {
@@ -88,6 +87,8 @@ export interface RouterOptions extends Gate {
   readonly listenerOf: (front: number) => number | undefined;
   /** Undefined until the node has joined the cluster. */
   readonly peers: () => TunnelDialer | undefined;
+  /** The grace period of a stalled primary, which tunnels must outlast. */
+  readonly grace_ms?: () => number;
   /** How long a client waits for a primary. */
   readonly wait_ms: number;
   readonly log: Log;
@@ -271,7 +272,7 @@ export class Router {
     if (performance.now() - this.#tunnel_ms < TUNNEL_RETRY_MS) return undefined;
     this.#tunnel_ms = performance.now();
     const socket = this.#options.peers()?.dialTunnel(address);
-    this.#tunnel = socket && new TunnelClient(socket, this.#options.peers()?.leader_timeout_ms);
+    this.#tunnel = socket && new TunnelClient(socket, this.#options.grace_ms?.());
     return undefined;
   }
 

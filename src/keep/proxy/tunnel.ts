@@ -191,10 +191,12 @@ abstract class Tunnel {
   readonly #stopChecks = atEveryTick(PING_INTERVAL_MS, () => this.checkLiveness());
 
   readonly #max_silent_checks: number;
+  protected readonly response_timeout_ms: number;
 
-  /** A pause that causes no failover must not reset clients either, so a long leader timeout extends the limit. */
-  constructor(socket: Socket, leader_timeout_ms = 0) {
-    this.#max_silent_checks = Math.max(MAX_SILENT_CHECKS, (2 * leader_timeout_ms) / PING_INTERVAL_MS);
+  /** A pause that causes no failover must not reset clients either, so a long grace period extends the limits. */
+  constructor(socket: Socket, grace_ms = 0) {
+    this.response_timeout_ms = Math.max(RESPONSE_TIMEOUT_MS, grace_ms);
+    this.#max_silent_checks = Math.max(MAX_SILENT_CHECKS, (2 * grace_ms) / PING_INTERVAL_MS);
     this.#socket = socket;
     socket.on('data', (chunk: Buffer) => this.#read(chunk)).resume();
     socket.on('error', () => this.close()).on('end', () => this.close());
@@ -328,7 +330,7 @@ export class TunnelClient extends Tunnel {
         const is_silent = reads === this.reads;
         if (is_silent) this.close();
         else settle(false);
-      }, RESPONSE_TIMEOUT_MS);
+      }, this.response_timeout_ms);
       this.#opening.set(id, settle);
     });
   }
@@ -366,9 +368,9 @@ export class TunnelServer extends Tunnel {
     socket: Socket,
     mappings: readonly PortMapping[],
     onStream: (stream: TunnelStream, request: StreamRequest) => void,
-    leader_timeout_ms?: number,
+    grace_ms?: number,
   ) {
-    super(socket, leader_timeout_ms);
+    super(socket, grace_ms);
     this.#onStream = onStream;
     this.send(Frame.Hello, 0, encodeMappings(mappings));
   }

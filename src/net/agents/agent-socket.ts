@@ -21,7 +21,7 @@ import { listenError } from '../common/listen-error.js';
 import { errorCode } from '../../common/errors.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import { PeerTable, type Route } from './peer-table.js';
-import { UnknownSenders, type OnUnknownSender } from './unknown-senders.js';
+import { UnknownSenders, type OnUnknownSender, type OnUnknownSource } from './unknown-senders.js';
 import { newPeer, type Peer } from './peer.js';
 import { SendQueue, type Lane } from './send-queue.js';
 import { unbatched, type Batch } from '../common/batch.js';
@@ -59,6 +59,7 @@ export interface AgentSocketOptions {
   onGreeting?(from: AgentIndex, greeting: Greeting): void;
   /** Receives a greeting from an unknown sender that considers this agent its peer. */
   readonly onUnknownSender?: OnUnknownSender;
+  readonly onUnknownSource?: OnUnknownSource;
   /** A peer sent Done. */
   onDone(from: AgentIndex): void;
   /** Datagrams are dropped while this returns false. */
@@ -155,7 +156,11 @@ class UdpAgentSocket implements AgentSocket {
     this.#now_ms = options.now_ms ?? (() => performance.now());
     this.#batch = options.batch ?? unbatched;
     this.#log = limitedLog(options.log, this.#now_ms);
-    this.#unknown_senders = new UnknownSenders(options.onUnknownSender ?? (() => false), this.#now_ms);
+    this.#unknown_senders = new UnknownSenders(
+      options.onUnknownSender ?? (() => false),
+      this.#now_ms,
+      options.onUnknownSource,
+    );
     const empty = encodeMessage({ type: MessageType.Empty }, this.#name);
     this.#probe = `${empty}\n${empty}`;
     this.#max_bytes = MAX_DATAGRAM_BYTES - (options.trust === undefined ? 0 : SEAL_BYTES);

@@ -19,14 +19,19 @@ export interface UnknownSender {
 /** Handles a greeting from an unknown sender. Returns whether it belongs or belonged to this cluster. */
 export type OnUnknownSender = (from: UnknownSender, greeting: Greeting) => boolean;
 
+/** Is notified of every greeting from an unknown address, whichever sender it names. It must only be displayed. */
+export type OnUnknownSource = (from: UnknownSender, greeting: Greeting) => void;
+
 /** Reads datagrams from addresses outside the member list. Everything but greetings is ignored. */
 export class UnknownSenders {
   readonly #onGreeting: OnUnknownSender;
+  readonly #onSource: OnUnknownSource | undefined;
   readonly #rate: TokenBucket;
   /** Source addresses of joining members, and of removed ones that have not learnt of their removal. */
   readonly #ours = new Set<string>();
 
-  constructor(onGreeting: OnUnknownSender, now_ms: () => number) {
+  constructor(onGreeting: OnUnknownSender, now_ms: () => number, onSource?: OnUnknownSource) {
+    this.#onSource = onSource;
     this.#onGreeting = onGreeting;
     this.#rate = new TokenBucket({ ...UNKNOWN_SENDER_RATE, now_ms });
   }
@@ -47,8 +52,9 @@ export class UnknownSenders {
     if (!decoded.ok || decoded.message.type !== MessageType.Empty) return undefined;
     const { greeting } = decoded.message;
     const { from: name } = decoded;
-    const is_its_own = name !== undefined && (sameAddress(name, source) || isNameOfId(name));
-    if (greeting === undefined || !is_its_own) return undefined;
+    if (greeting === undefined || name === undefined) return undefined;
+    this.#onSource?.({ name, address: source }, greeting);
+    if (!sameAddress(name, source) && !isNameOfId(name)) return undefined;
     return this.#onGreeting({ name, address: source }, greeting);
   }
 }

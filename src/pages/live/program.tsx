@@ -2,7 +2,6 @@ import type { JSX } from 'preact';
 import type { KeptView } from '../../server/monitoring/cluster-view.js';
 import type { ProgramCondition } from '../../cluster/members/program-status.js';
 import { number, size, span } from './format.js';
-import { phaseOf } from '../../cluster/members/program-phase.js';
 
 const CONDITIONS: Readonly<Record<ProgramCondition, string>> = {
   'pre-start': 'The pre-start command is running',
@@ -29,7 +28,7 @@ export function Program({ kept }: { kept: KeptView }): JSX.Element {
     <section aria-labelledby="program">
       <h2 id="program">Replicated program</h2>
       <div
-        class={`member program ${member === null ? 'gone' : health === 'failing' || phaseOf(kept) === 'paused' ? 'busy' : 'leads'}`}
+        class={`member program ${member === null ? 'gone' : health === 'failing' || health === 'paused' ? 'busy' : 'leads'}`}
       >
         <h3>
           <span class="dot" aria-hidden="true" />{' '}
@@ -53,6 +52,8 @@ export function Program({ kept }: { kept: KeptView }): JSX.Element {
         <p class="address">
           {file}, {size(bytes)}
         </p>
+        {kept.last_failover !== undefined && <p>Last failover: {kept.last_failover}</p>}
+        {kept.placement !== undefined && <p>{kept.placement}</p>}
         <dl>
           {rows.map(([name, value]) => (
             <div key={name}>

@@ -22,7 +22,8 @@ export function verdictOf(view: VerdictInputs): Verdict {
   if (outage !== undefined) return { severity: 'bad', headline: outage, summary };
   const { length } = view.troubles;
   if (length === 0) return { severity: 'good', headline: 'Healthy', summary };
-  const headline = `Serving, with ${length === 1 ? 'a problem' : `${length} problems`}`;
+  const serving = view.troubles.some(({ code }) => code === 'service-slow') ? 'Serving slowly' : 'Serving';
+  const headline = `${serving}, with ${length === 1 ? 'a problem' : `${length} problems`}`;
   return { severity: 'fair', headline, summary };
 }
 

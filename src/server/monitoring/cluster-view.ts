@@ -6,6 +6,7 @@ import type { KeptStatus, ProgramMoved } from '../../cluster/members/program-sta
 import type { Presence } from '../../cluster/members/member-list.js';
 import type { ConditionCode, Suggestion } from '../../cluster/common/condition.js';
 import type { PortMapping } from '../../cluster/common/port-mappings.js';
+import type { WrongSource } from '../../cluster/members/peers.js';
 
 /** One node's view of the cluster, as shown on the status page at `/`. Times are in milliseconds. */
 export interface ClusterView {
@@ -77,6 +78,10 @@ export interface KeptView extends Omit<KeptStatus, 'runs_on'> {
   readonly member: number | null;
   /** The primary's causes of slow responses, each with a remedy. Releases up to 0.5.0 omit it. */
   readonly costly?: readonly string[];
+  /** The last failover in a sentence; absent if the reporting node knows of none. */
+  readonly last_failover?: string;
+  /** Advice if another member would be a much faster primary; absent otherwise. */
+  readonly placement?: string;
 }
 
 /** One value per second, oldest first; null if unknown or if there was nothing to measure. */
@@ -135,6 +140,10 @@ export interface SelfReport {
   /** `sharedSettings`, and the `--front` flags if there are any. Releases up to 0.5.0 omit both. */
   readonly settings?: Readonly<Record<string, string>> | undefined;
   readonly fronts?: readonly PortMapping[] | undefined;
+  /** The shortest recent round trip to a majority of the voters; absent if unknown, and up to 0.6.0. */
+  readonly majority_round_trip_ms?: number | undefined;
+  /** The members whose datagrams this node drops, because they come from another address than the member's. */
+  readonly wrong_sources?: readonly WrongSource[] | undefined;
   /** Per-second history as in `Plots`, plus the number of entries chosen in each second. */
   readonly seconds: Seconds;
   /** This node's part of `client_plots`. */

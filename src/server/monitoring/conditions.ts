@@ -35,6 +35,8 @@ export interface ConditionInputs {
   readonly missing_app?: Condition | undefined;
   /** Why the leader is not ready, by its own report; empty if it is ready. */
   readonly leader_reason?: string | undefined;
+  /** Whether this node is the primary of a managed program. */
+  readonly is_primary?: boolean;
   readonly is_disk_full?: boolean;
   readonly is_at_connection_limit?: boolean;
 }
@@ -83,7 +85,9 @@ function addClusterConditions(state: AgentState, inputs: ConditionInputs, add: A
   const { peers, leader_reason = '' } = inputs;
   const has_leader = knownLeader(state) !== undefined;
   const is_leader = proposer.term !== undefined;
-  if (isExclusion(peers)) add(peers, 'serve', 'lead', 'promote');
+  // A slow primary commits through the leader, and load balancers must keep sending it clients.
+  if (peers?.code === 'too-slow' && inputs.is_primary === true) add(peers, 'lead');
+  else if (isExclusion(peers)) add(peers, 'serve', 'lead', 'promote');
   else add((is_leader || !has_leader) && peers, 'serve');
   add(!has_leader && CONDITIONS.no_leader, 'serve');
   add(isBehind(state) && CONDITIONS.behind, 'serve');

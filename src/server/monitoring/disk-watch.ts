@@ -5,9 +5,6 @@ const POLLS_PER_TIMEOUT = 4;
 /** A flush seen in progress by this many polls has taken at least half of the leader timeout. */
 const SLOW_POLLS = 3;
 
-/** A new leader needs several consecutive flushes, its own and its peers', before its first heartbeat. */
-const TIMEOUT_PER_FLUSH = 5;
-
 /** A flush that takes this long is reported before it completes, because it may never complete. */
 const STUCK_MS = 10_000;
 
@@ -15,7 +12,7 @@ const STUCK_MS = 10_000;
 const QUIET_MS = 60_000;
 
 /**
- * Warns about a disk that is too slow for the leader timeout, whose only other symptom is frequent elections.
+ * Warns about a flush that takes more than half of the leader timeout.
  * It counts polls during a flush instead of reading a clock, so that a pause of this process is not
  * attributed to the disk.
  */
@@ -73,17 +70,9 @@ export class DiskWatch {
 
   #report(flush_ms: number): void {
     const leader_timeout_ms = this.#leader_timeout_ms;
-    const enough_ms = rounded(flush_ms * TIMEOUT_PER_FLUSH);
     const text =
-      `the disk took about ${flush_ms} ms to flush a write, which is too slow for a ` +
-      `leader timeout of ${leader_timeout_ms} ms and may cause unnecessary elections. ` +
-      `Use a faster disk, or start all nodes with --leader-timeout-ms ${enough_ms}`;
+      `the disk took about ${flush_ms} ms to flush a write. Such delays slow down writes, and can move the ` +
+      'leadership. If they recur, use a faster disk';
     this.#log('warn', 'slow-disk', text, { flush_ms, leader_timeout_ms });
   }
-}
-
-/** Rounds up to two significant digits. */
-function rounded(ms: number): number {
-  const unit = 10 ** Math.max(0, Math.floor(Math.log10(ms)) - 1);
-  return Math.ceil(ms / unit) * unit;
 }

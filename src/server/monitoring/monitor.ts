@@ -36,7 +36,7 @@ export interface MonitorOptions {
   readonly whyNotReady: () => Condition | undefined;
   /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
-  readonly peers: Pick<Peers, 'peerState' | 'routes'>;
+  readonly peers: Pick<Peers, 'peerState' | 'routes' | 'majority_round_trip_ms' | 'wrong_sources'>;
   readonly list: () => MemberList;
   /** The managed program's statistics; undefined if there is none. */
   readonly kept: () => ProgramReport | undefined;
@@ -143,6 +143,7 @@ export class Monitor {
       status;
     const { code, suggestion } = this.#options.whyNotReady() ?? {};
     const program = this.#options.kept();
+    const { majority_round_trip_ms, wrong_sources } = this.#options.peers;
     return {
       member: this.#options.state.config.self + 1,
       ready,
@@ -163,6 +164,8 @@ export class Monitor {
       ...(status.backup && { backup: status.backup }),
       settings: sharedSettings(this.#options.state.config, this.#options.settings, program),
       fronts: program?.fronts,
+      majority_round_trip_ms,
+      ...(wrong_sources.length > 0 && { wrong_sources }),
       seconds: this.#history.seconds,
       client_seconds: program?.traffic?.history(),
       events: this.#event_log.events,

@@ -22,6 +22,7 @@ import { VERSION } from '../../cluster/common/version.js';
 import { conditionsOf, missingApplication, whyNotReady } from './conditions.js';
 import type { BlockingCondition, Condition } from '../../cluster/common/condition.js';
 import { knownLeader } from '../../core/liveness/election.js';
+import { phaseOf } from '../../cluster/members/program-phase.js';
 
 /** The components that contribute to a node's status. */
 export interface NodeSources {
@@ -37,7 +38,7 @@ export interface NodeSources {
   readonly list: () => MemberList;
   readonly listener: ClientListener;
   readonly watches: Pick<Watches, 'size'>;
-  readonly replication: Pick<ReplicationPeers, 'status' | 'is_proxy_full'>;
+  readonly replication: Pick<ReplicationPeers, 'own' | 'status' | 'is_proxy_full'>;
   readonly due: Pick<AlarmScheduler, 'status'>;
   readonly calls: Pick<Calls, 'status'>;
   readonly backup: Pick<NodeBackup, 'status'>;
@@ -59,6 +60,7 @@ export function nodeConditions(state: AgentState, sources: NodeSources): Blockin
     backup_sync: backup_sync?.condition,
     missing_app: missingApplication(state, summary, (peer) => peers.peerState(peer)),
     leader_reason: leader === undefined ? undefined : peers.notReadyReasonOf(leader),
+    is_primary: phaseOf(sources.replication.own ?? {}) !== 'replica',
     is_disk_full: monitor.is_disk_full,
     is_at_connection_limit: listener.isFull || sources.replication.is_proxy_full,
   });

@@ -17,15 +17,14 @@ import { emptyDirectory, unreplicatedDatabases, withoutProgram } from './program
 import { settingProblems } from './shared-settings.js';
 import type { BrokenLink } from '../../cluster/members/link-monitor.js';
 import { phaseOf } from '../../cluster/members/program-phase.js';
+import type { Failover } from '../../cluster/members/failover-history.js';
+import { recurringFailovers, slowService } from './failover-problems.js';
 
 /** Warn below this fraction of free space, because a full disk stops the node. */
 const MIN_FREE_SHARE = 0.1;
 
 /** With less free space than this, the data volume counts as full. */
 const MIN_FREE_BYTES = 1024 * 1024;
-
-/** A new leader needs several consecutive flushes before its first heartbeat. */
-const TIMEOUT_PER_FLUSH = 5;
 
 export interface ProblemInputs {
   readonly list: MemberList;
@@ -36,6 +35,8 @@ export interface ProblemInputs {
   readonly leader_timeout_ms: number;
   /** Whether suggested commands need credentials. */
   readonly has_key: boolean;
+  /** The latest failovers of the managed program, oldest first. */
+  readonly failovers?: readonly Failover[];
 }
 
 type Check = (inputs: ProblemInputs, command: CommandLine) => readonly Problem[];
@@ -54,7 +55,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'database-unreplicated': ({ reports }) => unreplicatedDatabases(reports),
   'no-failover': ({ list }) => withoutEligibleReplica(list),
   'health-check-failed': ({ list }) => failingCheck(list),
-  'link-broken': ({ list }) => linkProblems(list),
+  'failovers-recurring': ({ failovers = [] }) => recurringFailovers(failovers, Date.now()),
+  'service-slow': ({ list }) => slowService(list),
+  'wrong-source-address': wrongSources,
+  'link-broken': linkProblems,
   'member-slow': ({ list }) => slowMembers(list),
   'member-absent': forEachMember(absence),
   'member-behind': forEachMember(lag),
@@ -135,10 +139,11 @@ function withoutSpace({ list, reports }: ProblemInputs): Problem[] {
   return [{ text, advice: 'Free disk space. Blocked requests then resume or can be retried.' }];
 }
 
-/** Unreachable voters, broken links and pairs have their own reports. */
-function withoutEligibleReplica({ members, answering, may_fail, pair, broken_links }: MemberList): Problem[] {
+/** Unreachable and slow voters, broken links and pairs have their own reports. */
+function withoutEligibleReplica(list: MemberList): Problem[] {
+  const { members, answering, may_fail, pair, broken_links, slow_members } = list;
   const has_spare_voter = answering > quorumSize(members.filter(({ role }) => role === 'voter').length);
-  if (may_fail !== 0 || !has_spare_voter || pair !== undefined || broken_links !== undefined) return [];
+  if (may_fail !== 0 || !has_spare_voter || (pair ?? broken_links ?? slow_members) !== undefined) return [];
   if (
     !members.some(({ runs_program, program }) => runs_program === true || phaseOf(program ?? {}) === 'paused')
   ) {
@@ -157,17 +162,42 @@ function failingCheck({ members }: MemberList): Problem[] {
     .map(({ id }) => ({ text: `The program’s last health check on node ${id} failed.`, advice }));
 }
 
-function linkProblems({ broken_links = [] }: MemberList): Problem[] {
+/** Returns the address from which the datagrams of a member arrive, if another member drops them for that reason. */
+function wrongSourceOf(id: number, { reports }: ProblemInputs): string | undefined {
+  return [...reports.values()]
+    .flatMap(({ wrong_sources = [] }) => wrong_sources)
+    .find(({ member }) => member === id)?.source;
+}
+
+function wrongSources(inputs: ProblemInputs): Problem[] {
+  return inputs.list.members.flatMap(({ id, address }) => {
+    const source = wrongSourceOf(id, inputs);
+    if (source === undefined) return [];
+    const text = `Node ${id} is a member at ${address}, but its datagrams come from ${source} and are dropped.`;
+    const advice = `If its machine has several addresses, start it with --listen ${address} instead of a wildcard address. Otherwise, check for address translation between the nodes.`;
+    return [{ text, advice }];
+  });
+}
+
+function linkProblems(inputs: ProblemInputs): Problem[] {
+  const isExplained = ({ peer }: BrokenLink): boolean => wrongSourceOf(peer, inputs) !== undefined;
+  const broken_links = (inputs.list.broken_links ?? []).filter((link) => !isExplained(link));
   const advice =
     'Check the firewalls, routes, MTU and limits on open files. The node ports need UDP and TCP in both directions.';
   // Both ends of a link may report the same fault.
   return Array.from(new Set(broken_links.map(describeLink)), (text) => ({ text, advice }));
 }
 
-function slowMembers({ slow_members = [] }: MemberList): Problem[] {
-  const advice =
-    'Check its disk, and its limits on I/O, CPU time and memory. Faster nodes take over its roles.';
-  return slow_members.map((id) => ({ text: `Node ${id} cannot write to its disk in time.`, advice }));
+function slowMembers({ members, slow_members = [] }: MemberList): Problem[] {
+  return slow_members.map((id) => {
+    const { exclusion, runs_program } = members.find((member) => member.id === id) ?? {};
+    const advice = ['Check its disk, and its limits on I/O, CPU time and memory.'];
+    if (exclusion === 'too-slow') advice.push('A faster node leads in the meantime.');
+    if (exclusion === 'too-slow' && runs_program) {
+      advice.push('The program stays on it; if it responds slowly, run "paxosd move-program".');
+    }
+    return { text: `Node ${id} cannot write to its disk in time.`, advice: advice.join(' ') };
+  });
 }
 
 function describeLink({ member, peer, fault }: BrokenLink): string {
@@ -181,7 +211,8 @@ function describeLink({ member, peer, fault }: BrokenLink): string {
   }
 }
 
-function absence(member: MemberStatus, { list, refusalOf }: ProblemInputs, command: CommandLine): Problem[] {
+function absence(member: MemberStatus, inputs: ProblemInputs, command: CommandLine): Problem[] {
+  const { list, refusalOf } = inputs;
   const { id, address, role, presence } = member;
   const refusal = refusalOf(id);
   if (refusal !== undefined) {
@@ -196,7 +227,7 @@ function absence(member: MemberStatus, { list, refusalOf }: ProblemInputs, comma
   // A joining member is covered by `stalledChange`.
   if (role === 'joining' || presence === 'here') return [];
   // An excluded member is running, so it needs neither a restart nor a replacement.
-  if (list.slow_members?.includes(id) === true) return [];
+  if (list.slow_members?.includes(id) === true || wrongSourceOf(id, inputs) !== undefined) return [];
   if (list.broken_links?.some((link) => link.member === id || link.peer === id) === true) return [];
   return [
     {
@@ -242,7 +273,7 @@ function notReady({ id, address, behind }: MemberStatus, inputs: ProblemInputs):
   const report = inputs.reports.get(id);
   if (report === undefined || leader === null || (behind ?? 0) >= CAUGHT_UP_ENTRIES) return [];
   const { differs_at, reason, reason_code, suggestion } = report;
-  if (reason === null || differs_at !== null) return [];
+  if (reason === null || differs_at !== null || reason_code === 'too-slow') return [];
   // A problem of the leader affects all nodes and is reported only once.
   if (id !== leader && leaderReport(inputs)?.ready === false) return [];
   // `withoutProgram` does not cover a member that has lost contact with a running primary.
@@ -323,7 +354,7 @@ function slowDisks({ reports, leader_timeout_ms }: ProblemInputs): Problem[] {
   return [
     {
       text: `${theDisks(slow)} took ${slow.length === 1 ? '' : 'up to '}${Math.round(most)} ms for a write within the last minute.`,
-      advice: `This may cause unnecessary elections. Use faster disks, or add --leader-timeout-ms ${Math.ceil((most * TIMEOUT_PER_FLUSH) / 100) * 100} to the flags of all nodes.`,
+      advice: 'Such delays slow down writes, and can move the leadership. If they recur, use faster disks.',
     },
   ];
 }

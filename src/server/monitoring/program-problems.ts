@@ -19,6 +19,7 @@ export function withoutProgram({ leader, members }: MemberList, reports: Reports
     describeFirstCopy(programs) ??
     describeReasons(programs) ??
     describePause(members) ??
+    describeGrace(programs) ??
     describeWait(programs);
   return [{ text: 'The program is not running on any node, so its clients are waiting.', advice }];
 }
@@ -50,6 +51,12 @@ function describePause(members: MemberList['members']): string | undefined {
   const paused = members.find(({ program }) => phaseOf(program ?? {}) === 'paused');
   if (paused === undefined) return undefined;
   return `Node ${paused.id} has paused it until a majority responds. If this persists, check the nodes’ load, disks and network.`;
+}
+
+function describeGrace(programs: readonly MemberProgram[]): string | undefined {
+  const primary = programs.find(({ awaited_primary }) => awaited_primary !== undefined)?.awaited_primary;
+  if (primary === undefined) return undefined;
+  return `The primary, node ${primary}, has stalled. Unless it recovers within the grace period (--failover-grace-ms), another node starts the program.`;
 }
 
 function describeWait(programs: readonly MemberProgram[]): string {

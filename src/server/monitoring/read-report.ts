@@ -156,6 +156,14 @@ function frontsIn(value: unknown): SelfReport['fronts'] {
     }));
 }
 
+function wrongSourcesIn(value: unknown): SelfReport['wrong_sources'] {
+  return listOf(value)
+    .map(fieldsOf)
+    .flatMap(({ member, source }) =>
+      isNumber(member) && typeof source === 'string' ? [{ member, source }] : [],
+    );
+}
+
 function alarmsIn(value: unknown): SelfReport['alarms'] {
   const alarms = fieldsOf(value);
   return {
@@ -204,6 +212,7 @@ export function readReport(text: string): SelfReport | undefined {
   if (!isNumber(fields['member'])) return undefined;
   const disk = fieldsOf(fields['disk']);
   const seconds = fieldsOf(fields['seconds']);
+  const round_trip_ms = fields['majority_round_trip_ms'];
   return {
     member: fields['member'],
     ready: fields['ready'] === true,
@@ -219,6 +228,8 @@ export function readReport(text: string): SelfReport | undefined {
     differs_at: numberOrNull(fields['differs_at']),
     is_open: fields['is_open'] === true,
     kept: keptIn(fields['kept']),
+    ...(isNumber(round_trip_ms) && { majority_round_trip_ms: round_trip_ms }),
+    ...('wrong_sources' in fields && { wrong_sources: wrongSourcesIn(fields['wrong_sources']) }),
     alarms: alarmsIn(fields['alarms']),
     calls: callsIn(fields['calls']),
     ...('settings' in fields && { settings: settingsIn(fields['settings']) }),

@@ -20,13 +20,14 @@ export type SharedOptions = Pick<AgentOptions, 'calls' | 'once_calls' | 'max_pen
 export function sharedSettings(
   config: AgentState['config'],
   options: SharedOptions,
-  kept: Pick<ProgramReport, 'fronts' | 'patterns'> | undefined,
+  kept: Pick<ProgramReport, 'fronts' | 'patterns' | 'grace_ms'> | undefined,
 ): Record<string, string> {
   const settings: Record<string, string> = {
     '--leader-timeout-ms': String(config.leader_timeout_ms),
     '--heartbeat-ms': String(config.heartbeat_ms),
   };
   if (kept?.fronts) settings['--front-mode'] = listText(kept.fronts.map(({ mode }) => mode));
+  if (kept?.grace_ms !== undefined) settings['--failover-grace-ms'] = String(kept.grace_ms);
   if (kept?.patterns) settings['--keep-ignore'] = listText([...new Set(kept.patterns)].sort());
   if (kept !== undefined || config.is_witness === true) return settings;
   return {

@@ -12,6 +12,7 @@ import { formatEvents } from './format-events.js';
 import { readReport } from './read-report.js';
 import { Timeline } from './timeline.js';
 import { problemsOf } from './problems.js';
+import { failoverText, placementNote } from './failover-problems.js';
 
 /** Requests within this time share one result, so many open pages cost no more than one. */
 const CACHE_MS = 800;
@@ -170,6 +171,7 @@ export class StatusCollector {
         refusalOf: (id) => (id === self ? undefined : peerState((id - 1) as AgentIndex).refusal),
         leader_timeout_ms: state.config.leader_timeout_ms,
         has_key: this.#options.has_key,
+        failovers: kept?.failovers ?? [],
       }),
     };
   }
@@ -215,10 +217,8 @@ function backupState(
  * Combines the primary's statistics with the reporting node's own fields, such as its proxy ports. A witness has
  * none, and uses those of the leader.
  */
-function keptView(
-  reports: ReadonlyMap<number, SelfReport>,
-  { self, leader, members }: MemberList,
-): KeptView | null {
+function keptView(reports: ReadonlyMap<number, SelfReport>, list: MemberList): KeptView | null {
+  const { self, leader, members } = list;
   const own_status = reports.get(self)?.kept ?? reports.get(leader ?? self)?.kept;
   if (own_status === undefined || own_status === null) return null;
   const primary = members.find(({ id, address }) => reports.get(id)?.kept?.runs_on === address);
@@ -237,6 +237,8 @@ function keptView(
     directory,
   } = reports.get(member ?? self)?.kept ?? own;
   const costly = directory?.costly ?? [];
+  const failover = own.failovers?.at(-1);
+  const placement = placementNote(list, reports, member);
   return {
     ...own,
     since_ms,
@@ -250,5 +252,7 @@ function keptView(
     member,
     connections,
     costly,
+    ...(failover && { last_failover: failoverText(failover, Date.now()) }),
+    ...(placement !== undefined && { placement }),
   };
 }

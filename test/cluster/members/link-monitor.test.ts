@@ -148,14 +148,14 @@ describe('link checks', () => {
     }
   });
 
-  it('exclude a slow voter for a fast one, again only for a fast majority, and until it recovers or that majority is slow', () => {
+  it('exclude a slow voter for a fast one, until it recovers or no majority is faster', () => {
     const nodes = new Nodes(3);
     const steps: [Pace[], number[]][] = [
       [['slow', 'slow', 'slow'], []],
       [['slow', 'moderate', 'moderate'], []],
       [['slow', 'fast', 'moderate'], [0]],
       [['moderate', 'fast', 'slow'], [2]],
-      [['slow', 'fast', 'moderate'], []],
+      [['slow', 'fast', 'moderate'], [0]],
       [['slow', 'fast', 'fast'], [0]],
       [['slow', 'moderate', 'moderate'], [0]],
       [['slow', 'slow', 'fast'], []],

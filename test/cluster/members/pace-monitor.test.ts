@@ -57,15 +57,14 @@ describe('the pace of a machine', () => {
   });
 
   for (const flush_ms of [340, Infinity]) {
-    it(`is slow with flushes of ${flush_ms} ms, also once idle, and fast an hour after the recovery`, async () => {
+    it(`is slow with flushes of ${flush_ms} ms, also once idle, and fast after the recovery`, async () => {
       const machine = new Machine();
       expect(await machine.run(3_200, flush_ms)).to.equal('slow');
       machine.is_writing = false;
       expect(await machine.run(20_000, flush_ms)).to.equal('slow');
       expect(await machine.run(1_000)).to.equal('slow');
-      expect(await machine.run(13_000)).to.equal('moderate');
+      expect(await machine.run(13_000)).to.not.equal('slow');
       machine.is_writing = true;
-      machine.now_ms += 3_600_000;
       expect(await machine.run(1_000)).to.equal('fast');
     });
   }

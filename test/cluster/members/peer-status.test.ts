@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { PEER_TRAITS, peerStatusOf, type PeerFacts } from '../../../src/cluster/members/peer-status.js';
+import { PEER_TRAITS, peerStatusOf, type PeerObservation } from '../../../src/cluster/members/peer-status.js';
 import { DEFAULT_TIMES } from '../../../src/core/state/state.js';
 
-const ACTIVE: PeerFacts = {
+const ACTIVE: PeerObservation = {
   is_rejected: false,
   idle_ms: 800,
   sends_greetings: true,
@@ -11,7 +11,7 @@ const ACTIVE: PeerFacts = {
 };
 
 describe('the status of a peer', () => {
-  for (const [status, facts, may_vote] of [
+  for (const [status, observed, may_vote] of [
     ['active', {}, true],
     ['rejected', { is_rejected: true }, false],
     ['awaited', { idle_ms: undefined, uptime_ms: 5_000 }, true],
@@ -21,7 +21,7 @@ describe('the status of a peer', () => {
     ['isolated', { exclusion: 'isolated' }, true],
   ] as const) {
     it(`is ${status}, and its vote is ${may_vote ? '' : 'not '}expected`, () => {
-      expect(peerStatusOf({ ...ACTIVE, ...facts }, DEFAULT_TIMES)).to.equal(status);
+      expect(peerStatusOf({ ...ACTIVE, ...observed }, DEFAULT_TIMES)).to.equal(status);
       expect(PEER_TRAITS[status].may_vote).to.equal(may_vote);
     });
   }

@@ -30,9 +30,8 @@ describe('slow disk detection', () => {
     const { lines, flush } = watch();
     for (const polls of [9, 26, 5]) flush(polls);
     expect(lines).to.deep.equal([
-      'warn slow-disk: the disk took about 900 ms to flush a write, which is too slow for a leader timeout ' +
-        'of 400 ms and may cause unnecessary elections. Use a faster disk, or start all nodes with ' +
-        '--leader-timeout-ms 4500',
+      'warn slow-disk: the disk took about 900 ms to flush a write. Such delays slow down writes, and can move ' +
+        'the leadership. If they recur, use a faster disk',
     ]);
   });
 
@@ -44,7 +43,7 @@ describe('slow disk detection', () => {
     expect(lines).to.have.length(1);
     poll(600);
     expect(lines).to.have.length(2);
-    expect(lines[1]).to.include('about 2600 ms').and.include('--leader-timeout-ms 13000');
+    expect(lines[1]).to.include('about 2600 ms');
   });
 
   it('warns about a stalled flush before it completes', () => {

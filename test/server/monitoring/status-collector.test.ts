@@ -271,7 +271,7 @@ describe('monitoring: StatusCollector', () => {
       ['The disks of nodes 2 and 3 are nearly full: 1 MiB are left on the fullest.', undefined],
       ['The disks of nodes 2 and 3 took up to 500 ms for a write within the last minute.', undefined],
     ]);
-    expect(matching[1]?.advice).to.include('--leader-timeout-ms 2500');
+    expect(matching[1]?.advice).to.include('use faster disks').and.not.include('--leader-timeout-ms');
     const members = (['here', 'silent', 'unheard'] as const).map((presence, i) => ({
       ...{
         id: i + 2,

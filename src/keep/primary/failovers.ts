@@ -1,0 +1,100 @@
+/**
+ * Supplies `PrimaryMonitor` with this node's view of the cluster, and records each failover that this node performs:
+ * its cause when the log has accepted the promotion, and its outage when a program serves again. A switchover, and the
+ * first promotion after all nodes were stopped, are no failovers.
+ */
+import { causeText, isStall, secondsText, type Failover } from '../../cluster/members/failover-history.js';
+import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
+import type { Log } from '../../common/logging.js';
+import type { Epochs } from '../common/log-entries.js';
+import type { Member } from './events.js';
+import { PrimaryMonitor, type MonitorTimes } from './primary-monitor.js';
+import { RefusalProbe } from './refusal-probe.js';
+import { timeoutsFor } from './state.js';
+
+/** The port of a primary is probed after this share of the time that makes it silent, so the result is known by then. */
+const PROBE_SHARE = 0.75;
+
+/** A failover that this node has started. */
+interface Attempt {
+  readonly failover: Failover;
+  readonly session: number;
+  /** When the former program last served. */
+  readonly served_ms: number;
+}
+
+export class Failovers {
+  readonly #peers: ReplicationPeers;
+  readonly #log: Log;
+  readonly #times: MonitorTimes;
+  readonly #probe: RefusalProbe;
+  readonly monitor: PrimaryMonitor;
+  /** Until the local replica has applied the promotion, and from then until a program serves. */
+  #proposed: Attempt | undefined;
+  #accepted: Attempt | undefined;
+  /** Whether the primary is stalled or about to be, so that polls must be frequent. */
+  is_urgent = false;
+
+  constructor(peers: ReplicationPeers, grace_ms: number, log: Log) {
+    const { leader_timeout_ms, heartbeat_ms } = peers;
+    this.#peers = peers;
+    this.#log = log;
+    this.#times = { grace_ms, silence_ms: timeoutsFor(leader_timeout_ms).silence_ms, heartbeat_ms };
+    this.#probe = new RefusalProbe((node, onAnswer) => peers.queryPort(node, onAnswer));
+    this.monitor = new PrimaryMonitor(this.#times);
+  }
+
+  poll(epochs: Epochs): void {
+    const { self, contacts: voters, leadership, is_pair } = this.#peers;
+    const now_ms = performance.now();
+    const primary = voters.find(({ node }) => node === epochs.node && node !== self);
+    const is_late =
+      primary !== undefined && (primary.idle_ms ?? Infinity) > PROBE_SHARE * this.#times.silence_ms;
+    this.#probe.poll(now_ms, epochs.epoch, primary?.node, is_late);
+    this.monitor.poll(now_ms, { epochs, voters, leadership, is_pair, is_refusing: this.#probe.is_refusing });
+    this.is_urgent = is_late || !this.monitor.is_working;
+    this.#recordPromotion(epochs);
+    this.#recordOutage(now_ms);
+  }
+
+  /** Call when this node proposes the successor of `epochs`. `has_failed`: the local program or its replication has. */
+  onPromote(epochs: Epochs, { node: to, session }: Member, has_failed: boolean): void {
+    const { verdict, stalled_ms, served_ms } = this.monitor;
+    const cause = has_failed && to !== epochs.node ? 'failed' : verdict;
+    this.#proposed = undefined;
+    if (cause === undefined || served_ms === undefined) return;
+    const waited_ms = Math.round(stalled_ms);
+    const failover = { epoch: epochs.epoch + 1, from: epochs.node, to, cause, at_ms: Date.now(), waited_ms };
+    this.#proposed = { failover, session, served_ms };
+  }
+
+  stop(): void {
+    this.#probe.stop();
+  }
+
+  #recordPromotion({ epoch, node, session }: Epochs): void {
+    const attempt = this.#proposed;
+    if (attempt === undefined || epoch < attempt.failover.epoch) return;
+    const { failover } = attempt;
+    this.#proposed = undefined;
+    // Another member's promotion may have been first.
+    if (epoch !== failover.epoch || node !== failover.to || session !== attempt.session) return;
+    this.#accepted = attempt;
+    this.#peers.failovers.add(failover);
+    const { cause, waited_ms } = failover;
+    const setting = isStall(cause) ? '. To wait longer, raise --failover-grace-ms on all nodes' : '';
+    const text = `failing over to node ${node}, because ${causeText(failover)}${setting}`;
+    this.#log('warn', 'keep-failover', text, { epoch, cause, waited_ms });
+  }
+
+  #recordOutage(now_ms: number): void {
+    if (this.#accepted === undefined) return;
+    const { failover, served_ms } = this.#accepted;
+    if ((this.#peers.primary?.runs ?? 0) < failover.epoch) return;
+    this.#accepted = undefined;
+    const outage_ms = Math.round(now_ms - served_ms);
+    this.#peers.failovers.add({ ...failover, outage_ms });
+    const text = `the program serves again after the failover; the outage was ${secondsText(outage_ms)}`;
+    this.#log('info', 'keep-failed-over', text, { epoch: failover.epoch, outage_ms });
+  }
+}
