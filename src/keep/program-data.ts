@@ -35,7 +35,7 @@ import { ControlClient, unlessUnavailable } from './replica/control.js';
 import { tryResolveLinks } from './sqlite/paths.js';
 import { hasOtherFiles } from './primary/state-machine.js';
 import type { ProgramState } from './primary/state.js';
-import { conditionIf, isExclusion, type Condition } from '../cluster/common/condition.js';
+import { conditionIf, type Condition } from '../cluster/common/condition.js';
 import { chooseMode, type EpochEnd, type KeepFlags, type KeptData, type Mode } from './program/mode.js';
 import { Migration } from './primary/migration.js';
 import type { MixedCluster } from './legacy/mixed-cluster.js';
@@ -394,9 +394,7 @@ export class ProgramData {
     const { primary } = this.#options.state();
     const volume = conditionIf('volume-failed', this.#volumes.problem);
     if (volume !== undefined) return volume;
-    // The leader may not check links itself, and then needs this report to replace an isolated primary.
     const replica = this.#options.peers()?.replica_problem;
-    if (isExclusion(replica)) return replica;
     // The other conditions predict whether a preparation will succeed, so they must not demote a running primary.
     if (primary !== undefined && primary.stage !== 'preparing') return undefined;
     const initial =
