@@ -1,8 +1,9 @@
 /** The ways in which one machine half works. */
+import { isRunning } from '../../../src/process/processes.js';
 import type { TestNode } from '../../support/cluster.js';
 import type { Traffic } from '../support/link-filter.js';
 import type { Network } from '../support/namespaces.js';
-import { deviceOf, limit, run } from './machine.js';
+import { deviceOf, limit, processesOf, run } from './machine.js';
 
 export interface Target {
   readonly node: TestNode;
@@ -19,6 +20,8 @@ export interface Fault {
   readonly blocks_bucket?: true;
   /** Whether the node cannot even close the connections of its own clients. */
   readonly blocks_clients?: true;
+  /** Whether a primary keeps the program despite this fault, so that the service is slow. */
+  readonly slows_primary?: true;
   readonly needs_volume?: true;
   readonly needs_cgroups?: true;
 }
@@ -29,6 +32,18 @@ function firewall(direction: 'incoming' | 'outgoing', traffic: Traffic): Fault['
     return () => network.heal();
   };
 }
+
+/** As a hypervisor does for a snapshot. */
+export const PAUSE: Fault = {
+  begin({ node }) {
+    const pids = processesOf(node);
+    const signal = (name: NodeJS.Signals): void => {
+      for (const pid of pids.filter(isRunning)) process.kill(pid, name);
+    };
+    signal('SIGSTOP');
+    return () => signal('SIGCONT');
+  },
+};
 
 export const FAULTS: Readonly<Record<string, Fault>> = {
   'drops incoming TCP': { begin: firewall('incoming', 'tcp'), blocks_bucket: true },
@@ -54,6 +69,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'has a disk with 3 writes per second': {
     begin: ({ node }) =>
       limit(node, 'blkio', { 'throttle.write_iops_device': [`${deviceOf(node)} 3`, `${deviceOf(node)} 0`] }),
+    slows_primary: true,
     needs_volume: true,
     needs_cgroups: true,
   },

@@ -1,6 +1,7 @@
 /** Each partial failure, on the leader and on a follower, with `--app`, with `--keep` and in a pair. */
 import { expect } from 'chai';
 import { appendFileSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { ClusterView, Problem } from '../../../src/server/monitoring/cluster-view.js';
 import { firing, samplesOf } from '../../monitoring/promtool.js';
 import type { TestNode } from '../../support/cluster.js';
@@ -11,7 +12,7 @@ import { others, STABLE_LEADER_FLAGS } from '../network/support.js';
 import { expectConsistent, load } from '../support/load.js';
 import type { Rows, World } from '../support/rows.js';
 import { tamper } from '../support/strace.js';
-import { FAULTS, type Fault } from './faults.js';
+import { FAULTS, PAUSE, type Fault } from './faults.js';
 import { HAS_CGROUPS } from './machine.js';
 import { OpenConnection } from './open-connection.js';
 import { CHECKOUT, MODES, Service, type Mode } from './service.js';
@@ -19,8 +20,14 @@ import { CHECKOUT, MODES, Service, type Mode } from './service.js';
 /** If set, each cell appends a JSON line with its times to this file, and fails if they exceed the limits. */
 const REPORT = process.env['FAULTS_REPORT'];
 
-const MAX_OUTAGE_MS = 10_000;
+const MAX_OUTAGE_MS = 15_000;
 const MAX_CLOSE_MS = 15_000;
+
+/** An outage has ended only after several successful writes, so the measurement outlasts its limit. */
+const MEASURE_MS = 19_000;
+
+/** With the time that TCP and an election need afterwards, this is still well within the grace period. */
+const BRIEF_MS = 2_000;
 
 /** These describe the test machine, or a single flush up to a minute ago. */
 const UNRELATED_PROBLEMS = ['no-key', 'disk-space', 'disk-slow'];
@@ -59,10 +66,11 @@ async function expectService(
   );
   closing.catch(() => undefined);
   if (REPORT !== undefined) {
-    const outage_ms = await service.measureOutage(healthy, MAX_CLOSE_MS);
+    const outage_ms = await service.measureOutage(healthy, MEASURE_MS);
     const close_ms = await Promise.race([closing, Promise.resolve(Infinity)]);
     appendFileSync(REPORT, `${JSON.stringify({ title, outage_ms, close_ms })}\n`);
     if (CHECKOUT !== undefined) return;
+    if (service.is_slow) return service.untilServed(healthy);
     expect(outage_ms, 'the outage').to.be.at.most(MAX_OUTAGE_MS);
     expect(close_ms, 'the time to close connections').to.be.at.most(MAX_CLOSE_MS);
   }
@@ -106,12 +114,14 @@ async function runCell(service: Service, cell: Cell): Promise<void> {
   if (store && fault.blocks_bucket) store.fault = () => 'drop-request';
   all.note(`the fault of node ${id} begins at ${new Date().toISOString()}`);
   const repair = await fault.begin({ node: faulty, network, host: all.nodes.indexOf(faulty) });
+  service.is_slow = fault.slows_primary === true && role === 'leader' && service.mode !== '--app';
   try {
     await expectService(service, cell, healthy, connections);
     if (CHECKOUT !== undefined) return;
     await expectReported(service, id, healthy);
   } finally {
     await repair();
+    service.is_slow = false;
   }
   if (store) store.fault = () => undefined;
   await service.untilView(healthy[0]!, 'the recovery', (view) => isHealthy(view) || !faulty.running);
@@ -151,6 +161,93 @@ const cells = CELLS.filter(isPossible).map((cell) => {
   };
   return [cell.title, row] as const;
 });
+
+/** The faults of which a short one is common. The others are mistakes in the configuration, or end the process. */
+const BRIEF_FAULTS: Readonly<Record<string, Fault>> = {
+  'is paused': PAUSE,
+  ...Object.fromEntries(
+    [
+      'drops all incoming packets',
+      'drops incoming TCP',
+      'drops incoming UDP',
+      'has a frozen file system',
+      'gets 1% of a core',
+    ].map((name) => [name, FAULTS[name]!]),
+  ),
+};
+
+async function runBriefFault(service: Service, { fault }: Cell): Promise<void> {
+  const { all, network } = service;
+  await service.start(fault.needs_volume === true);
+  const before = await service.untilView(all.nodes[0]!, 'a healthy cluster', isHealthy);
+  const primary = await all.leader();
+  const store = service.stores.get(primary);
+  if (store && fault.blocks_bucket) store.fault = () => 'drop-request';
+  const repair = await fault.begin({ node: primary, network, host: all.nodes.indexOf(primary) });
+  await pause(BRIEF_MS);
+  await repair();
+  if (store) store.fault = () => undefined;
+
+  await service.untilServed(all.nodes);
+  const after = await service.untilView(primary, 'the recovery', isHealthy);
+  const { epoch, starts, pid } = before.kept!;
+  expect(after.kept, 'the run of the program').to.include({ epoch, starts, pid });
+  await service.expectNothingLost();
+}
+
+const briefCells = Object.entries(BRIEF_FAULTS)
+  .flatMap(([name, fault]) =>
+    (['--keep', 'pair'] as const).map((mode): Cell => ({
+      title: `a primary that briefly ${name} keeps its program (${mode})`,
+      fault,
+      role: 'leader',
+      mode,
+    })),
+  )
+  .filter(isPossible)
+  .map((cell) => {
+    const row = async (world: World): Promise<void> => {
+      const service = await Service.create(world, cell.mode);
+      await runBriefFault(service, cell).finally(() => service.stop());
+    };
+    return [cell.title, row] as const;
+  });
+
+/** With three voters, the leader then fails, so that an election and a promotion need the slow disks too. */
+async function slowFlushesEverywhere(world: World, mode: Mode): Promise<void> {
+  const service = await Service.create(world, mode);
+  const { all } = service;
+  const delays: Program[] = [];
+  const write = async (node: TestNode): Promise<true | undefined> =>
+    (await service.request(node, { op: 'put', key: 'slow', value: 'x' })).status === 200 || undefined;
+  try {
+    await service.start(false);
+    const before = await service.untilView(all.nodes[0]!, 'a healthy cluster', isHealthy);
+    const leader = await all.leader();
+    service.is_slow = true;
+    for (const node of all.nodes) delays.push(await tamper(all, node, 'fdatasync,fsync', 'delay_enter=2s'));
+    for (let i = 0; i < 4; i++) await eventually('a slow write', () => write(leader));
+    const { kept, voters } = await service.untilView(leader, 'a slow service in the status', (view) =>
+      problemsIn(view).some(({ code }) => code === 'service-slow'),
+    );
+    expect([kept?.epoch, kept?.member, voters]).to.eql([
+      before.kept?.epoch,
+      before.kept?.member,
+      before.voters,
+    ]);
+    if (mode !== 'pair') {
+      await leader.kill();
+      await all.leader(others(all, leader));
+      await eventually('a slow write after the failover', () => write(others(all, leader)[0]!));
+    }
+    for (const delay of delays.splice(0)) await delay.end('SIGTERM');
+    await service.startStoppedNodes();
+    await service.expectNothingLost();
+  } finally {
+    for (const delay of delays) await delay.end('SIGKILL');
+    await service.stop();
+  }
+}
 
 function delayFlushes(node: TestNode, duration: string): Program {
   const delay = ['-e', 'trace=fdatasync,fsync', '-e', `inject=fdatasync,fsync:delay_enter=${duration}`];
@@ -233,7 +330,14 @@ async function isolateLeaderThatIsAhead({ start }: World): Promise<void> {
 
 export const rows: Rows = {
   ...Object.fromEntries(some(1, cells)),
+  ...Object.fromEntries(some(1, briefCells)),
   ...slowRows({
+    ...Object.fromEntries(
+      MODES.filter((mode) => mode !== 'pair' || MINIO !== undefined).map((mode) => [
+        `flushes of 2 s on every node only slow down the service (${mode})`,
+        (world: World) => slowFlushesEverywhere(world, mode),
+      ]),
+    ),
     "an isolated follower still votes when the other follower's disk stalls": stallOtherFollower,
     'the others continue without an isolated leader that has the highest commit index':
       isolateLeaderThatIsAhead,

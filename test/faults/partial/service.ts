@@ -29,10 +29,13 @@ const LOAD = deep({ clients: 2, pace_ms: 100 }, { clients: 8, pace_ms: 0, put_sh
 
 /** A slower response does not count as service. */
 const RESPONSE_MS = 2_000;
+const SLOW_RESPONSE_MS = 30_000;
 const ATTEMPT_INTERVAL_MS = 500;
 
 export class Service {
   work!: Load;
+  /** Set while a disk that every write needs is slow. */
+  is_slow = false;
   readonly stores = new Map<TestNode, FaultProxy>();
   #program: ProgramCluster | undefined;
   readonly #cleanups: (() => unknown)[] = [];
@@ -103,7 +106,7 @@ export class Service {
     return node.request('/requests', {
       port: this.portOf(node),
       body: JSON.stringify(request),
-      timeout_ms: RESPONSE_MS,
+      timeout_ms: this.is_slow ? SLOW_RESPONSE_MS : RESPONSE_MS,
     });
   }
 

@@ -23,6 +23,9 @@ export interface NodeState {
   readonly is_cut: boolean;
 }
 
+/** Anything shorter is a rounding error of the virtual time. */
+const MIN_PAUSE_MS = 1e-6;
+
 /** Output that was read from the program and is buffered. */
 interface Waiting {
   readonly no: number;
@@ -49,12 +52,12 @@ export class Incarnation {
   #captured = 0;
   /** The last epoch whose program was started here. */
   #started = 0;
-  /** The latest epoch that the log has reported to this node, and the time of its last confirmation. */
+  /** The latest epoch that the log has reported to this node. */
   #reported_epoch = 0;
-  #confirmed_at = 0;
-  /** Whether the last capture, and the last confirmed one, found the program idle. */
+  /** The end of the time for which its confirmations allow the program to run. */
+  #confirmed_until = 0;
+  /** Whether the last capture found the program idle. */
   #is_idle = false;
-  #was_idle = false;
 
   constructor(
     private readonly world: World,
@@ -112,9 +115,20 @@ export class Incarnation {
 
   /** Schedules `run`, unless the process ends first. */
   later(after_ms: number, run: () => void): ScheduledEvent {
-    return this.world.schedule.after(after_ms, () => {
-      if (!this.#is_over) run();
-    });
+    const event = this.world.schedule.after(after_ms, () =>
+      this.#whenRunning(() => {
+        if (!event.cancelled) run();
+      }),
+    );
+    return event;
+  }
+
+  /** Calls `run` now, or at the end of a pause of the machine. */
+  #whenRunning(run: () => void): void {
+    const { schedule } = this.world;
+    const paused_ms = (this.node.machine.paused_until ?? 0) - schedule.now_ms;
+    if (paused_ms > MIN_PAUSE_MS) schedule.after(paused_ms, () => this.#whenRunning(run));
+    else if (!this.#is_over) run();
   }
 
   #execute(effect: ProgramEffect): void {
@@ -241,13 +255,12 @@ export class Incarnation {
 
   #onOutput(program: Program): void {
     const { random, schedule, checker: checker } = this.world;
-    const unconfirmed_ms = schedule.now_ms - this.#confirmed_at;
-    const limit_ms = FREEZE_MS + (this.#was_idle ? IDLE_GRACE_MS : 0);
-    const is_confirmed = this.#is_over || program.is_killed || unconfirmed_ms <= limit_ms;
+    const overdue_ms = schedule.now_ms - this.#confirmed_until;
+    const is_confirmed = this.#is_over || program.is_killed || overdue_ms <= 0;
     checker.expect(
       is_confirmed,
       'freeze',
-      () => `a program runs though its epoch was last confirmed ${unconfirmed_ms} ms ago`,
+      () => `a program runs though the confirmation of its epoch expired ${overdue_ms} ms ago`,
     );
     schedule.after(random.between(0, 1), () => this.#read(program));
   }
@@ -305,7 +318,10 @@ export class Incarnation {
       );
       return;
     }
-    if (random.chance(0.002)) this.later(random.between(0, 5), () => this.handle({ type: 'restart' }));
+    // A run that measures the cost of faults has no planned restarts.
+    if (random.chance(0.002) && this.world.start_ms === undefined) {
+      this.later(random.between(0, 5), () => this.handle({ type: 'restart' }));
+    }
     const upto = commits.length;
     this.#captured = upto;
     this.#is_idle = upto === this.#confirmed && this.#waiting.length === 0;
@@ -338,14 +354,20 @@ export class Incarnation {
   }
 
   #request(request_id: number, text: string, is_read: boolean): void {
-    this.world.log.request(this, text, is_read, (response) => {
-      if (this.#is_over) return;
-      if (response === undefined) return this.handle({ type: 'failed', request_id });
-      const parsed = parseResponse(response);
-      if (parsed?.type === 'superseded') this.#reported_epoch = Math.max(this.#reported_epoch, parsed.epoch);
-      else [this.#confirmed_at, this.#was_idle] = [this.world.schedule.now_ms, this.#is_idle];
-      const is_latest = this.node.machine.file.commits.length === this.#captured;
-      this.handle({ type: 'answered', request_id, answer: response, is_latest });
-    });
+    this.world.log.request(this, text, is_read, (response) =>
+      this.#whenRunning(() => this.#onResponse(request_id, response)),
+    );
+  }
+
+  #onResponse(request_id: number, response: string | undefined): void {
+    if (response === undefined) return this.handle({ type: 'failed', request_id });
+    const parsed = parseResponse(response);
+    if (parsed?.type === 'superseded') this.#reported_epoch = Math.max(this.#reported_epoch, parsed.epoch);
+    else {
+      const limit_ms = FREEZE_MS + (this.#is_idle ? IDLE_GRACE_MS : 0);
+      this.#confirmed_until = Math.max(this.#confirmed_until, this.world.schedule.now_ms + limit_ms);
+    }
+    const is_latest = this.node.machine.file.commits.length === this.#captured;
+    this.handle({ type: 'answered', request_id, answer: response, is_latest });
   }
 }

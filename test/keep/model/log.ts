@@ -33,6 +33,8 @@ export class Log {
   epochs: Epochs = NO_EPOCH;
   /** Set while there is no quorum. */
   is_unavailable = false;
+  /** The time of a flush. An entry may wait for one that is in progress, and then for its own. */
+  flush_ms = 0;
 
   constructor(
     private readonly random: Random,
@@ -55,7 +57,7 @@ export class Log {
     const sent_at = schedule.now_ms;
     let is_timed_out = false;
     let has_response = false;
-    const timeout = schedule.after(TIMEOUT_MS, () => {
+    const timeout = schedule.after(TIMEOUT_MS + 2 * this.flush_ms, () => {
       is_timed_out = true;
       done(undefined);
     });
@@ -76,7 +78,8 @@ export class Log {
         return;
       }
       const response = is_read ? respondToEpochCheck(this.epochs, value) : this.append(value, session);
-      schedule.after(this.#delay(), () => reply(response));
+      const flushes = is_read || this.flush_ms === 0 ? 0 : random.between(1, 2);
+      schedule.after(this.#delay() + flushes * this.flush_ms, () => reply(response));
     };
     schedule.after(this.#delay(), () => arrive(0));
     if (!is_read && random.chance(0.03)) schedule.after(random.between(1, 400), () => arrive(1));

@@ -17,6 +17,8 @@ export interface Machine {
   proxy: ((program: Program) => void) | undefined;
   /** Passes input through the proxy. Returns false if that is not connected to the program. */
   sendInput?: (program: Program, has_bytes: boolean) => boolean;
+  /** Until this time, none of the machine's processes runs. */
+  paused_until?: number;
   /** Notified once, of the next commit. */
   watch?: (() => void) | undefined;
 }
@@ -30,6 +32,10 @@ export interface Environment {
   /** The running programs. */
   readonly programs: Set<Program>;
   readonly trace: ((line: string) => void) | undefined;
+  /** The time that a program needs to start; 0 by default. */
+  readonly start_ms?: number;
+  /** The mean time between two of its actions; `PAUSE_MS` by default. */
+  readonly action_interval_ms?: number;
   /** Returns a commit number that is unique in the run. */
   nextCommit(): Commit;
 }
@@ -48,6 +54,7 @@ export class Program {
   /** Output that the node has not read yet. */
   readonly unread: Message[] = [];
   readonly #file: DatabaseFile;
+  readonly #ready_ms: number;
   /** The last input, to which any output may be the response. */
   #request: Pick<Message, 'requested_at' | 'seen_before'>;
 
@@ -57,11 +64,20 @@ export class Program {
     readonly epoch: number,
   ) {
     this.#file = machine.file;
+    this.#ready_ms = environment.schedule.now_ms + (environment.start_ms ?? 0);
     this.#request = { requested_at: environment.schedule.now_ms, seen_before: environment.checker.seen };
     machine.listener = this;
     environment.programs.add(this);
     if (environment.programs.size > 1) environment.counters.add('programs overlapping an earlier one');
     this.#resume();
+  }
+
+  get is_ready(): boolean {
+    return this.environment.schedule.now_ms >= this.#ready_ms;
+  }
+
+  get #is_active(): boolean {
+    return this.is_ready && this.environment.schedule.now_ms > (this.machine.paused_until ?? -1);
   }
 
   end(): void {
@@ -71,19 +87,20 @@ export class Program {
   }
 
   #resume(): void {
-    const { random, schedule } = this.environment;
-    schedule.after(random.interval(random.chance(IDLE.chance) ? IDLE.mean_ms : PAUSE_MS), () => {
+    const { random, schedule, action_interval_ms = PAUSE_MS } = this.environment;
+    schedule.after(random.interval(random.chance(IDLE.chance) ? IDLE.mean_ms : action_interval_ms), () => {
       if (this.state === 'gone') return;
       if (random.chance(0.9)) this.#receive();
       schedule.after(random.between(0, 4), () => {
         if (random.chance(0.2)) this.#receive();
-        if (this.state === 'runs') this.#act();
+        if (this.state === 'runs' && this.#is_active) this.#act();
       });
       this.#resume();
     });
   }
 
   #receive(): void {
+    if (!this.#is_active) return;
     const { checker, random, schedule } = this.environment;
     if (this.machine.sendInput?.(this, random.chance(0.7)) === true) {
       this.#request = { requested_at: schedule.now_ms, seen_before: checker.seen };

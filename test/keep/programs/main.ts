@@ -46,7 +46,7 @@ interface Options {
   readonly keepFile?: boolean;
   readonly paxosd?: string;
   readonly log?: string;
-  readonly leaderTimeoutMs: number;
+  readonly leaderTimeoutMs?: number;
   readonly snapshotLogBytes: number;
   readonly frontMode?: string;
 }
@@ -163,11 +163,18 @@ async function main(path: string, options: Options): Promise<void> {
     throw new Error(`--batch needs "connect" in the module of ${program.name}`);
   }
   const flags = [
-    ...['--leader-timeout-ms', String(options.leaderTimeoutMs)],
+    ...(options.leaderTimeoutMs === undefined
+      ? []
+      : ['--leader-timeout-ms', String(options.leaderTimeoutMs)]),
     ...['--snapshot-log-bytes', String(options.snapshotLogBytes)],
     ...['--front-mode', options.frontMode ?? lived_in?.front_mode ?? 'tcp'],
   ];
-  const cluster = await Cluster.create({ nodes: 3, flags, segment_bytes: lived_in && SEGMENT_BYTES });
+  const cluster = await Cluster.create({
+    nodes: 3,
+    flags,
+    default_times: true,
+    segment_bytes: lived_in && SEGMENT_BYTES,
+  });
   if (options.paxosd !== undefined) for (const node of cluster.nodes) node.script = resolve(options.paxosd);
   let has_passed = false;
   process.once('exit', () => {
@@ -215,7 +222,7 @@ await new Command('try:keep')
   .option('--keep-file', 'replicate only the SQLite database (--keep FILE) instead of the directory')
   .option('--paxosd <script>', 'dist/src/cli/paxosd.js of another build to run')
   .option('--log <file>', 'file for the output of the nodes, even if the run passes')
-  .option('--leader-timeout-ms <ms>', 'leader timeout of the nodes', integerFrom(1), 500)
+  .option('--leader-timeout-ms <ms>', 'leader timeout of the nodes (default: that of paxosd)', integerFrom(1))
   .option(
     '--snapshot-log-bytes <n>',
     'log growth that triggers a snapshot',

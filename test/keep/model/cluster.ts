@@ -1,0 +1,267 @@
+/**
+ * A cluster in the replication model whose nodes decide on failovers as real ones do, with the default timeouts: from
+ * greetings, through `PrimaryMonitor` and `RefusalProbe`. Elections, and the claim of a pair, are only delays.
+ */
+import type { ReplicationReport, VoterContact } from '../../../src/cluster/members/program-status.js';
+import { DEFAULT_TIMES } from '../../../src/core/state/state.js';
+import { clientId } from '../../../src/core/types/ids.js';
+import type { PortStatus } from '../../../src/driver/ports.js';
+import { programCondition, servedEpoch } from '../../../src/keep/primary/own-report.js';
+import { membersEvent, PrimaryMonitor } from '../../../src/keep/primary/primary-monitor.js';
+import { RefusalProbe } from '../../../src/keep/primary/refusal-probe.js';
+import { isFailing } from '../../../src/keep/primary/state-machine.js';
+import { Counters } from '../../simulator/report/counters.js';
+import { Random } from '../../simulator/world/random.js';
+import { Schedule } from '../../simulator/world/schedule.js';
+import { Checker } from './checker.js';
+import type { Incarnation, World } from './incarnation.js';
+import { Log } from './log.js';
+import type { Program } from './machine.js';
+import { Node } from './node.js';
+
+export const LAYOUTS = ['three voters', 'two voters and a witness', 'a pair'] as const;
+export type Layout = (typeof LAYOUTS)[number];
+
+const { heartbeat_ms, leader_timeout_ms } = DEFAULT_TIMES;
+const POLL_MS = 100;
+
+/** The times after which real nodes report a silent peer and a slow disk. */
+const LINK_DOWN_MS = 1_200;
+const SLOW_PACE_MS = 2_700;
+
+type Greeting = Pick<VoterContact, 'report' | 'is_slow' | 'silent_peers'> & { readonly at_ms: number };
+
+/** The state of one process of a node. */
+interface Observer {
+  readonly monitor: PrimaryMonitor;
+  readonly probe: RefusalProbe;
+  readonly greetings: Map<number, Greeting>;
+  greeted_ms: number;
+  report: string;
+}
+
+export interface ClusterOptions {
+  readonly seed: number;
+  readonly layout: Layout;
+  readonly start_ms: number;
+  readonly grace_ms: number;
+}
+
+export class ModelCluster implements World {
+  readonly schedule = new Schedule();
+  readonly random: Random;
+  readonly checker = new Checker();
+  readonly counters = new Counters();
+  readonly programs = new Set<Program>();
+  readonly trace = undefined;
+  readonly log: Log;
+  /** The nodes with a replica. A witness has the next index, and never fails by itself. */
+  readonly nodes: readonly Node[];
+  readonly start_ms: number;
+  readonly action_interval_ms = 700;
+  /** The nodes whose machine is off, so that their port does not even refuse connections. */
+  readonly powerless = new Set<Node>();
+  /** Two nodes that cannot reach each other. */
+  broken_link: readonly Node[] = [];
+  is_network_down = false;
+  /** Since when the disks of all nodes have been slow. */
+  slow_since_ms = Infinity;
+  leader: Node | undefined;
+  readonly #options: ClusterOptions;
+  readonly #observers = new WeakMap<Incarnation, Observer>();
+  /** When the leader could last send a heartbeat. */
+  #heartbeat_ms = 0;
+  #sessions = 0;
+  #commits = 0;
+
+  constructor(options: ClusterOptions) {
+    this.#options = options;
+    this.start_ms = options.start_ms;
+    this.random = new Random(options.seed, 'days');
+    this.log = new Log(this.random, this.schedule, this.checker, this.counters, () => {
+      for (const node of this.nodes) node.follow();
+    });
+    const length = options.layout === 'three voters' ? 3 : 2;
+    this.nodes = Array.from(
+      { length },
+      (_, index) => new Node(this, { index, file: { commits: [] }, listener: undefined, proxy: undefined }),
+    );
+    for (const node of this.nodes) node.start();
+    this.#tick();
+  }
+
+  nextCommit(): number {
+    return ++this.#commits;
+  }
+
+  nextSession(): number {
+    return ++this.#sessions;
+  }
+
+  get primary(): Node {
+    return this.nodes[this.log.epochs.node]!;
+  }
+
+  advance(ms: number): void {
+    const end_ms = this.schedule.now_ms + ms;
+    while (this.schedule.step(end_ms));
+  }
+
+  /** Returns whether the condition became true in time. */
+  advanceUntil(holds: () => boolean, timeout_ms: number): boolean {
+    const end_ms = this.schedule.now_ms + timeout_ms;
+    while (!holds() && this.schedule.step(end_ms));
+    return holds();
+  }
+
+  #isRunning(node: Node): boolean {
+    return node.incarnation !== undefined && (node.machine.paused_until ?? 0) <= this.schedule.now_ms;
+  }
+
+  #isConnected(node: Node): boolean {
+    return this.#isRunning(node) && !node.is_cut && !this.is_network_down;
+  }
+
+  #tick(): void {
+    this.schedule.after(POLL_MS, () => this.#tick());
+    this.#elect();
+    const running = this.nodes.filter((node) => this.#isRunning(node));
+    // After a pause, timers fire before the queued greetings are read.
+    for (const node of running) this.#poll(node);
+    for (const node of running) this.#greet(node);
+  }
+
+  #elect(): void {
+    const { now_ms } = this.schedule;
+    const has_leader = this.leader !== undefined && this.#isConnected(this.leader);
+    this.log.is_unavailable = !has_leader;
+    if (has_leader) this.#heartbeat_ms = now_ms;
+    if (now_ms - this.#heartbeat_ms <= leader_timeout_ms) return;
+    const connected = this.nodes.filter((node) => this.#isConnected(node));
+    const mayClaim = (node: Node): boolean =>
+      node === this.primary || this.#observerOf(node).monitor.verdict !== undefined;
+    const needs_claim = this.#options.layout === 'a pair' && connected.length === 1;
+    const candidates = needs_claim ? connected.filter(mayClaim) : connected;
+    this.leader = candidates.length === 0 ? undefined : this.random.pick(candidates);
+  }
+
+  #observerOf({ incarnation }: Node): Observer {
+    let observer = this.#observers.get(incarnation!);
+    if (observer === undefined) {
+      const times = { grace_ms: this.#options.grace_ms, silence_ms: leader_timeout_ms, heartbeat_ms };
+      const probe = new RefusalProbe((index, onAnswer) => {
+        const answer = this.#portOf(this.nodes[index]!);
+        const event = this.schedule.after(answer === 'unknown' ? 1_000 : 1, () => onAnswer(answer));
+        return () => (event.cancelled = true);
+      });
+      observer = {
+        monitor: new PrimaryMonitor(times),
+        probe,
+        greetings: new Map(),
+        greeted_ms: 0,
+        report: '',
+      };
+      this.#observers.set(incarnation!, observer);
+    }
+    return observer;
+  }
+
+  #portOf(node: Node): PortStatus {
+    if (node.is_cut || this.is_network_down || this.powerless.has(node)) return 'unknown';
+    return node.incarnation === undefined ? 'refused' : 'listens';
+  }
+
+  #reportOf(node: Node): ReplicationReport {
+    const { state, session, program } = node.incarnation!;
+    const is_serving = program?.is_ready === true && state.primary?.stage === 'running';
+    return {
+      session: clientId(session),
+      runs: servedEpoch(state, is_serving, this.leader !== undefined && this.#isConnected(node)),
+      fronts: '',
+      file: '',
+      is_failing: isFailing(state),
+      health: programCondition(state, is_serving ? 'listening' : undefined),
+      ...(state.primary?.is_stalled === true && { is_stalled: true }),
+    };
+  }
+
+  #greetingOf(node: Node): Greeting {
+    const { now_ms } = this.schedule;
+    const silent = [...this.#observerOf(node).greetings].filter(
+      ([, { at_ms }]) => now_ms - at_ms >= LINK_DOWN_MS,
+    );
+    return {
+      at_ms: now_ms,
+      report: this.#reportOf(node),
+      is_slow: now_ms - this.slow_since_ms >= SLOW_PACE_MS,
+      silent_peers: silent.map(([peer]) => peer),
+    };
+  }
+
+  /** A node greets at each heartbeat interval, and when its report changes. */
+  #greet(node: Node): void {
+    const observer = this.#observerOf(node);
+    const greeting = this.#greetingOf(node);
+    const report = JSON.stringify(greeting.report);
+    if (report === observer.report && greeting.at_ms - observer.greeted_ms < heartbeat_ms) return;
+    observer.report = report;
+    observer.greeted_ms = greeting.at_ms;
+    if (!this.#isConnected(node)) return;
+    for (const other of this.nodes) {
+      const is_broken = this.broken_link.includes(node) && this.broken_link.includes(other);
+      if (other === node || is_broken || !this.#isConnected(other)) continue;
+      this.#observerOf(other).greetings.set(node.machine.index, greeting);
+    }
+  }
+
+  #contactsOf(node: Node): VoterContact[] {
+    const { now_ms } = this.schedule;
+    const own = this.#greetingOf(node);
+    const { greetings } = this.#observerOf(node);
+    const all = this.nodes.map((other) => (other === node ? own : greetings.get(other.machine.index)));
+    if (this.#options.layout === 'two voters and a witness') {
+      const silent_peers = this.nodes
+        .filter((one) => !this.#isConnected(one))
+        .map(({ machine }) => machine.index);
+      all.push(this.#isConnected(node) ? { ...own, report: undefined, silent_peers } : undefined);
+    }
+    return all.map((greeting, index) => ({
+      node: index,
+      report: greeting?.report,
+      idle_ms: greeting && now_ms - greeting.at_ms,
+      is_rejected: false,
+      is_isolated: false,
+      is_slow: greeting?.is_slow === true,
+      silent_peers: greeting?.silent_peers ?? [],
+    }));
+  }
+
+  #poll(node: Node): void {
+    const { now_ms } = this.schedule;
+    const { monitor, probe } = this.#observerOf(node);
+    const { epochs } = node.incarnation!.state;
+    const { index } = node.machine;
+    const voters = this.#contactsOf(node);
+    const reachable = voters.filter(({ idle_ms = Infinity }) => idle_ms <= leader_timeout_ms);
+    const is_reachable = reachable.some((voter) => voter.node === epochs.node);
+    probe.poll(now_ms, epochs.epoch, epochs.node === index ? undefined : epochs.node, !is_reachable);
+
+    const leads = this.leader === node;
+    const knows_leader = this.leader !== undefined && this.#isConnected(node);
+    monitor.poll(now_ms, {
+      epochs,
+      voters,
+      leadership: leads ? 'self' : knows_leader ? 'other' : 'none',
+      is_pair: this.#options.layout === 'a pair',
+      is_refusing: probe.is_refusing,
+    });
+    const eligible = reachable
+      .toSorted((a, b) => Number(b.node === index) - Number(a.node === index))
+      .flatMap(({ node: id, report }) =>
+        report?.is_failing === false ? [{ node: id, session: report.session }] : [],
+      );
+    node.handle(
+      membersEvent(leads, eligible, epochs, { is_replaced: monitor.verdict !== undefined, is_reachable }),
+    );
+  }
+}
