@@ -10,7 +10,7 @@ import type { MemberList } from '../../cluster/members/member-list.js';
 import { list as listed } from '../../cluster/members/plan.js';
 import { phaseOf } from '../../cluster/members/program-phase.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import { span } from '../../pages/live/format.js';
+import { span } from './span.js';
 import type { Problem, SelfReport } from './cluster-view.js';
 
 type Reports = ReadonlyMap<number, SelfReport>;

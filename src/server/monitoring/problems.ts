@@ -14,6 +14,7 @@ import type { DiskSpace, SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
 import { emptyDirectory, unreplicatedDatabases, withoutProgram } from './program-problems.js';
+import { span } from './span.js';
 import { settingProblems } from './shared-settings.js';
 import type { BrokenLink } from '../../cluster/members/link-monitor.js';
 import { phaseOf } from '../../cluster/members/program-phase.js';
@@ -311,20 +312,6 @@ function logTime(ahead_ms: number | undefined): Problem[] {
     'A majority of the clocks was wrong. The log time cannot go back, so it advances at half speed ' +
     `and alarms take twice as long for the next ${span(2 * ahead_ms)}.`;
   return [{ text: `The log time is ${span(ahead_ms)} ahead of the clocks.`, advice }];
-}
-
-const SPANS = [
-  ['day', 86_400],
-  ['hour', 3_600],
-  ['minute', 60],
-  ['second', 1],
-] as const;
-
-function span(ms: number): string {
-  const s = Math.round(ms / 1000);
-  const [unit, length] = SPANS.find(([, least]) => s >= least) ?? SPANS[3];
-  const count = Math.round(s / length);
-  return `${count.toLocaleString('en')} ${unit}${count === 1 ? '' : 's'}`;
 }
 
 function fullDisks({ reports }: ProblemInputs): Problem[] {
