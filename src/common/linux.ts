@@ -65,6 +65,7 @@ export const libc = {
   fcntl: bind<[fd: number, command: number, argument: number]>('int fcntl(int, int, long)'),
   /** For the commands that take a `struct flock`. */
   fcntlLock: bind<[fd: number, command: number, lock: BigInt64Array]>('int fcntl(int, int, void *)'),
+  flock: bind<[fd: number, operation: number]>('int flock(int, int)'),
   poll: bind<[fds: Int32Array, count: number, timeout_ms: number]>('int poll(void *, unsigned long, int)'),
   lseek: bind<[fd: number, offset: number, whence: number]>('int64_t lseek(int, int64_t, int)'),
   syncFileRange: bind<[fd: number, offset: number, bytes: number, flags: number]>(

@@ -17,8 +17,9 @@
  * in use, and abandons `app.db` and `app.db-wal`. Its next pass writes both again. The shell can now neither write nor
  * checkpoint, and the node can be promoted.
  */
-import { closeSync, fstatSync, unlinkSync } from 'node:fs';
+import { closeSync, constants, fstatSync, unlinkSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
+import { libc } from '../../common/linux.js';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import type { Work } from '../common/work.js';
@@ -28,6 +29,7 @@ import type { LocalFile, Tree } from '../fs/tree.js';
 import { areRefusalsReliable, endLease, tryWriteLease } from '../fs/write-leases.js';
 import { hasForeignLock } from '../sqlite/locks.js';
 import { companionsOf, databaseOfJournal, databaseOfMemory, isLeftoverMemory } from './companions.js';
+import type { DatabaseLock } from './database-lock.js';
 import { RetiredFiles } from './retired-files.js';
 import { WriteGuard } from './write-guard.js';
 
@@ -40,15 +42,26 @@ export interface FileUsersOptions {
   readonly log: Log;
 }
 
+interface OpenFile {
+  readonly fd: number;
+  /** Whether it is the writable descriptor of a `DatabaseLock`. */
+  readonly is_held: boolean;
+  readonly close: () => void;
+}
+
 /** A modest rate of copying, by which the cost of abandoning a file is estimated. */
 const COPIED_BYTES_PER_MS = 100_000;
 
 /** A promotion, or a copy in progress, waits for a file about as long as its replacement would take. */
-const WAIT_MS = { min: 50, max: 2_000 } as const;
+const WAIT_MS = { min: 200, max: 2_000 } as const;
 
 /** Otherwise an update is postponed for this long, or longer if replacements would take a tenth of the time. */
 const MIN_POSTPONED_MS = 10_000;
 const POSTPONED_MS_PER_COPY_MS = 10;
+
+const LOCK_EX = 2;
+const LOCK_NB = 4;
+const LOCK_UN = 8;
 
 /** A promotion fails if a process keeps opening the same path. */
 const MAX_CONFLICTS_PER_PATH = 5;
@@ -57,6 +70,8 @@ export class FileUsers {
   readonly #options: FileUsersOptions;
   readonly #tree: Tree;
   readonly retired: RetiredFiles;
+  /** With `--keep FILE`: the lock of each database, by its byte path. */
+  readonly locks = new Map<string, DatabaseLock>();
   /** The identities of the files that must get a new inode. */
   readonly #abandoned = new Set<string>();
   /** The files that may be in use. Any other file with a watch is not. */
@@ -101,8 +116,17 @@ export class FileUsers {
 
   /* --- Rule 1: changes in place --- */
 
+  /** Opens a file for a lease or a test, which a second descriptor of this process would spoil. */
+  open(path: string, flags = constants.O_RDONLY): OpenFile | undefined {
+    const held = this.locks.get(path)?.open();
+    if (held !== undefined) return { fd: held, is_held: true, close: () => undefined };
+    const fd = openUnlessDenied(path, flags);
+    return fd === undefined ? undefined : { fd, is_held: false, close: () => closeSync(fd) };
+  }
+
   guard(path: string, fd: number): WriteGuard {
-    return new WriteGuard(path, fd, (one) => this.#tryWriteLease(one));
+    const database = this.locks.get(databaseOfJournal(path) ?? path);
+    return new WriteGuard({ path, fd, database, tryLease: (one) => this.#tryWriteLease(one) });
   }
 
   #tryWriteLease(fd: number): 'granted' | 'busy' | 'failed' {
@@ -123,31 +147,41 @@ export class FileUsers {
 
   /** Enters the guard of a file. Returns false if another process keeps it open. */
   *enter(file: LocalFile, guard: WriteGuard, is_copying: boolean): Work<boolean> {
-    const wait_ms = Math.min(Math.max(copyTimeOf(file), WAIT_MS.min), WAIT_MS.max);
-    const end_ms = performance.now() + (is_copying || this.is_promoting ? wait_ms : 0);
     // A reader such as `tail -F` opens each replacement at once, and must not prevent a failover.
     const may_share = this.#promotion?.created.has(file) === true;
-    while (!guard.tryEnter(may_share)) {
+    return yield* this.waitFor(file, () => guard.tryEnter(may_share), is_copying);
+  }
+
+  /** Repeats an attempt that needs a file to be free. Only a promotion and a copy in progress wait for that. */
+  *waitFor(file: LocalFile, attempt: () => boolean, is_copying = false): Work<boolean> {
+    const wait_ms = Math.min(Math.max(copyTimeOf(file), WAIT_MS.min), WAIT_MS.max);
+    const end_ms = performance.now() + (is_copying || this.is_promoting ? wait_ms : 0);
+    while (!attempt()) {
       if (performance.now() >= end_ms) return false;
       sleepSync(1);
       yield;
     }
-    this.#postponed_ms.delete(file);
     return true;
   }
 
-  /** Call after `enter` has failed. Returns false if the file has waited long enough, and is now abandoned. */
+  /** Call after `enter` or `waitFor` has failed. Returns false if the file has waited long enough, and is now abandoned. */
   postpone(file: LocalFile, path: string): boolean {
-    const since_ms = this.#postponed_ms.get(file) ?? performance.now();
+    const now_ms = performance.now();
+    const since_ms = this.#postponed_ms.get(file) ?? now_ms;
     this.#postponed_ms.set(file, since_ms);
     const limit_ms = Math.max(MIN_POSTPONED_MS, POSTPONED_MS_PER_COPY_MS * copyTimeOf(file));
-    if (!this.is_promoting && performance.now() - since_ms < limit_ms) return true;
+    if (!this.is_promoting && now_ms - since_ms < limit_ms) return true;
     this.#abandon(path);
     // The connection that has a journal open holds its locks on the database.
     const database = databaseOfJournal(path);
     if (database !== undefined && this.#isPathInUse(database)) this.#abandonDatabase(database);
     this.countConflict(path);
     return false;
+  }
+
+  /** An update of the file has succeeded, so the next conflict begins a new wait. */
+  noteUpdated(file: LocalFile): void {
+    this.#postponed_ms.delete(file);
   }
 
   /** Throws a KeepError if a promotion has met another process at this path too often. */
@@ -163,15 +197,16 @@ export class FileUsers {
 
   /** Runs `remove`, which deletes or moves the regular file at `path`. Throws a KeepError if the file must stay. */
   remove(path: string, remove: () => void): void {
+    this.locks.get(path)?.release();
     // A connection that has a journal open is found through its database.
     const fd = databaseOfJournal(path) === undefined ? openUnlessDenied(path) : undefined;
     if (fd === undefined) return remove();
     try {
-      const is_in_use = this.#isInUse(fd);
+      const is_in_use = this.#isInUse({ fd, is_held: false });
       if (is_in_use) this.#retire(path, fd);
       remove();
       // A process may have opened the file since the first test.
-      if (!is_in_use && this.#isInUse(fd)) this.#retire(path, fd);
+      if (!is_in_use && this.#isInUse({ fd, is_held: false })) this.#retire(path, fd);
       const stats = fstatSync(fd, { bigint: true });
       if (this.#tree.byStats(stats)?.id === 0) this.#abandoned.delete(identityOf(stats));
     } finally {
@@ -210,53 +245,67 @@ export class FileUsers {
 
   /** Tests the files that were opened. During a promotion, it abandons those in use. Ends each pass of a checkout. */
   *sweep(): Work {
+    const tree = this.#tree;
     for (const file of [...this.#opened]) {
-      this.#test(file);
+      if (!tree.has(file)) this.#opened.delete(file);
+      const is_free = !tree.has(file) || (yield* this.waitFor(file, () => this.#test(file)));
+      const path = is_free ? undefined : tree.pathOf(file);
+      if (path !== undefined && this.is_promoting) this.#abandon(path);
       yield;
     }
   }
 
-  #test(file: LocalFile): void {
-    const tree = this.#tree;
-    if (!tree.has(file)) {
-      this.#opened.delete(file);
-      return;
-    }
-    const path = tree.pathOf(file);
-    const fd = path === undefined ? undefined : openUnlessDenied(path);
-    if (path === undefined || fd === undefined) return;
+  /** Returns false if the file is in use. It stays in `#opened` unless it is shown to be unused. */
+  #test(file: LocalFile): boolean {
+    const path = this.#tree.pathOf(file);
+    const opened = path === undefined ? undefined : this.open(path);
+    if (opened === undefined) return true;
     try {
       // This consumes the event of the call above. A later `open` causes a later event, and the test sees an earlier one.
-      tree.watches.drain();
+      this.#tree.watches.drain();
       // A process without a lock on a new file has seen no earlier state of it.
-      const is_new = this.#promotion?.created.has(file) === true;
-      const is_in_use = is_new ? hasForeignLock(fd) : this.#isInUse(fd);
-      if (!is_in_use && !is_new && file.is(fstatSync(fd, { bigint: true }))) this.#opened.delete(file);
-      else if (is_in_use && this.is_promoting) this.#abandon(path);
+      if (this.#promotion?.created.has(file) === true) return !isLocked(opened.fd);
+      if (this.#isInUse(opened)) return false;
+      if (file.is(fstatSync(opened.fd, { bigint: true }))) this.#opened.delete(file);
+      return true;
     } finally {
-      closeSync(fd);
+      opened.close();
     }
   }
 
-  /** Whether another process has the file open for writing, or a lock on it. `fd` is read-only. */
-  #isInUse(fd: number): boolean {
-    return (tryLease(fd) === 'writer' && this.#trustsRefusals()) || hasForeignLock(fd);
+  /** Whether another process has the file open for writing, or a lock on it. */
+  #isInUse({ fd, is_held }: Omit<OpenFile, 'close'>): boolean {
+    // A writable descriptor cannot get the read lease that would tell readers from writers.
+    if (is_held) return !this.#isUnused(fd);
+    return (tryLease(fd) === 'writer' && this.#trustsRefusals()) || isLocked(fd);
   }
 
   #isPathInUse(path: string): boolean {
-    const fd = openUnlessDenied(path);
-    if (fd === undefined) return false;
+    const opened = this.open(path);
     try {
-      return this.#isInUse(fd);
+      return opened !== undefined && this.#isInUse(opened);
     } finally {
-      closeSync(fd);
+      opened?.close();
     }
   }
 
+  /** Whether no other process has the file open at all, or without leases, a lock on it. */
   #isUnused(fd: number): boolean {
     const lease = this.#tryWriteLease(fd);
     if (lease === 'granted') endLease(fd);
-    return lease === 'failed' ? !hasForeignLock(fd) : lease === 'granted';
+    return lease === 'failed' ? !isLocked(fd) : lease === 'granted';
+  }
+}
+
+/** Linux has two kinds of lock, which ignore each other. Those of `flock`, as in bbolt, can only be tried. */
+function isLocked(fd: number): boolean {
+  if (hasForeignLock(fd)) return true;
+  try {
+    libc.flock(fd, LOCK_EX | LOCK_NB);
+    libc.flock(fd, LOCK_UN);
+    return false;
+  } catch (error) {
+    return hasCode(error, 'EAGAIN');
   }
 }
 
@@ -264,12 +313,12 @@ function copyTimeOf({ stamp }: LocalFile): number {
   return sizeOfStamp(stamp) / COPIED_BYTES_PER_MS;
 }
 
-/** The program has the node's permissions, so it cannot share an unreadable file with another process. */
-function openUnlessDenied(path: string): number | undefined {
+/** The program has the node's permissions, so it cannot share such a file with another process. */
+function openUnlessDenied(path: string, flags = constants.O_RDONLY): number | undefined {
   try {
-    return openFile(path);
+    return openFile(path, flags);
   } catch (error) {
-    if (hasCode(error, 'EACCES')) return undefined;
+    if (['EACCES', 'EPERM', 'ETXTBSY'].some((code) => hasCode(error, code))) return undefined;
     throw error;
   }
 }

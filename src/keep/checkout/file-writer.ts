@@ -180,8 +180,9 @@ export class FileWriter {
   }
 
   *#write(file: LocalFile, path: string, flags: number): Work<boolean> {
-    const fd = unlessDenied(() => openFile(path, flags));
-    if (fd === undefined) return false;
+    const opened = this.#users.open(path, flags);
+    if (opened === undefined) return false;
+    const { fd } = opened;
     const guard = this.#users.guard(path, fd);
     let is_updated: boolean;
     try {
@@ -192,7 +193,7 @@ export class FileWriter {
         file.content = undefined;
         this.#deltas.delete(file);
       }
-      closeSync(fd);
+      opened.close();
       guard.close();
     }
     if (!guard.needs_comparison) return is_updated;
@@ -207,7 +208,10 @@ export class FileWriter {
     try {
       while (yield* this.#users.enter(file, guard, is_copying)) {
         const result = this.#runSlice(file, fd, guard, patch);
-        if (result.done === true) return result.value;
+        if (result.done === true) {
+          this.#users.noteUpdated(file);
+          return result.value;
+        }
         is_copying = true;
         yield;
       }

@@ -13,18 +13,18 @@
  * Invariants:
  *
  * - A file that is in use is linked and locked before it loses its name, and `requireLocks` precedes each promotion.
- * - A link is deleted only once the file has no user. It is never the only copy of unreplicated data, because the
- *   checkout retains such a file under another name too.
+ * - A link is deleted only once the file has no user. If the file has changed since it was linked, it may have the only
+ *   copy of a write, and moves to `unreplicated` instead. The name of the link records its size and mtime for that.
  */
-import { closeSync, constants, fstatSync, linkSync, mkdirSync, openSync, rmSync } from 'node:fs';
-import { basename } from 'node:path';
+import { closeSync, constants, fstatSync, linkSync, mkdirSync, openSync, renameSync, rmSync } from 'node:fs';
+import { basename, dirname } from 'node:path';
 import { describeError, hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { tryLockRange } from '../../journal/native-lock.js';
 import { describeProcesses, processesWithOpen } from '../../process/processes.js';
 import { KeepError } from '../common/errors.js';
 import { list, lstat, openFile, raw, shown, toBytePath } from '../fs/paths.js';
-import { BEFORE_SHARED, WAL_WRITE } from '../sqlite/locks.js';
+import { BEFORE_SHARED, hasWholeFileReader, WAL_WRITE } from '../sqlite/locks.js';
 
 export interface RetiredFilesOptions {
   /** The node's private directories, at least one on each file system that has replicated files. */
@@ -45,8 +45,8 @@ interface RetiredFile {
 /** Finding a file's processes reads all of `/proc`, so only this many files are reported. */
 const MAX_REPORTED = 10;
 
-/** Leaves room for an inode number within the limit on names. */
-const MAX_KEPT_NAME_BYTES = 200;
+/** Leaves room for `prefixOf` within the limit on names. */
+const MAX_KEPT_NAME_BYTES = 180;
 
 export class RetiredFiles {
   readonly #options: RetiredFilesOptions;
@@ -86,7 +86,7 @@ export class RetiredFiles {
   }
 
   #link(path: string, fd: number): string {
-    const name = `${fstatSync(fd, { bigint: true }).ino}-${basename(path).slice(-MAX_KEPT_NAME_BYTES)}`;
+    const name = prefixOf(fd) + basename(path).slice(-MAX_KEPT_NAME_BYTES);
     let cause: unknown;
     for (const directory of this.#directories) {
       try {
@@ -125,7 +125,7 @@ export class RetiredFiles {
     let is_retained = false;
     try {
       if (this.#options.isUnused(fd)) {
-        rmSync(raw(link), { force: true });
+        this.#dispose(link, fd);
         return;
       }
       lock(link, fd);
@@ -140,10 +140,22 @@ export class RetiredFiles {
   releaseUnused(): void {
     for (const [key, { fd, link }] of this.#files) {
       if (!this.#options.isUnused(fd)) continue;
-      if (link !== undefined) rmSync(raw(link), { force: true });
+      if (link !== undefined) this.#dispose(link, fd);
       this.#files.delete(key);
       closeSync(fd);
     }
+  }
+
+  #dispose(link: string, fd: number): void {
+    const name = basename(link);
+    const is_memory = name.endsWith('-shm') || name.endsWith('-lock.mdb');
+    const is_redundant = is_memory || fstatSync(fd).nlink > 1 || name.startsWith(prefixOf(fd));
+    if (is_redundant) return rmSync(raw(link), { force: true });
+    const to = `${dirname(dirname(link))}/unreplicated/${name}`;
+    mkdirSync(raw(dirname(to)), { recursive: true, mode: 0o700 });
+    renameSync(raw(link), raw(to));
+    const text = `moved ${shown(link)} to ${shown(to)}: another process has written to this outdated copy. Apply those changes on the primary if they are needed`;
+    this.#options.log('warn', 'keep-aside', text);
   }
 
   /** Ends the locks. The links remain for the next session. */
@@ -152,6 +164,12 @@ export class RetiredFiles {
     this.#files.clear();
     for (const { fd } of files) closeSync(fd);
   }
+}
+
+/** The start of a link's name. It changes with each write. */
+function prefixOf(fd: number): string {
+  const { ino, size, mtimeNs } = fstatSync(fd, { bigint: true });
+  return `${ino}-${size}-${mtimeNs}-`;
 }
 
 function keyOf(fd: number): string {
@@ -179,7 +197,7 @@ function reopenForLock(path: string, reader: number): number | undefined {
 function lock(path: string, fd: number): void {
   // The lock on a wal-index only makes a later commit fail, instead of going to a WAL that is no longer replicated.
   if (path.endsWith('-shm')) tryLockRange(fd, WAL_WRITE, 'exclusive');
-  else if (!tryLockRange(fd, BEFORE_SHARED, 'exclusive')) {
+  else if (!tryLockRange(fd, BEFORE_SHARED, 'exclusive') && !hasWholeFileReader(fd)) {
     throw inUse(path, 'that process has a write transaction or an exclusive lock');
   }
 }

@@ -14,26 +14,31 @@ import { tryLock } from '../../journal/native-lock.js';
 import { openFile } from '../fs/paths.js';
 import { endLease } from '../fs/write-leases.js';
 import { databaseOfJournal } from './companions.js';
+import type { DatabaseLock } from './database-lock.js';
+
+export interface WriteGuardOptions {
+  readonly path: string;
+  readonly fd: number;
+  readonly tryLease: (fd: number) => 'granted' | 'busy' | 'failed';
+  /** The lock that the checkout already has for the file's database, if any. */
+  readonly database: DatabaseLock | undefined;
+}
 
 export class WriteGuard {
-  readonly #path: string;
-  readonly #fd: number;
-  readonly #tryLease: (fd: number) => 'granted' | 'busy' | 'failed';
+  readonly #options: WriteGuardOptions;
   #state: 'outside' | 'leased' | 'locked' = 'outside';
   #lock_fd: number | undefined;
   /** Whether another process may have written to the file unnoticed, so that it must be compared afterwards. */
   needs_comparison = false;
 
-  constructor(path: string, fd: number, tryLease: (fd: number) => 'granted' | 'busy' | 'failed') {
-    this.#path = path;
-    this.#fd = fd;
-    this.#tryLease = tryLease;
+  constructor(options: WriteGuardOptions) {
+    this.#options = options;
   }
 
   /** Returns false if another process uses the file. If `may_share`, only a process with a lock on it counts. */
   tryEnter(may_share: boolean): boolean {
     if (this.#state === 'locked') return true;
-    const lease = this.#tryLease(this.#fd);
+    const lease = this.#options.tryLease(this.#options.fd);
     if (lease === 'granted') {
       this.#state = 'leased';
       return true;
@@ -46,8 +51,10 @@ export class WriteGuard {
   }
 
   #tryLock(): boolean {
+    const { path, database } = this.#options;
+    if (database !== undefined) return database.tryExclude();
     try {
-      this.#lock_fd ??= openFile(databaseOfJournal(this.#path) ?? this.#path, constants.O_RDWR);
+      this.#lock_fd ??= openFile(databaseOfJournal(path) ?? path, constants.O_RDWR);
     } catch (error) {
       // Such a path is no database that a connection could write.
       if (!['EACCES', 'EISDIR', 'ETXTBSY'].some((code) => hasCode(error, code))) throw error;
@@ -58,7 +65,7 @@ export class WriteGuard {
   leave(): void {
     if (this.#state !== 'leased') return;
     this.#state = 'outside';
-    const was_held = endLease(this.#fd);
+    const was_held = endLease(this.#options.fd);
     this.needs_comparison ||= !was_held;
   }
 

@@ -8,12 +8,13 @@
  * Normally a commit has only appended frames to the WAL, and `FileWriter` copies them. In general, `#updateDatabase`
  * takes these steps for a database that differs from the store:
  *
- * 1. Compare the files whose history is unknown with the store. A file is *proven* if it is empty, or known to have
+ * 1. Take SQLite's exclusive lock. While a connection prevents that, the update is postponed.
+ * 2. Compare the files whose history is unknown with the store. A file is *proven* if it is empty, or known to have
  *    only replicated contents.
- * 2. If a file is still unproven, remove the whole database from its path (`#displace`).
- * 3. Update, create or delete each file.
+ * 3. If a file is still unproven, remove the whole database from its path (`#displace`).
+ * 4. Update, create or delete each file, and admit readers again.
  *
- * Step 2 has three outcomes. A database with the same commits as the store is deleted. One whose unproven files changed
+ * Step 3 has three outcomes. A database with the same commits as the store is deleted. One whose unproven files changed
  * while this node was watching, before this checkout began, has only unacknowledged commits beyond the log, and becomes
  * `DATABASE.discarded`. Any other may be the user's only copy, and becomes `DATABASE.before-N`.
  *
@@ -36,7 +37,7 @@ import { inodeOfDatabase, nameOf, storedFiles, SUFFIXES, type Suffix } from '../
 import type { Commit, Store } from '../store/store.js';
 import { identifyContent, MIXED } from '../fs/compare.js';
 import type { DatabaseTree } from './database-tree.js';
-import { ReaderLock } from './reader-lock.js';
+import { DatabaseLock } from '../checkout/database-lock.js';
 import type { Displaced } from '../checkout/displaced.js';
 import type { FileUsers } from '../checkout/file-users.js';
 import { FileWriter } from '../checkout/file-writer.js';
@@ -71,7 +72,7 @@ export class DatabaseCheckout implements Updater {
   readonly #tree: DatabaseTree;
   readonly #store: Store;
   readonly #writer: FileWriter;
-  readonly #locks: readonly ReaderLock[];
+  readonly #locks: readonly DatabaseLock[];
   /** The status of the first main file that was found at each path, whose owner the next one gets. */
   readonly #found: (BigIntStats | undefined)[] = [];
   /** The files that were found, and have been neither compared nor written since. */
@@ -84,7 +85,8 @@ export class DatabaseCheckout implements Updater {
     this.#tree = tree;
     this.#store = store;
     this.#writer = new FileWriter(options);
-    this.#locks = tree.databases.map((path) => new ReaderLock(path));
+    for (const path of tree.databases.map(toBytePath)) options.users.locks.set(path, new DatabaseLock(path));
+    this.#locks = [...options.users.locks.values()];
   }
 
   get is_current(): boolean {
@@ -118,37 +120,55 @@ export class DatabaseCheckout implements Updater {
     tree.dirty_files.clear();
     let is_done = false;
     try {
-      for (const lock of this.#locks) lock.release();
-      for (const number of tree.databases.keys()) yield* this.#updateDatabase(number);
+      for (const [number, lock] of this.#locks.entries()) yield* this.#updateDatabase(number, lock);
       yield* this.#options.users.sweep();
       this.has_all_names = true;
       is_done = true;
     } finally {
       if (!is_done) this.#markAll();
-      for (const lock of this.#locks) lock.take();
+      for (const lock of this.#locks) lock.admitReaders();
     }
   }
 
-  *#updateDatabase(number: number): Work {
+  *#updateDatabase(number: number, lock: DatabaseLock): Work {
     const { users } = this.#options;
-    if (users.is_promoting) {
-      // A leftover wal-index describes earlier files, and may belong to another user than the program's.
-      const index = `${this.#tree.databases[number]}-shm`;
-      users.remove(toBytePath(index), () => rmSync(index, { force: true }));
-    }
-    if (this.#examineAll(number).every((examined) => this.#isCurrent(examined))) {
-      // Only attributes can differ.
+    const is_current = this.#examineAll(number).every((examined) => this.#isCurrent(examined));
+    if (is_current && !users.is_promoting) {
+      // Only attributes can differ, and setting them needs no lock.
       for (const { local } of this.#examineAll(number)) {
         if (local !== undefined) yield* this.#update(local.file);
       }
       return;
+    }
+    const may_proceed = yield* this.#excludeReaders(number, lock);
+    if (!may_proceed) return;
+    if (users.is_promoting) {
+      // A leftover wal-index describes earlier files, and may belong to another user than the program's.
+      const index = `${this.#tree.databases[number]}-shm`;
+      users.remove(toBytePath(index), () => rmSync(index, { force: true }));
     }
     for (const examined of this.#examineAll(number)) yield* this.#compare(examined);
     const unproven = this.#examineAll(number).flatMap(({ local }) =>
       local && !isProven(local) ? local.stats : [],
     );
     if (unproven.length > 0) yield* this.#displace(number, unproven);
-    for (const suffix of SUFFIXES) yield* this.#write(number, suffix);
+    for (const suffix of SUFFIXES) yield* this.#write(number, suffix, lock);
+    const main = this.#examine(number, '');
+    if (main.local !== undefined && this.#isCurrent(main)) users.noteUpdated(main.local.file);
+  }
+
+  /** Returns false if the update is postponed. It may proceed without the lock if the files are to be replaced. */
+  *#excludeReaders(number: number, lock: DatabaseLock): Work<boolean> {
+    const { users } = this.#options;
+    const { path, local: main } = this.#examine(number, '');
+    if (main === undefined) return true;
+    const is_excluded = yield* users.waitFor(main.file, () => lock.tryExclude());
+    if (is_excluded) return true;
+    // The marker must not come to cover a foreign write, so that is set aside at once.
+    if (this.#examineAll(number).some(({ local }) => local !== undefined && !isProven(local))) return true;
+    const is_postponed = users.postpone(main.file, toBytePath(path));
+    if (is_postponed) this.#markAll();
+    return !is_postponed;
   }
 
   /** The files and the store can change whenever a pass yields, so each step examines them again. */
@@ -264,7 +284,7 @@ export class DatabaseCheckout implements Updater {
   /**
    * Updates one file in place if possible. Otherwise deletes it if it is proven, and creates it if the store has it.
    */
-  *#write(number: number, suffix: Suffix): Work {
+  *#write(number: number, suffix: Suffix, lock: DatabaseLock): Work {
     const { id, local } = this.#examine(number, suffix);
     if (local?.file.content !== undefined && id !== undefined) {
       const is_updated = yield* this.#writer.update(local.file);
@@ -281,7 +301,10 @@ export class DatabaseCheckout implements Updater {
       this.#tree.forget(examined.local.file);
     }
     if (examined.id === undefined) return;
-    yield* this.#update(this.#create(number, examined, examined.id));
+    const file = this.#create(number, examined, examined.id);
+    // A lock belongs to a file, so a new main file must be locked again.
+    lock.tryExclude();
+    yield* this.#update(file);
   }
 
   /** A file that cannot be updated is replaced by the next pass. */

@@ -145,8 +145,9 @@ export class ProgramHealth {
 
   /** A program that is starting or crashing listens nowhere, and its settings are not the cause. */
   #remedyFor(port: number): string {
-    if (this.#program_ports.includes(port))
+    if (this.#program_ports.includes(port)) {
       return ', but only at another address. Make it listen on 127.0.0.1';
+    }
     const others = this.#program_ports.filter((one) => !this.#options.ports.includes(one));
     if (others.length === 0) return '';
     const listed = others.slice(0, MAX_LISTED_PORTS).join(', ');

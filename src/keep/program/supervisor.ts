@@ -165,8 +165,9 @@ export class Program {
         if (typeof started === 'string') return started;
         onPreStart();
         const { code } = await started.exited;
-        if (code !== 0)
+        if (code !== 0) {
           return `was not started: the pre-start command ${command} ${await this.#describeExit(started)}`;
+        }
       } finally {
         await endCommand?.();
       }

@@ -54,6 +54,11 @@ export function hasForeignLock(fd: number): boolean {
   return lockTypeOf(fd, WHOLE_FILE, F_OFD_GETLK) !== F_UNLCK;
 }
 
+/** Whether a process has a shared lock from the first byte on, as a read-only DuckDB has. SQLite never takes one. */
+export function hasWholeFileReader(fd: number): boolean {
+  return lockTypeOf(fd, byte(0)) === F_RDLCK;
+}
+
 /** Whether a connection uses this wal-index. The first one's lock is exclusive until it has truncated the file. */
 export function hasConnection(shm: number): boolean {
   return lockTypeOf(shm, OPEN) === F_RDLCK;

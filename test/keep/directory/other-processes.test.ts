@@ -19,6 +19,7 @@ import { libc } from '../../../src/common/linux.js';
 import { F_SETLEASE } from '../../../src/keep/fs/file-system.js';
 import { eventually } from '../../support/process.js';
 import { needsPython } from '../../support/python.js';
+import { itUnless, lacksPrograms } from '../../support/skipping.js';
 import { query, withDatabases } from '../filter/support.js';
 import { useSqlite, type SqlProgram } from '../support.js';
 import { usePair, type Machine, type Pair } from './support.js';
@@ -229,6 +230,38 @@ describe('keep, a file that another process has open on a replica', function () 
     store.read = read;
     closeSync(writer);
     expect(readFileSync(replica.at('data')).equals(readFileSync(primary.at('data')))).to.equal(true);
+  });
+
+  for (const call of ['flock', 'lockf']) {
+    itUnless(lacksPrograms('python3'))(
+      `is promoted beside a reader with a shared lock from ${call}`,
+      async () => {
+        const pair = await started('a');
+        const path = pair.replica.at('data');
+        const { ino } = statSync(path);
+        const script = `import fcntl, sys; f = open(sys.argv[1]); fcntl.${call}(f, fcntl.LOCK_SH); print(flush=True); input()`;
+        const reader = spawn('python3', ['-c', script, path]);
+        try {
+          await once(reader.stdout, 'data');
+          await pair.promote(pair.replica);
+          expect(statSync(path).ino).to.not.equal(ino);
+        } finally {
+          reader.kill();
+        }
+      },
+    );
+  }
+
+  it('is retained if that process writes to it after its replacement', async () => {
+    const pair = await started('a');
+    const { replica } = pair;
+    const writer = openSync(replica.at('data'), 'a');
+    await pair.promote(replica);
+    writeSync(writer, ' and more');
+    closeSync(writer);
+    expect(await notesOn(replica)).to.deep.equal([]);
+    expect(readFileSync(replica.at('data'), 'utf8')).to.equal('a');
+    expect(Object.values(replica.displaced('unreplicated'))).to.deep.equal(['a and more']);
   });
 
   it('gives the files of LMDB new inodes together', async () => {

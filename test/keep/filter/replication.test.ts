@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { spawnSync } from 'node:child_process';
 import {
   chmodSync,
   chownSync,
@@ -160,6 +161,27 @@ describe('keep, the databases of --keep FILE', function () {
     await sqlite.program.close(copy);
     await pair.replica.follow();
     expect(statSync(copy).ino).to.equal(ino);
+    expect(suffixesOn(pair.replica)).to.deep.equal([]);
+  });
+
+  it('keeps readers out while it updates the WAL, so that none of them checkpoints', async () => {
+    const { pair, path, copy } = await started();
+    await run(path, "insert into t values ('c')");
+    await pair.cut();
+    const { contents } = pair.replica.replica.store;
+    const read = contents.read.bind(contents);
+    const errors = new Set<string>();
+    const script = "import sqlite3, sys; sqlite3.connect(sys.argv[1], timeout=0).execute('select * from t')";
+    contents.read = (...args) => {
+      errors.add(
+        spawnSync('python3', ['-c', script, copy], { encoding: 'utf8' }).stderr.trim().split('\n').at(-1)!,
+      );
+      return read(...args);
+    };
+    await pair.replica.follow();
+    contents.read = read;
+    expect([...errors]).to.deep.equal(['sqlite3.OperationalError: database is locked']);
+    expect(await values(pair, copy)).to.deep.equal(['a', 'b', 'c']);
     expect(suffixesOn(pair.replica)).to.deep.equal([]);
   });
 
