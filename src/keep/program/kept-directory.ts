@@ -60,7 +60,7 @@ import {
 import { discardedPath, MAX_SET_ASIDE } from '../databases/set-aside.js';
 import { CopyMonitor } from './copy-monitor.js';
 import { whyContainsOtherNode, whyInsideOtherNode } from './nested-paths.js';
-import { formatPatterns, parsePatterns, PromotionDelay } from './pattern-change.js';
+import { formatPatterns, patternsToAdopt, PromotionDelay } from './pattern-change.js';
 import { isLockedByCluster, openLockedForCluster } from './sharing-lock.js';
 import { forStatus } from './for-status.js';
 import { foreignCopyText, isForeignCopy } from './foreign-copy.js';
@@ -474,9 +474,9 @@ export class KeptDirectory implements KeptData {
     return this.#other_patterns && forStatus(() => formatPatterns(this.patterns), undefined);
   }
 
-  /** On the primary, adopts the patterns that its successor has reported. */
+  /** On the primary, adopts the patterns that its successor has reported, if it has only removed some. */
   adoptPatterns(reported: string | undefined): void {
-    const ignore = parsePatterns(reported)?.map(loggedPattern);
+    const ignore = patternsToAdopt(reported, this.#status?.ignore ?? []);
     // If the replica process is not running, the epoch ends without a last cut.
     if (ignore !== undefined) this.#options.control.request('setPatterns', { ignore }).catch(() => undefined);
   }

@@ -4,13 +4,14 @@
  * A new primary logs its own patterns. If it lacks one, its files at those paths become the cluster's. But only the
  * previous primary has the files that the program was using, because they were ignored. Two rules give it precedence:
  *
- * - A replica whose patterns differ from the cluster's reports them. Before a switchover to it, the primary adopts
- *   them, so its last cut includes the files that are no longer ignored.
+ * - A replica whose patterns differ from the cluster's reports them. If it has only removed some, the primary
+ *   adopts them before a switchover to it, so that its last cut includes the files that are no longer ignored.
  * - If all nodes are restarted together, a former replica that has lost a pattern declines a promotion for a while, so
  *   that the former primary is chosen.
  *
  * A failover can still apply the patterns elsewhere. The former primary then sets its files aside.
  */
+import { loggedPattern } from '../legacy/logged-patterns.js';
 import { readMarker } from './marker.js';
 
 /** The patterns share a datagram with the rest of the greeting. */
@@ -25,8 +26,21 @@ export function formatPatterns(patterns: readonly string[]): string | undefined 
   return Buffer.byteLength(text) <= MAX_REPORT_BYTES ? text : undefined;
 }
 
+/**
+ * Returns the successor's patterns in their logged form, unless it has added one to the `current` ones. With an added
+ * pattern, the last cut would omit writes that the successor starts with. Dropping only the removed ones is no remedy,
+ * because an added pattern may replace one of them, and the files at those paths must stay on each machine.
+ */
+export function patternsToAdopt(
+  reported: string | undefined,
+  current: readonly string[],
+): string[] | undefined {
+  const patterns = parsePatterns(reported)?.map(loggedPattern);
+  return patterns?.every((pattern) => current.includes(pattern)) === true ? patterns : undefined;
+}
+
 /** Returns undefined unless `text` is a result of `formatPatterns`. */
-export function parsePatterns(text: string | undefined): string[] | undefined {
+function parsePatterns(text: string | undefined): string[] | undefined {
   try {
     const patterns: unknown = JSON.parse(text ?? '');
     return Array.isArray(patterns) && patterns.every((one) => typeof one === 'string') ? patterns : undefined;
