@@ -153,7 +153,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-room': 'A volume has free space again, or could not be checked.',
   'keep-stopped':
     "The node has stopped. The message states whether its copy of the program's files is current.",
-  'keep-attributes': 'A replica cannot set the setgid or sticky bit of a directory.',
+  'keep-attributes':
+    'This node exchanges the numbers of two owners, or cannot set the setgid or sticky bit of a directory.',
   'keep-in-use':
     'Another process has a replicated file open, and keeps an outdated copy of it; or such processes cannot be detected.',
   'keep-ineligible': 'This node cannot become the primary, for the reason given.',

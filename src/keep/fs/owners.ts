@@ -3,20 +3,29 @@
  *
  * Owners are replicated as numbers, because the names of a container's users mean nothing on its host. But Debian gives
  * a service's user another number on each machine. The top directory shows that: if it belongs to user 998 in the store
- * and to user 997 here, the two numbers are *exchanged* in both directions, so the program finds its own files. Root is
- * never exchanged, and groups are treated likewise.
+ * and to user 997 here, the two numbers are *exchanged* in both directions, so the program finds its own files. Groups
+ * are treated likewise. A directory may also belong to the person who has created it, so these are never exchanged:
+ *
+ * - root;
+ * - a system user and an ordinary one;
+ * - any users in a container, where the image gives them the same numbers everywhere.
  *
  * Only root can give a file away. Where an owner cannot be applied, the local one shows nothing about the replicated
  * file, and the capture retains the recorded owner.
  */
 import type { BigIntStats } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
+import { IS_SELF_CONTAINED } from '../../common/utilities.js';
 import { ROOT, type InodeTable } from '../store/inode-table.js';
 import { isKnownOwner, ownerOf, type Owner } from '../store/owner.js';
-import { lstat } from './paths.js';
+import { lstat, shown } from './paths.js';
 
 /** Root may lack CAP_CHOWN, the number may be outside its user namespace, or the file system may have no owners. */
 const REFUSALS = ['EPERM', 'EINVAL', 'ENOTSUP', 'ENOSYS'];
+
+/** Distributions give the numbers from here on to people, and the lower ones to services. */
+const FIRST_ORDINARY_ID = 1_000;
 
 export function ownerIn({ uid, gid }: BigIntStats): Owner {
   return ownerOf(Number(uid), Number(gid));
@@ -25,6 +34,7 @@ export function ownerIn({ uid, gid }: BigIntStats): Owner {
 export class Owners {
   readonly #table: InodeTable;
   readonly #top_path: string | undefined;
+  readonly #log: Log | undefined;
   readonly is_root = process.geteuid?.() === 0;
   /** The owner of the top directory in the store and here. Fixed at the first use, so that a later `chown` is replicated. */
   #tops: { readonly stored: Owner; readonly local: Owner } | 'no exchange' | undefined;
@@ -36,7 +46,8 @@ export class Owners {
   readonly refused_bits = new Set<number>();
 
   /** `top_path` is a byte path. It is undefined if the directory does not exist yet. */
-  constructor(table: InodeTable, top_path: string | undefined) {
+  constructor(table: InodeTable, top_path: string | undefined, log?: Log) {
+    this.#log = log;
     this.#table = table;
     this.#top_path = top_path;
   }
@@ -61,8 +72,16 @@ export class Owners {
 
   #findTops(): { stored: Owner; local: Owner } | 'no exchange' {
     const stored = this.#table.get(ROOT)?.owner;
-    const stats = isKnownOwner(stored) && this.#top_path !== undefined ? lstat(this.#top_path) : undefined;
-    return stored === undefined || stats === undefined ? 'no exchange' : { stored, local: ownerIn(stats) };
+    const path = this.#top_path;
+    if (!isKnownOwner(stored) || path === undefined || IS_SELF_CONTAINED) return 'no exchange';
+    const stats = lstat(path);
+    if (stats === undefined) return 'no exchange';
+    const local = ownerIn(stats);
+    if (this.is_root && (areExchanged(stored.uid, local.uid) || areExchanged(stored.gid, local.gid))) {
+      const text = `${shown(path)} belongs to ${local.uid}:${local.gid} here and to ${stored.uid}:${stored.gid} in the cluster, so this node exchanges those numbers for all files. If the program has the same numbers on every machine, stop this node and give the directory to root`;
+      this.#log?.('info', 'keep-attributes', text);
+    }
+    return { stored, local };
   }
 
   /** Returns the owner that a local file of inode `id` must still get, or undefined if it needs no change. */
@@ -87,8 +106,13 @@ export class Owners {
   }
 }
 
+function areExchanged(a: number, b: number): boolean {
+  const is_same_kind = a < FIRST_ORDINARY_ID === b < FIRST_ORDINARY_ID;
+  return a !== b && a !== 0 && b !== 0 && is_same_kind;
+}
+
 function exchanged(number: number, a: number, b: number): number {
-  if (a === 0 || b === 0) return number;
+  if (!areExchanged(a, b)) return number;
   if (number === a) return b;
   return number === b ? a : number;
 }

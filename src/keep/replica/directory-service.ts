@@ -277,7 +277,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     if (is_own) loadKnownFiles(known, state_path);
     const displaced = new Displaced(state_path, tree, earlier, this.#log);
     const users = this.#newUsers(settings, tree);
-    const owners = new Owners(this.#options.replica.store.table, tree.path);
+    const owners = new Owners(this.#options.replica.store.table, tree.path, this.#log);
     const scheduler =
       is_replacing || !this.#canCheckOut(settings)
         ? undefined

@@ -114,22 +114,34 @@ describeUnless(lacksRoot())('keep, directory: owners', () => {
     pair.request = { format: OWNERS_FORMAT };
     install(first);
     fs.chownSync(first.path, 1_000, 1_001);
-    fs.chownSync(second.path, 997, 1_001);
+    fs.chownSync(second.path, 1_002, 1_001);
     await pair.promote();
     await pair.replicated();
-    expect(ownersIn(second.path)).to.include({ 'app/notes': '997:1001 644', 'host-key': '0:0 600' });
+    expect(ownersIn(second.path)).to.include({ 'app/notes': '1002:1001 644', 'host-key': '0:0 600' });
 
     await pair.promote(second);
     fs.writeFileSync(second.at('app/new'), '');
-    fs.chownSync(second.at('app/new'), 997, 1_001);
+    fs.chownSync(second.at('app/new'), 1_002, 1_001);
     await pair.replicated();
     expect(ownersIn(first.path)['app/new']).to.equal('1000:1001 644');
 
     const target = join(pair.top, 'restored');
     fs.mkdirSync(target);
-    fs.chownSync(target, 500, 1_001);
+    fs.chownSync(target, 1_500, 1_001);
     await exportReplica(first.replica, target, `${target}.partial`);
-    expect(ownersIn(target)).to.include({ app: '500:1001 3775', 'app/new': '500:1001 644' });
+    expect(ownersIn(target)).to.include({ app: '1500:1001 3775', 'app/new': '1500:1001 644' });
+  });
+
+  it('are not exchanged with the person who has created the directory of a system user', async () => {
+    const pair = newPair();
+    const [first, second] = pair.machines;
+    pair.request = { format: OWNERS_FORMAT };
+    fs.writeFileSync(first.at('key'), '', { mode: 0o600 });
+    for (const name of ['', 'key']) fs.chownSync(first.at(name), 999, 999);
+    fs.chownSync(second.path, 1_000, 1_000);
+    await pair.promote();
+    await pair.replicated();
+    expect(ownersIn(second.path)).to.deep.equal(ownersIn(first.path));
   });
 
   it('are recorded after an upgrade once the program serves, without any contents', async () => {
