@@ -119,6 +119,8 @@ export class Checkout {
   readonly #parked = new Map<string, Origin>();
   /** The directories that changed while the node was not watching. They may have come from elsewhere. */
   readonly #foreign = new WeakSet<LocalFile>();
+  /** The directories that may have been moved in after the last replicated cut. Their contents inherit that. */
+  readonly #moved_in = new WeakSet<LocalFile>();
   /** The directories for which `#foreign` is final. See `#isForeign`. */
   readonly #classified = new WeakSet<LocalFile>();
   readonly #parked_at = new Map<LocalFile, string>();
@@ -325,6 +327,7 @@ export class Checkout {
     if (file !== undefined) {
       const needs_class = file.type === 'directory' && !this.#classified.has(file);
       if (needs_class && this.#isForeignEntry(entry, stats)) this.#foreign.add(file);
+      if (needs_class && this.#mayBeMovedIn(entry, stats)) this.#moved_in.add(file);
       this.#recordName(entry, file);
       return;
     }
@@ -389,7 +392,7 @@ export class Checkout {
     const cause = this.#tryEvict(path, stats, {
       relative,
       is_foreign: this.#isForeignEntry(entry, stats),
-      is_unsettled: this.#options.displaced.isUnsettled(stats),
+      is_unsettled: this.#moved_in.has(directory) || this.#options.displaced.isUnsettled(stats),
     });
     if (cause === undefined) return;
 
@@ -409,6 +412,12 @@ export class Checkout {
     if (this.#isForeign(stats)) return true;
     // A replicated file may take the name of an ignored directory, whose contents exist only here.
     return this.#tree.isIgnored(path, typeOf(stats));
+  }
+
+  /** A change of a directory's entries sets its mtime together with its ctime, and a move sets only the ctime. */
+  #mayBeMovedIn({ directory }: Entry, stats: BigIntStats): boolean {
+    if (this.#moved_in.has(directory)) return true;
+    return stats.ctimeNs !== stats.mtimeNs && this.#options.displaced.isUnsettled(stats);
   }
 
   /** A program can create a name beyond PATH_MAX with a relative path. It is reached through its directory. */

@@ -5,16 +5,58 @@
  * looks like the user's original data, but was a replica and lacks the last writes. Its role marker (marker.ts) shows
  * that. The marker of a primary proves no more, because another node may have taken over since, unless the cluster had
  * no other copy.
+ *
+ * The earlier cluster may have replicated a directory or only databases, so both modes look for both kinds of marker.
  */
-import { readMarker } from './marker.js';
+import { readdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { possibleStatePaths } from '../fs/state-directory.js';
+import { forStatus } from './for-status.js';
+import { markerPath, readMarker, rolePath } from './marker.js';
 
-/** Whether the role marker of `path` was written by another cluster, which may have had newer files elsewhere. */
-export function isForeignCopy(path: string, isMemberJournal: (journal: string) => boolean): boolean {
-  const marker = readMarker(path);
-  return marker !== undefined && !marker.is_only_copy && !isMemberJournal(marker.journal);
+/** The search for the markers of databases ends after this many directories. */
+const MAX_SEARCHED = 1_000;
+
+const MARKER_SUFFIX = markerPath('');
+
+/** Returns the paths whose role marker would cover `path`: its own, and those of the directories above it. */
+export function markedPathsAround(path: string): string[] {
+  const paths = [path];
+  for (let top = path; top !== dirname(top); top = dirname(top)) {
+    paths.push(...possibleStatePaths(top).map(rolePath));
+  }
+  return paths;
 }
 
-/** This must fit into a greeting. `consent` tells how to start from these files nevertheless. */
+/** Returns the databases below `top` that have a role marker. */
+export function markedPathsBelow(top: string): string[] {
+  const paths: string[] = [];
+  const directories = [top];
+  for (const directory of directories) {
+    for (const entry of forStatus(() => readdirSync(directory, { withFileTypes: true }), [])) {
+      const path = join(directory, entry.name);
+      if (entry.isDirectory() && directories.length < MAX_SEARCHED) directories.push(path);
+      else if (entry.isFile() && path.endsWith(MARKER_SUFFIX)) {
+        paths.push(path.slice(0, -MARKER_SUFFIX.length));
+      }
+    }
+  }
+  return paths;
+}
+
+/** Returns the first marker of these paths that another cluster has written, which may have had newer files elsewhere. */
+export function findForeignMarker(
+  paths: readonly string[],
+  isMemberJournal: (journal: string) => boolean,
+): string | undefined {
+  const found = paths.find((path) => {
+    const marker = readMarker(path);
+    return marker !== undefined && !marker.is_only_copy && !isMemberJournal(marker.journal);
+  });
+  return found && markerPath(found);
+}
+
+/** A greeting has room only for a short text. `consent` is how to start from these files nevertheless. */
 export function foreignCopyText(consent: string): string {
   return `its files come from another cluster and may be outdated. Use those of that cluster's last primary, or ${consent}`;
 }

@@ -63,7 +63,7 @@ import { whyContainsOtherNode, whyInsideOtherNode } from './nested-paths.js';
 import { formatPatterns, patternsToAdopt, PromotionDelay } from './pattern-change.js';
 import { isLockedByCluster, openLockedForCluster } from './sharing-lock.js';
 import { forStatus } from './for-status.js';
-import { foreignCopyText, isForeignCopy } from './foreign-copy.js';
+import { findForeignMarker, foreignCopyText, markedPathsAround, markedPathsBelow } from './foreign-copy.js';
 import type { Volume } from './volume-monitor.js';
 import type { Condition } from '../../cluster/common/condition.js';
 import type { EpochEnd, KeepFlags, KeptData } from './mode.js';
@@ -103,6 +103,8 @@ export class KeptDirectory implements KeptData {
   #path_type: PathType = 'unknown';
   #contents: LogContents = 'empty';
   #has_local_files = false;
+  /** The result of the search for role markers, which is made once, at a first start. */
+  #marked_paths: readonly string[] | undefined;
   /** The databases that the log has from `--keep FILE`. */
   #replicated_databases: readonly string[] = [];
   #status: DirectoryStatus | undefined;
@@ -179,11 +181,10 @@ export class KeptDirectory implements KeptData {
   }
 
   whyForeign(isMemberJournal: (journal: string) => boolean): string | undefined {
-    const is_foreign =
-      this.report === 'files' && isForeignCopy(rolePath(statePathOf(this.path)), isMemberJournal);
-    return is_foreign
-      ? foreignCopyText('restart this node with --keep-adopt to start from these')
-      : undefined;
+    if (this.report !== 'files') return undefined;
+    this.#marked_paths ??= [...markedPathsAround(this.path), ...markedPathsBelow(this.path)];
+    const marker = findForeignMarker(this.#marked_paths, isMemberJournal);
+    return marker && foreignCopyText('restart this node with --keep-adopt to start from these');
   }
 
   /** Whether `command` names a file that this machine may still receive from the cluster. */

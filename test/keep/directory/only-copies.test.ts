@@ -90,6 +90,21 @@ describe('keep, directory: files that exist on one machine only', () => {
     expect(first.displaced('unreplicated/1')).to.deep.equal({ 'scans/1': 'the only copy' });
   });
 
+  it('retains the files of a directory that has replaced a replicated one just after a crash', async () => {
+    const pair = await started();
+    const [first, second] = pair.machines;
+    mkdirSync(first.at('uploads'));
+    mkdirSync(join(pair.top, 'restored'));
+    writeFileSync(join(pair.top, 'restored/photo'), 'the only copy');
+    passTime();
+    await pair.cut();
+    await pair.cut();
+    renameSync(join(pair.top, 'restored'), first.at('uploads'));
+    await pair.promote(second);
+    await first.follow();
+    expect(first.displaced('unreplicated/1')).to.deep.equal({ 'uploads/photo': 'the only copy' });
+  });
+
   it('does not retain a replicated file that the cluster has deleted after a crash', async () => {
     const pair = await started();
     const [first, second] = pair.machines;

@@ -11,7 +11,7 @@
  * therefore records the state of the files in the markers, and `check` refuses to start after such an edit.
  */
 import { closeSync, rmSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { describeError } from '../../../common/errors.js';
 import type { CopyProgress, SetAside } from '../../../cluster/members/program-status.js';
 import { runSliced } from '../../common/work.js';
@@ -44,7 +44,7 @@ import {
 } from '../../program/marker.js';
 import { bytesWithJournals, discardedPath, setAsidePaths } from '../set-aside.js';
 import { CopyMonitor } from '../../program/copy-monitor.js';
-import { foreignCopyText, isForeignCopy } from '../../program/foreign-copy.js';
+import { findForeignMarker, foreignCopyText, markedPathsAround } from '../../program/foreign-copy.js';
 import { legacyStoredCopy } from '../../legacy/markers.js';
 import { NO_UPGRADE, type UpgradeSettings } from '../../legacy/mixed-cluster.js';
 import { contentsOf, NO_EPOCH } from '../../common/log-entries.js';
@@ -126,8 +126,9 @@ export class KeptDatabases implements KeptData {
   }
 
   whyForeign(isMemberJournal: (journal: string) => boolean): string | undefined {
-    const path = this.paths.find((one) => sizeOf(one) > 0 && isForeignCopy(one, isMemberJournal));
-    return path && foreignCopyText(`delete ${basename(markerPath(path))} to start from these`);
+    const existing = this.paths.filter((path) => sizeOf(path) > 0);
+    const marker = findForeignMarker(existing.flatMap(markedPathsAround), isMemberJournal);
+    return marker && foreignCopyText(`to start from these, delete ${marker}`);
   }
 
   get lock_path(): string {
