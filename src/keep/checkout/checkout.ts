@@ -191,6 +191,8 @@ export class Checkout {
     this.#parked_at.clear();
     for (const file of this.#unlinked) if (file.links.length === 0) tree.forget(file);
     this.#unlinked.clear();
+    // This also frees the space of a deleted database before it is written again.
+    this.#options.users.retireVanished();
     for (const file of Array.from(tree.dirty_files)) {
       try {
         yield* this.#updateFile(file);

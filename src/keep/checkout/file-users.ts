@@ -31,6 +31,7 @@ import { hasForeignLock } from '../sqlite/locks.js';
 import { companionsOf, databaseOfJournal, databaseOfMemory, isLeftoverMemory } from './companions.js';
 import type { DatabaseLock } from './database-lock.js';
 import { RetiredFiles } from './retired-files.js';
+import { findDeletedDatabases, VanishedDatabases } from './vanished-databases.js';
 import { WriteGuard } from './write-guard.js';
 
 export interface FileUsersOptions {
@@ -39,6 +40,8 @@ export interface FileUsersOptions {
   readonly state_paths: readonly string[];
   /** A directory for a test file on each file system that has replicated files. */
   readonly test_paths: readonly string[];
+  /** Whether a byte path is one of the replicated ones. */
+  readonly isReplicated: (path: string) => boolean;
   readonly log: Log;
 }
 
@@ -72,6 +75,8 @@ export class FileUsers {
   readonly retired: RetiredFiles;
   /** With `--keep FILE`: the lock of each database, by its byte path. */
   readonly locks = new Map<string, DatabaseLock>();
+  readonly #vanished: VanishedDatabases;
+  #has_searched = false;
   /** The identities of the files that must get a new inode. */
   readonly #abandoned = new Set<string>();
   /** The files that may be in use. Any other file with a watch is not. */
@@ -88,6 +93,7 @@ export class FileUsers {
     const { tree, state_paths, log } = options;
     this.#options = options;
     this.#tree = tree;
+    this.#vanished = new VanishedDatabases(tree);
     this.retired = new RetiredFiles({ state_paths, log, isUnused: (fd) => this.#isUnused(fd) });
   }
 
@@ -208,10 +214,31 @@ export class FileUsers {
       // A process may have opened the file since the first test.
       if (!is_in_use && this.#isInUse({ fd, is_held: false })) this.#retire(path, fd);
       const stats = fstatSync(fd, { bigint: true });
+      this.#vanished.forget(identityOf(stats));
       if (this.#tree.byStats(stats)?.id === 0) this.#abandoned.delete(identityOf(stats));
     } finally {
       closeSync(fd);
     }
+  }
+
+  /** Retires the databases that a user has removed while they were in use. Call once the tree has lost their names. */
+  retireVanished(): void {
+    this.#vanished.poll((path, fd) => {
+      if (this.#isInUse({ fd, is_held: false })) this.#retire(path, fd);
+    });
+  }
+
+  /** Locks the outdated databases that were left open before this session. Throws a KeepError if that must wait. */
+  requireLocks(): void {
+    this.retired.requireLocks();
+    if (this.#has_searched) return;
+    findDeletedDatabases(this.#options.isReplicated, (path, fd) => this.retired.add(path, fd));
+    this.#has_searched = true;
+  }
+
+  /** The checkout has ended. The retired files stay locked. */
+  stop(): void {
+    this.#vanished.close();
   }
 
   #retire(path: string, fd: number): void {
@@ -246,6 +273,7 @@ export class FileUsers {
   /** Tests the files that were opened. During a promotion, it abandons those in use. Ends each pass of a checkout. */
   *sweep(): Work {
     const tree = this.#tree;
+    this.retireVanished();
     for (const file of [...this.#opened]) {
       if (!tree.has(file)) this.#opened.delete(file);
       const is_free = !tree.has(file) || (yield* this.waitFor(file, () => this.#test(file)));
@@ -259,14 +287,16 @@ export class FileUsers {
   #test(file: LocalFile): boolean {
     const path = this.#tree.pathOf(file);
     const opened = path === undefined ? undefined : this.open(path);
-    if (opened === undefined) return true;
+    if (path === undefined || opened === undefined) return true;
     try {
+      if (!file.is(fstatSync(opened.fd, { bigint: true }))) return true;
+      this.#vanished.track(file.identity, path, opened.fd);
       // This consumes the event of the call above. A later `open` causes a later event, and the test sees an earlier one.
       this.#tree.watches.drain();
       // A process without a lock on a new file has seen no earlier state of it.
       if (this.#promotion?.created.has(file) === true) return !isLocked(opened.fd);
       if (this.#isInUse(opened)) return false;
-      if (file.is(fstatSync(opened.fd, { bigint: true }))) this.#opened.delete(file);
+      this.#opened.delete(file);
       return true;
     } finally {
       opened.close();

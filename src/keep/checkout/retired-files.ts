@@ -36,7 +36,7 @@ export interface RetiredFilesOptions {
 
 interface RetiredFile {
   readonly fd: number;
-  /** Its byte path in `retired`. Undefined if it was opened only while it lost its name. */
+  /** Its byte path in `retired`. Undefined if it had already lost its name. */
   readonly link: string | undefined;
   /** For the status. Undefined for a wal-index, because its database is reported. */
   readonly note: string | undefined;

@@ -175,6 +175,7 @@ export class CheckoutScheduler {
     this.#stopped.abort();
     clearTimeout(this.#timer);
     this.#options.tree.onOpened = () => undefined;
+    this.#options.users.stop();
     this.checkout.close?.();
   }
 }

@@ -42,7 +42,7 @@ import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '.
 import { CheckoutScheduler } from '../checkout/scheduler.js';
 import { IgnoreRules } from '../fs/ignore.js';
 import { Owners } from '../fs/owners.js';
-import { ctimeOf, stampOf, toBytePath } from '../fs/paths.js';
+import { ctimeOf, isWithin, shown, stampOf, toBytePath } from '../fs/paths.js';
 import { ProgramProcesses } from '../capture/program-processes.js';
 import { reclaimSpace } from './reclaim-space.js';
 import {
@@ -292,6 +292,8 @@ export class DirectoryService implements Methods, ReplicaListener {
       tree,
       state_paths: [state_path, ...databases.map((path) => `${path}.paxosd`)],
       test_paths: filter === undefined ? [state_path] : databases.map((path) => dirname(path)),
+      isReplicated: (path) =>
+        filter === undefined ? isWithin(path, tree.path) : databases.includes(shown(path)),
       log: this.#log,
     });
   }
@@ -332,7 +334,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       try {
         if (scheduler !== undefined) await this.#prepare();
         if (replica.epochs.epoch !== settings.epoch || session !== this.#session || session.primary) break;
-        session.users.retired.requireLocks();
+        session.users.requireLocks();
         scheduler?.checkout.restrict(settings.filter?.modes);
         scheduler?.stop();
         return session;
@@ -623,7 +625,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   #pollRetired({ users }: Session): void {
     try {
       users.retired.releaseUnused();
-      users.retired.requireLocks();
+      users.requireLocks();
     } catch (error) {
       // The next poll retries, and a promotion reports the error.
       this.#log('debug', 'keep-in-use', describeError(error));

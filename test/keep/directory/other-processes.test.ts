@@ -9,6 +9,7 @@ import {
   openSync,
   readdirSync,
   readFileSync,
+  rmSync,
   statSync,
   writeFileSync,
   writeSync,
@@ -147,6 +148,20 @@ describe('keep, a database that another process has open', function () {
           expect(await notesOn(replica)).to.deep.equal([]);
           expect(readdirSync(join(replica.state, 'retired'))).to.deep.equal([]);
         });
+      });
+    }
+
+    for (const state of ['running', 'stopped']) {
+      it(`locks a database that was deleted under a shell on a ${state} replica, with --keep ${mode}`, async () => {
+        const pair = await started(mode, 'wal');
+        const { replica } = pair;
+        if (state === 'stopped') await replica.service.release();
+        const shell = sqlite.another();
+        // This opens the file, but neither locks nor reads it.
+        await shell.run(databaseOn(replica), 'pragma busy_timeout', { timeout_s: 0 });
+        rmSync(databaseOn(replica));
+        await pair.promote(replica);
+        await expectHarmless(pair, shell, [0]);
       });
     }
 
