@@ -153,8 +153,9 @@ export class Deployment {
       },
       () => 'no node runs the program',
     );
-    if (epoch.number !== this.epoch.number)
+    if (epoch.number !== this.epoch.number) {
       this.trace(`${epoch.primary.name} is the primary of epoch ${epoch.number}`);
+    }
     this.epoch = epoch;
     return epoch.primary;
   }
@@ -229,8 +230,9 @@ async function createData(top: string, mode: Mode): Promise<void> {
   const { code, stderr } = await runToEnd(['python3', '-I', '-S', PROGRAM, top, 'create']);
   if (code !== 0) throw new Error(`cannot create the databases: ${stderr}`);
   if (mode === 'databases') return;
-  for (const name of ['uploads', 'settings', 'shared/private'])
+  for (const name of ['uploads', 'settings', 'shared/private']) {
     mkdirSync(join(top, name), { recursive: true });
+  }
   const settings = Array.from({ length: SETTINGS_FILES }, (_, number) => `settings/${number}.conf`);
   for (const name of [...settings, 'shared/private/key', 'shared/report', 'sparse']) {
     writeFileSync(join(top, name), `the original ${name}\n`);

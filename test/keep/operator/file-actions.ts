@@ -110,8 +110,9 @@ export const changeOwner: Action = {
       const { number } = deployment.epoch;
       await operator.execute(['chown', owner, join(machine.path, path)]);
       await deployment.findPrimary();
-      if (deployment.epoch.number !== number)
+      if (deployment.epoch.number !== number) {
         throw new Error('inconclusive: an unplanned failover during chown');
+      }
       oracle.owners.set(path, owner);
     }
   },

@@ -62,7 +62,7 @@ describe('careless operator', function () {
   this.timeout(TIMEOUT_MS);
   const run = usePlans();
 
-  it('loses no data to shells, cron jobs and files that are moved in', async () => {
+  itSlow('loses no data to shells, cron jobs and files that are moved in', async () => {
     const { passed, report } = await run(DIRECTORY_PLAN);
     expect(passed, report).to.equal(true);
   });

@@ -68,8 +68,9 @@ export class Operator {
   /** Runs an action that would be replicated if a stall of the test machine caused a failover at that moment. */
   async onReplica(machine: OperatorMachine, action: () => Promise<unknown>): Promise<void> {
     const is_replica = await this.deployment.staysReplicaDuring(machine, action);
-    if (!is_replica)
+    if (!is_replica) {
       throw new Error(`inconclusive: an unplanned failover during an action on ${machine.name}`);
+    }
   }
 
   /**

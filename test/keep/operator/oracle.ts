@@ -106,8 +106,9 @@ export class Oracle {
     if (this.#deployment.mode === 'databases') return;
     const intact = new Set(uploads);
     const damaged = [...acknowledged.keys()].find((id) => !intact.has(id));
-    if (damaged !== undefined)
+    if (damaged !== undefined) {
       throw new Violation('lost-write', `${directory}/uploads/${damaged} is missing or changed`);
+    }
   }
 
   async #checkPrimaryDirectory(): Promise<void> {

@@ -63,8 +63,9 @@ export async function runSeed(options: SeedOptions): Promise<SeedResult> {
   } catch (error) {
     const cause =
       error instanceof Violation ? error.message : `test error: ${String((error as Error).stack)}`;
-    for (const { name, node } of deployment.machines)
+    for (const { name, node } of deployment.machines) {
       writeFileSync(join(cluster.directory, `${name}.log`), node.output);
+    }
     const flags = `--seeds ${seed}${release === undefined ? '' : ` --release ${release}`} --steps ${begun.join(',')}`;
     const ending = [`Logs and files: ${cluster.directory}`, `Replay: npm run test:operator -- ${flags}`];
     const summary = `${title} FAILED: ${cause.replaceAll(`${cluster.directory}/`, '')}`;
