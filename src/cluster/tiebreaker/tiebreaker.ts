@@ -280,8 +280,10 @@ export class Tiebreaker {
   }
 
   #tick(): void {
-    const { state, peers, now_ms, log } = this.#options;
-    this.#detector.tick(this.#peer, this.#options.sharedFlush_ms?.());
+    const { state, peers, sharedFlush_ms, isRetained, now_ms, log } = this.#options;
+    const other = this.#other;
+    const is_peer_retained = other !== undefined && isRetained?.(other.id) === true;
+    this.#detector.tick(this.#peer, { flush_ms: sharedFlush_ms?.(), is_peer_retained });
     const demoted = this.#membership.members.find(({ demoted_ms }) => demoted_ms !== undefined);
     if (demoted !== undefined) this.#onDemotedTick(peers.peerState(indexOf(demoted)));
     else if (!isUsingClaim(state)) this.#readmission.onUndemotedTick();

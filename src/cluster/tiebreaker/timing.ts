@@ -47,8 +47,11 @@ export class FailureDetector {
     return this.#failed_ticks > 0;
   }
 
-  /** `peer` is undefined unless this node is one of two voters. `flush_ms` is that of the faster one. */
-  tick(peer: PeerState | undefined, flush_ms = 0): void {
+  /**
+   * `peer` is undefined unless this node is one of two voters. `flush_ms` is that of the faster one, and
+   * `is_peer_retained` means that the peer is a primary that is not to be replaced.
+   */
+  tick(peer: PeerState | undefined, { flush_ms = 0, is_peer_retained = false } = {}): void {
     const { state } = this;
     this.#flush_timeouts = flush_ms / state.config.leader_timeout_ms;
     const leader = knownLeader(state);
@@ -56,7 +59,10 @@ export class FailureDetector {
     const is_stalled = this.#tickProgress();
     const has_failed =
       peer !== undefined &&
-      (this.#isUnreachable(peer) || leader === undefined || is_stalled || this.#isImpaired(peer));
+      (this.#isUnreachable(peer) ||
+        leader === undefined ||
+        is_stalled ||
+        this.#isImpaired(peer, is_peer_retained));
     if (!has_failed || isUsingClaim(state)) this.#failed_ticks = 0;
     else {
       if (this.#failed_ticks === 0) this.#appended = state.journal.appended;
@@ -68,9 +74,9 @@ export class FailureDetector {
    * Whether the peer is running, but the service would be better without it. Connections go from the follower to the
    * leader, so a leader that only cannot connect itself keeps the second copy of the data.
    */
-  #isImpaired({ checks }: PeerState): boolean {
+  #isImpaired({ checks }: PeerState, is_retained: boolean): boolean {
     if (checks?.can_replace !== true) return false;
-    if (checks.peer_pace === 'slow' && checks.own_pace === 'fast') return true;
+    if (checks.peer_pace === 'slow' && checks.own_pace === 'fast' && !is_retained) return true;
     return checks.own_fault === 'tcp' && (!this.#led_last || checks.peer_fault === 'tcp');
   }
 

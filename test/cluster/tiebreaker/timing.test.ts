@@ -23,6 +23,14 @@ function hasFailure(peer: PeerState): boolean {
   return detector.has_failure;
 }
 
+describe('the replica of a pair', () => {
+  it('finds no failure in a primary that is only slow, and keeps the program', () => {
+    const detector = new FailureDetector(new OneAgent(0, 2).lead().state);
+    detector.tick(peerWith({ peer_pace: 'slow' }), { is_peer_retained: true });
+    expect(detector.has_failure).to.equal(false);
+  });
+});
+
 describe('a node of a pair that could not serve', () => {
   it('does not claim against a peer that is only impaired', () => {
     for (const fault of [{ peer_pace: 'slow' }, { own_fault: 'tcp', peer_fault: 'tcp' }] as const) {
