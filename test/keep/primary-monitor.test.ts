@@ -118,6 +118,20 @@ describe('keep, when the primary is replaced', () => {
     expect(stallsUntilVerdict(2_000)).to.equal(3);
   });
 
+  it('dates an outage from the start of a link fault, although the primary has reported no problem', () => {
+    const replica = new Replica();
+    replica.run(POLL_MS, { primary: { is_isolated: true } });
+    expect(replica.monitor.served_ms).to.equal(replica.now_ms - 3_000);
+  });
+
+  it('lets a primary continue that returns before the others could act on their verdict', () => {
+    const replica = new Replica();
+    const silent = { is_pair: true, primary: { idle_ms: 1_000 } };
+    replica.run(60_000, silent);
+    for (let i = 0; i < 100; i++) expect(replica.run(POLL_MS, silent)).to.equal(POLL_MS);
+    expect(replica.run(1_000, { is_pair: true, leadership: 'none' })).to.equal(undefined);
+  });
+
   it('does not attribute a pause of its own process to the primary of a pair', () => {
     const replica = new Replica();
     replica.now_ms += 60_000;

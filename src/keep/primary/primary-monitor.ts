@@ -240,6 +240,10 @@ export class PrimaryMonitor {
     if (health.type !== 'stalled' || !is_replaceable) return;
     this.#stall = health.cause;
     const is_new = this.#health.type !== 'stalled';
+    // An isolated primary reports that it serves, although the clients of the other nodes cannot reach it.
+    if (is_new && this.served_ms !== undefined) {
+      this.served_ms = Math.min(this.served_ms, now_ms - health.lasted_ms);
+    }
     this.#stalled_ms += is_new ? Math.min(health.lasted_ms, this.#replaceable_ms) : elapsed_ms;
   }
 
