@@ -2,14 +2,14 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { isOnPath, PROJECT } from '../support/process.js';
 
 /** The conda-forge packages of the runtime, with their checksums. */
 const PINS = join(PROJECT, `packaging/runtime-${process.arch}.txt`);
 
-const CACHE = process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache');
+/** In the checkout, because some tests run the runtime as another user, who cannot enter the home directory. */
+const CACHE = join(PROJECT, 'data/runtimes');
 
 const INSTALL_TIMEOUT_MS = 8 * 60_000;
 
@@ -20,7 +20,7 @@ export type Runtime = { readonly node: string } | { readonly missing: string };
 export function bundledRuntime(): Runtime {
   if (!existsSync(PINS)) return { missing: `a pinned runtime for ${process.arch}` };
   const digest = createHash('sha256').update(readFileSync(PINS)).digest('hex');
-  const prefix = join(CACHE, `paxosd-node-${digest.slice(0, 12)}`);
+  const prefix = join(CACHE, digest.slice(0, 12));
   // The runtime's own `bin` also has `openssl` and other programs, which must not hide the machine's on PATH.
   const node = join(prefix, 'path/node');
   if (existsSync(node)) return { node };

@@ -14,6 +14,9 @@ const MOCHA = join(PROJECT, 'node_modules/mocha/bin/mocha.js');
 /** Tests wait for timers and disks, so one worker more than two cores keeps both busy. */
 const PARALLEL = ['--parallel', '--jobs', '3'];
 
+/** With one job, Mocha's parallel mode loads the files with `require`, which fails on a top-level `await`. */
+const NEEDS_SERIAL = /--dry-run|--no-parallel|(--jobs|-j)[ =][01]\b/;
+
 /** A line per directory. Mocha's default, a line per test, suits a selection. */
 const BY_DIRECTORY = ['--reporter', './dist/test/support/reporter.js'];
 
@@ -77,7 +80,7 @@ function runInParallel(node: string, selection: Selection, defaults: readonly st
   const { files = defaults, mocha_options } = selection;
   const has_reporter = mocha_options.some((option) => /^(-R|--reporter(=.*)?)$/.test(option));
   const options = [
-    ...(files.length > 1 && !mocha_options.includes('--dry-run') ? PARALLEL : []),
+    ...(files.length > 1 && !NEEDS_SERIAL.test(mocha_options.join(' ')) ? PARALLEL : []),
     ...(selection.files === undefined && !has_reporter ? BY_DIRECTORY : []),
     ...mocha_options,
   ];
