@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import type { Address } from '../../src/core/types/address.js';
+import { NEWEST_FORMAT } from '../../src/core/types/configuration.js';
 import { entry } from '../../src/core/types/ids.js';
 import { firstMembers } from '../../src/core/types/membership.js';
 import type { JournalRecord } from '../../src/core/types/record.js';
@@ -234,7 +235,8 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
       expect(message).to.include(`its ${name} is 7`).and.to.include('incompatible release');
     }
     expect(await rewrite((body) => delete body['constants'])).to.include('is undefined');
-    expect(await rewrite((body) => (body['version'] = 6))).to.include('has format 6');
+    const unknown = NEWEST_FORMAT + 1;
+    expect(await rewrite((body) => (body['version'] = unknown))).to.include(`has format ${unknown}`);
     expect(await rewrite((body) => (body['agents'] = ['x']))).to.include('addresses are invalid');
     expect(await rewrite((body) => (body['self'] = '1.2.3.4:5'))).to.include('addresses are invalid');
     expect(await rewrite((body) => delete body['journal'])).to.include('has no journal id');
