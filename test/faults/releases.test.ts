@@ -14,6 +14,7 @@ import {
   describeWithReleases,
   initializeWithRelease,
   releasedScript,
+  RELEASES,
   type Release,
 } from '../support/releases.js';
 import {
@@ -27,6 +28,7 @@ import {
   rebuildAt,
   succeed,
 } from '../support/restoring.js';
+import { itSlowUnless, itUnless, lacksPrograms } from '../support/skipping.js';
 import { EVERY, FAULTS_TIMEOUT_MS, itSlow } from '../support/depth.js';
 
 /** Small segments and incompressible notes make the nodes take snapshots and compact their logs during a test. */
@@ -38,6 +40,8 @@ const NOTE_BYTES = 50_000;
  * which `files_server.py` checkpoints, so the file never grows.
  */
 const PREALLOCATED_WAL_BYTES = 512 * 1024;
+
+const LAST_RELEASE = Object.keys(RELEASES).at(-1) as Release;
 
 async function upgrade(node: TestNode, ...flags: readonly string[]): Promise<void> {
   await node.process.end('SIGTERM');
@@ -273,17 +277,22 @@ interface UpgradeOptions {
   /** The `--keep` arguments, relative to the program's directory. */
   readonly keep?: readonly string[];
   readonly is_compacting?: boolean;
+  /** Whether a primary of each release is killed while both other nodes run the other release. */
+  readonly has_failovers?: boolean;
   /** The pause between the uploads of each client. */
   readonly pause_ms?: number;
 }
 
-/**
- * Upgrades three nodes with `--keep` under load. With FAULTS=every, a primary of each release is
- * also killed while both other nodes run the other release. Returns the acknowledged uploads.
- */
+/** Upgrades three nodes with `--keep` under load. Returns the acknowledged uploads. */
 async function upgradeUnderLoad(
   all: Cluster,
-  { release = '0.4.0', keep = ['.'], is_compacting = false, pause_ms }: UpgradeOptions = {},
+  {
+    release = '0.4.0',
+    keep = ['.'],
+    is_compacting = false,
+    has_failovers = EVERY,
+    pause_ms,
+  }: UpgradeOptions = {},
 ): Promise<Listing['uploads']> {
   await initialized(all, release);
   const machines = await FilesMachine.on(all);
@@ -322,9 +331,9 @@ async function upgradeUnderLoad(
     await progress(acknowledged);
     const [last, first, second] = await byRole(machines);
     await upgradeMachine(first);
-    if (EVERY) await failOver(first);
+    if (has_failovers) await failOver(first);
     await upgradeMachine(second);
-    if (EVERY) await failOver(last);
+    if (has_failovers) await failOver(last);
     if (is_compacting) {
       await last.node.until(
         'compaction at the old release',
@@ -395,5 +404,34 @@ describeWithReleases('faults: a rolling upgrade from 0.5.0 (needs the Git histor
 
   itSlow('preserves the state of an application under leaders of both releases', async () => {
     await upgradeApplication(await cluster({ nodes: 0, app: 'kvapp', flags: ['--app-on', 'all'] }), '0.5.0');
+  });
+});
+
+describeWithReleases(`faults: a rolling upgrade from the last release, ${LAST_RELEASE}`, function () {
+  // Each test restarts or replaces the primary several times, and each of these steps has its own timeout.
+  this.timeout(3 * FAULTS_TIMEOUT_MS);
+  const cluster = useClusters();
+
+  for (const [declare, keep] of [
+    [itUnless, './'],
+    [itSlowUnless, 'data.db'],
+  ] as const) {
+    declare(lacksPrograms('python3'))(
+      `preserves all acknowledged writes under load, with a failover at each stage (--keep ${keep})`,
+      async () => {
+        const all = await cluster({ nodes: 0, flags: STABLE_PRIMARY_FLAGS });
+        await upgradeUnderLoad(all, {
+          release: LAST_RELEASE,
+          keep: [keep],
+          has_failovers: true,
+          pause_ms: 200,
+        });
+      },
+    );
+  }
+
+  it('preserves the state of an application under leaders of both releases', async () => {
+    const all = await cluster({ nodes: 0, app: 'kvapp', flags: ['--app-on', 'all'] });
+    await upgradeApplication(all, LAST_RELEASE);
   });
 });
