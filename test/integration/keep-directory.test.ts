@@ -69,7 +69,7 @@ describe('integration: --keep DIR', function () {
     for (const { path } of machines) expect(readdirSync(`${path}.paxosd`)).to.not.include('before-1');
   });
 
-  itSlow('adopts a directory while its old process serves, and never guesses between two', async () => {
+  it('adopts a directory while its old process serves, and never guesses between two', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await FilesMachine.on(all);
     const [owner, other] = machines;
@@ -97,7 +97,7 @@ describe('integration: --keep DIR', function () {
     expect(readFileSync(`${other.path}.paxosd/before-1/stranded`, 'utf8')).to.equal('upload');
   });
 
-  itSlow('grows from one node, repairs a damaged replica, and is restored from a backup', async () => {
+  it('grows from one node, repairs a damaged replica, and is restored from a backup', async () => {
     const all = await cluster({ nodes: 1, starting: [], flags: SNAPSHOTS });
     const machines = await FilesMachine.on(all, [all.nodes[0]!, await all.another(), await all.another()]);
     const [first, second, third] = machines;
@@ -147,7 +147,7 @@ describe('integration: --keep DIR', function () {
     ).to.equal(true);
   });
 
-  itSlow('never promotes a damaged replica of --keep FILE', async () => {
+  it('never promotes a damaged replica of --keep FILE', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await FilesMachine.on(all);
     await Promise.all(machines.map((one) => one.node.start(...one.flags(join(one.path, 'data.db')))));

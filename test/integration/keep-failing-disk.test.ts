@@ -87,14 +87,14 @@ describe('integration: a failing disk under a replicated program', function () {
     return { all, broken, healthy, acknowledged };
   }
 
-  for (const [name, keep] of [
-    ['cuts fail', 'DIR'],
-    ['store is unwritable', 'DIR'],
-    ['files are unreadable', 'DIR'],
-    ['volume fails every call', 'DIR'],
-    ['volume fails every call', 'FILE'],
+  for (const [declare, name, keep] of [
+    [it, 'cuts fail', 'DIR'],
+    [itSlow, 'store is unwritable', 'DIR'],
+    [itSlow, 'files are unreadable', 'DIR'],
+    [it, 'volume fails every call', 'DIR'],
+    [itSlow, 'volume fails every call', 'FILE'],
   ] as const) {
-    itSlow(`avoids a primary whose ${name}, until the fault ends (--keep ${keep})`, async () => {
+    declare(`avoids a primary whose ${name}, until the fault ends (--keep ${keep})`, async () => {
       const { all, broken, healthy, acknowledged } = await serving(keep);
       const [other] = healthy;
       const epoch = async (): Promise<number> => (await other.node.status())!.kept!.epoch;
@@ -138,7 +138,7 @@ describe('integration: a failing disk under a replicated program', function () {
     expect((await healthy[0].list()).uploads).to.include(acknowledged);
   });
 
-  itSlow('does not promote a replica that cannot read its epoch', async () => {
+  it('does not promote a replica that cannot read its epoch', async () => {
     const { broken: primary, healthy, acknowledged } = await serving('DIR');
     const [unreadable, other] = healthy;
     writeFileSync(faultFile(unreadable), JSON.stringify(FAULTS['epoch file is unreadable']()));

@@ -6,7 +6,6 @@ import { parse } from 'yaml';
 import { readText, section } from '../docs/markdown.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS } from '../support/cluster.js';
-import { itSlow } from '../support/depth.js';
 import { NotesMachine } from '../support/notes-machine.js';
 import { eventually } from '../support/process.js';
 import { byRole } from '../support/program-machine.js';
@@ -35,7 +34,7 @@ describe('integration: a mistyped --keep directory', function () {
   this.timeout(240_000);
   const cluster = useClusters();
 
-  itSlow('is reported by a replica, and the documented import loses no write', async () => {
+  it('is reported by a replica, and the documented import loses no write', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await Machine.on(all);
     await Promise.all(machines.map((one) => one.startWith('dta/')));

@@ -38,7 +38,7 @@ describe('integration: --keep with configuration errors', function () {
 
   const singleMachine = async (): Promise<Machine> => (await machines(1)).list[0];
 
-  itSlow('survives a long first migration, cp over the database, and edits while it is stopped', async () => {
+  it('survives a long first migration, cp over the database, and edits while it is stopped', async () => {
     const {
       all,
       list: [one],
@@ -143,7 +143,7 @@ db.close()`);
     expect(ended, ended.stderr).to.include({ code: 0 });
   }
 
-  itSlow('detects a wrong --keep path even if the pre-start command uses the right one', async () => {
+  it('detects a wrong --keep path even if the pre-start command uses the right one', async () => {
     const one = await singleMachine();
     const kept = join(one.directory, 'kept.db');
     await one.node.start(...one.flags(kept), '--pre-start', migration(one, kept).join(' '));
@@ -177,7 +177,7 @@ db.close()`);
     },
   );
 
-  itSlow('still withholds a write to a wrong path after the pre-start command has run again', async () => {
+  it('still withholds a write to a wrong path after the pre-start command has run again', async () => {
     const one = await singleMachine();
     one.onStartup('open(sys.argv[2] + ".pid", "w").write(str(os.getpid()))');
     await one.node.start(...one.flags(join(one.directory, 'date.db')), '--pre-start', 'true');
@@ -259,7 +259,7 @@ def connect():
     expect(await write).to.equal('reset');
   });
 
-  itSlow('acknowledges no write to the working file of an earlier --keep path', async () => {
+  it('acknowledges no write to the working file of an earlier --keep path', async () => {
     const one = await singleMachine();
     await one.start();
     await one.sql("insert into t values ('replicated')");

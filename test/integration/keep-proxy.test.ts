@@ -98,25 +98,22 @@ describe('integration: the proxy in HTTP mode', function () {
     expect(all.output).not.to.match(/keep-proxy-/);
   });
 
-  itSlow(
-    'retries a GET after a crash of the primary, and reports an unknown outcome for a POST',
-    async () => {
-      const all = await cluster({ nodes: 3, starting: [] });
-      const [primary, replica] = await roles(await startMachines(all));
-      const [get, post] = [
-        await blocked(all, replica, 'GET', 'read'),
-        await blocked(all, replica, 'POST', 'write'),
-      ];
-      primary.node.process.signal('SIGKILL');
-      const { status, body } = await post.result;
-      expect([status, body]).to.match(/^502,.*outcome is unknown/);
-      get.unblock();
-      post.unblock();
-      expect((await get.result).status).to.equal(200);
-    },
-  );
+  it('retries a GET after a crash of the primary, and reports an unknown outcome for a POST', async () => {
+    const all = await cluster({ nodes: 3, starting: [] });
+    const [primary, replica] = await roles(await startMachines(all));
+    const [get, post] = [
+      await blocked(all, replica, 'GET', 'read'),
+      await blocked(all, replica, 'POST', 'write'),
+    ];
+    primary.node.process.signal('SIGKILL');
+    const { status, body } = await post.result;
+    expect([status, body]).to.match(/^502,.*outcome is unknown/);
+    get.unblock();
+    post.unblock();
+    expect((await get.result).status).to.equal(200);
+  });
 
-  itSlow('resets a response without a length when the program is killed or moved', async () => {
+  it('resets a response without a length when the program is killed or moved', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await startMachines(all, '--front-drain-ms', '100');
     const endings = async (interrupt: (pid: number) => unknown): Promise<string[]> => {
@@ -154,7 +151,7 @@ describe('integration: the proxy in HTTP mode', function () {
     expect(await ending).to.equal('ECONNRESET');
   });
 
-  itSlow('fails no request when the primary is removed, or the node of a client', async () => {
+  it('fails no request when the primary is removed, or the node of a client', async () => {
     const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
     const machines = await startMachines(all);
     const [first, entry] = await roles(machines);

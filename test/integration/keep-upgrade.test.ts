@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { itSlow } from '../support/depth.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS } from '../support/cluster.js';
 import { FilesMachine } from '../support/files-service.js';
@@ -57,23 +56,20 @@ describeWithReleases('integration: the upgrade of --keep DIR from 0.4.0', functi
     return [primary, first, second];
   }
 
-  itSlow(
-    'replicates a write that only the former primary has, if it starts first with --keep-adopt',
-    async () => {
-      const [primary, ...replicas] = await stoppedAfterMissedWrite();
-      await start(primary, '--keep-adopt');
-      await Promise.all(replicas.map((machine) => start(machine)));
-      expect(await request(replicas[0])).to.equal('new');
-      await eventually(
-        'the confirmation',
-        () => primary.logged('keep-sends').includes('now have every write') || undefined,
-      );
-      await primary.node.kill();
-      expect(await request(replicas[0])).to.equal('new');
-    },
-  );
+  it('replicates a write that only the former primary has, if it starts first with --keep-adopt', async () => {
+    const [primary, ...replicas] = await stoppedAfterMissedWrite();
+    await start(primary, '--keep-adopt');
+    await Promise.all(replicas.map((machine) => start(machine)));
+    expect(await request(replicas[0])).to.equal('new');
+    await eventually(
+      'the confirmation',
+      () => primary.logged('keep-sends').includes('now have every write') || undefined,
+    );
+    await primary.node.kill();
+    expect(await request(replicas[0])).to.equal('new');
+  });
 
-  itSlow('sets the former primary’s files aside if they have changed since it stopped', async () => {
+  it('sets the former primary’s files aside if they have changed since it stopped', async () => {
     const [primary, ...replicas] = await stoppedAfterMissedWrite();
     rmSync(join(primary.path, 'other'));
     await start(primary, '--keep-adopt');

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { itSlow } from '../support/depth.js';
 import { whyNoMounts } from '../faults/support/small-disk.js';
 import { NO_STRACE, tamperWithProcess } from '../faults/support/strace.js';
 import { useClusters } from '../support/cluster-hooks.js';
@@ -75,11 +74,11 @@ describe('integration: the volume and the readiness of a replicated program', fu
   for (const [declare, title, keep, role, { mount, damage, repair, cause }] of [
     [itUnless, 'has no inodes', 'DIR', 'primary', NO_INODES],
     [itSlowUnless, 'has no inodes', 'FILE', 'primary', NO_INODES],
-    [itSlowUnless, 'is frozen', 'DIR', 'primary', FROZEN],
+    [itUnless, 'is frozen', 'DIR', 'primary', FROZEN],
     [itSlowUnless, 'is frozen', 'FILE', 'primary', FROZEN],
     [itSlowUnless, 'is frozen', 'DIR', 'replica', FROZEN],
     [itSlowUnless, 'is frozen', 'FILE', 'replica', FROZEN],
-    [itSlowUnless, 'has failed', 'DIR', 'primary', FAILED],
+    [itUnless, 'has failed', 'DIR', 'primary', FAILED],
     [itSlowUnless, 'has failed', 'FILE', 'primary', FAILED],
   ] as const) {
     declare(no_volumes)(
@@ -145,24 +144,21 @@ describe('integration: the volume and the readiness of a replicated program', fu
     expect((await machine.list()).uploads).to.include.keys(Object.keys(acknowledged));
   });
 
-  itSlow(
-    'reports a replica as ready only when its directory is complete, also after a switchover',
-    async () => {
-      const FILES = 1_500;
-      const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
-      const machines = await FilesMachine.on(all);
-      const [first, ...replicas] = machines;
-      mkdirSync(join(first.path, 'many'), { recursive: true });
-      for (let i = 0; i < FILES; i++) writeFileSync(join(first.path, 'many', `${i}`), 'x');
-      await Promise.all(machines.map((one) => one.node.start(...one.flags(`${one.path}/`))));
-      await Promise.all(
-        replicas.map(async (replica) => {
-          await replica.untilReady();
-          expect(readdirSync(join(replica.path, 'many'))).to.have.length(FILES);
-        }),
-      );
-      expect((await all.command('move-program', '--ask', first.node.name)).code).to.equal(0);
-      await first.untilReady();
-    },
-  );
+  it('reports a replica as ready only when its directory is complete, also after a switchover', async () => {
+    const FILES = 1_500;
+    const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
+    const machines = await FilesMachine.on(all);
+    const [first, ...replicas] = machines;
+    mkdirSync(join(first.path, 'many'), { recursive: true });
+    for (let i = 0; i < FILES; i++) writeFileSync(join(first.path, 'many', `${i}`), 'x');
+    await Promise.all(machines.map((one) => one.node.start(...one.flags(`${one.path}/`))));
+    await Promise.all(
+      replicas.map(async (replica) => {
+        await replica.untilReady();
+        expect(readdirSync(join(replica.path, 'many'))).to.have.length(FILES);
+      }),
+    );
+    expect((await all.command('move-program', '--ask', first.node.name)).code).to.equal(0);
+    await first.untilReady();
+  });
 });

@@ -13,8 +13,7 @@ import { eventually } from '../support/process.js';
 import { servingMachine, startAll } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import { moveToSmallDisk, whyNoMounts } from '../faults/support/small-disk.js';
-import { itSlow } from '../support/depth.js';
-import { itSlowUnless } from '../support/skipping.js';
+import { itUnless } from '../support/skipping.js';
 
 const TEST_TIMEOUT_MS = 120_000;
 
@@ -123,7 +122,7 @@ describe('integration: --keep FILE', function () {
     }
   });
 
-  itSlow('keeps every write when the primary moves to another address', async () => {
+  it('keeps every write when the primary moves to another address', async () => {
     // Rare heartbeats delay the new leader's quorum check, during which it must keep the leadership.
     const flags = [...STABLE_PRIMARY_FLAGS, '--heartbeat-ms', '500'];
     const all = await cluster({ nodes: 3, starting: [], flags });
@@ -147,7 +146,7 @@ describe('integration: --keep FILE', function () {
   });
 
   const full = 'fails over when the disk of the primary is full';
-  itSlowUnless(whyNoMounts())(full, async () => {
+  itUnless(whyNoMounts())(full, async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await NotesMachine.on(all);
     const [small, ...others] = machines;
@@ -171,51 +170,48 @@ describe('integration: --keep FILE', function () {
     expect(small.node.process.stderr).to.include('"keep-full"');
   });
 
-  itSlow(
-    'starts from the only existing database or from a backup, and sets other databases aside',
-    async () => {
-      const all = await cluster({ nodes: 3, starting: [] });
-      const machines = await NotesMachine.on(all);
-      const owner = machines[1];
-      const insert = (cwd: string, text: string): void => {
-        const table = 'create table if not exists notes (id integer primary key, written text, text text)';
-        const code = `import sqlite3; db = sqlite3.connect('data.db'); db.execute('${table}'); db.execute("insert into notes (written, text) values ('', '${text}')"); db.commit()`;
-        execFileSync('python3', ['-c', code], { cwd });
-      };
-      insert(owner.directory, 'from before');
-      await startAll(machines);
-      expect(await machines[0].read()).to.deep.equal(['from before']);
-      expect(await servingMachine(machines)).to.equal(owner);
+  it('starts from the only existing database or from a backup, and sets other databases aside', async () => {
+    const all = await cluster({ nodes: 3, starting: [] });
+    const machines = await NotesMachine.on(all);
+    const owner = machines[1];
+    const insert = (cwd: string, text: string): void => {
+      const table = 'create table if not exists notes (id integer primary key, written text, text text)';
+      const code = `import sqlite3; db = sqlite3.connect('data.db'); db.execute('${table}'); db.execute("insert into notes (written, text) values ('', '${text}')"); db.commit()`;
+      execFileSync('python3', ['-c', code], { cwd });
+    };
+    insert(owner.directory, 'from before');
+    await startAll(machines);
+    expect(await machines[0].read()).to.deep.equal(['from before']);
+    expect(await servingMachine(machines)).to.equal(owner);
 
-      const others = machines.filter((machine) => machine !== owner);
-      for (const other of others) {
-        await other.untilReady();
-        insert(other.directory, 'not kept');
-      }
-      await owner.node.process.end('SIGKILL');
-      expect(await others[0]!.read()).to.deep.equal(['from before']);
-      const next = await servingMachine(others);
-      expect(readdirSync(next.directory)).to.include('data.db.before-1');
+    const others = machines.filter((machine) => machine !== owner);
+    for (const other of others) {
+      await other.untilReady();
+      insert(other.directory, 'not kept');
+    }
+    await owner.node.process.end('SIGKILL');
+    expect(await others[0]!.read()).to.deep.equal(['from before']);
+    const next = await servingMachine(others);
+    expect(readdirSync(next.directory)).to.include('data.db.before-1');
 
-      const backup = join(all.directory, 'backup');
-      expect(await all.command('backup', backup, '--ask', next.node.name)).to.include({ code: 0 });
-      await next.write('after the backup');
-      for (const { node } of others) await node.kill();
-      const node = await all.another();
-      const place = ['--listen', node.name, '--data-dir', node.directory];
-      expect(await all.command('restore', backup, ...place)).to.include({ code: 0 });
-      writeOnSigterm(next);
-      await node.start(...next.flags());
-      expect(await next.read()).to.deep.equal(['from before']);
-      expect(readdirSync(next.directory), 'the database that is newer than the backup').to.include(
-        'data.db.before-2',
-      );
-      await node.process.end('SIGTERM');
-      await node.start(...next.flags());
-      expect(await next.read(), 'a write during the stop of a single node').to.deep.equal([
-        'from before',
-        'last words',
-      ]);
-    },
-  );
+    const backup = join(all.directory, 'backup');
+    expect(await all.command('backup', backup, '--ask', next.node.name)).to.include({ code: 0 });
+    await next.write('after the backup');
+    for (const { node } of others) await node.kill();
+    const node = await all.another();
+    const place = ['--listen', node.name, '--data-dir', node.directory];
+    expect(await all.command('restore', backup, ...place)).to.include({ code: 0 });
+    writeOnSigterm(next);
+    await node.start(...next.flags());
+    expect(await next.read()).to.deep.equal(['from before']);
+    expect(readdirSync(next.directory), 'the database that is newer than the backup').to.include(
+      'data.db.before-2',
+    );
+    await node.process.end('SIGTERM');
+    await node.start(...next.flags());
+    expect(await next.read(), 'a write during the stop of a single node').to.deep.equal([
+      'from before',
+      'last words',
+    ]);
+  });
 });

@@ -3,7 +3,7 @@ import { eventually } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
 import { SEED } from '../support/random.js';
 import type { Load } from '../support/load.js';
-import { slowRows, deep } from '../../support/depth.js';
+import { deep, EVERY, slowRows } from '../../support/depth.js';
 import type { Network } from '../support/namespaces.js';
 import { HttpClient, ProgramCluster, type RegistersMachine } from '../support/program-cluster.js';
 import type { Rows, World } from '../support/rows.js';
@@ -133,12 +133,20 @@ async function run({ start }: World, faults: readonly Fault[], times: number): P
   await program.expectConsistent(work);
 }
 
-export const rows: Rows = slowRows<Rows>({
+/** The faults that replace the primary, which is where an acknowledged write can be lost. */
+const PRIMARY_FAULTS: readonly string[] = [
+  'kill -9 of the primary',
+  'a pause of the primary node while its program continues',
+  'a partition of the primary',
+] satisfies (keyof typeof FAULTS)[];
+
+export const rows: Rows = {
   ...Object.fromEntries(
-    Object.entries<Fault>(FAULTS).map(([name, fault]) => [
-      name,
-      (world: World) => run(world, [fault], TIMES),
-    ]),
+    Object.entries<Fault>(FAULTS)
+      .filter(([name]) => EVERY || PRIMARY_FAULTS.includes(name))
+      .map(([name, fault]) => [name, (world: World) => run(world, [fault], TIMES)]),
   ),
-  [`${MIXED} faults of all kinds`]: (world) => run(world, Object.values(FAULTS), MIXED),
-});
+  ...slowRows<Rows>({
+    [`${MIXED} faults of all kinds`]: (world) => run(world, Object.values(FAULTS), MIXED),
+  }),
+};
