@@ -26,6 +26,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   operations: 'system',
   package: 'system',
   pages: 'system',
+  platforms: 'system',
   soak: 'system',
   'codebase/linters': 'system',
 

@@ -116,6 +116,46 @@ make_kubernetes() {
   unpack_debs "$1/debian" containernetworking-plugins dnsmasq-base libnftables1 libjansson4
 }
 
+# make_guest DIRECTORY SUITE ARCH PACKAGE...: the kernel, the initramfs and the root disk of a QEMU guest. The packages
+# are only extracted, because their scripts cannot run on another architecture.
+make_guest() {
+  local root=$1/root initramfs=$1/initramfs kernel module
+  local packages=("linux-image-$3" base-files bash busybox-static coreutils dash diffutils findutils grep iproute2 mount
+    procps python3 sed util-linux "${@:4}")
+  mkdir -p "$initramfs"/{bin,modules}
+  mmdebstrap --quiet --variant=extract --architectures="$3" --include="${packages[*]}" "$2" "$root"
+  kernel=$(basename "$root"/lib/modules/*)
+  mv "$root/boot/vmlinuz-$kernel" "$1/kernel"
+
+  cp "$(find "$root" -path '*/bin/busybox')" "$initramfs/bin"
+  install "$project/test/platforms/guest/init.sh" "$initramfs/init"
+  depmod --basedir "$root" "$kernel"
+  modprobe --dirname "$root" --set-version "$kernel" --show-depends --all virtio_pci virtio_blk loop overlay ext4 xfs btrfs |
+    awk '$1 == "insmod" && !seen[$2]++ { print $2 }' |
+    while read -r module; do
+      cp "$module" "$initramfs/modules"
+      basename "$module"
+    done >"$initramfs/load-order"
+  (cd "$initramfs" && find . | cpio --quiet --create --format=newc) >"$1/initramfs.cpio"
+
+  printf 'root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n' >"$root/etc/passwd"
+  echo '127.0.0.1 localhost' >"$root/etc/hosts"
+  rm -rf "$root"/lib/modules "$root"/var/{cache,lib}/apt
+  # Without bytecode, every start of Python would compile the standard library.
+  [ "$3" != "$(dpkg --print-architecture)" ] || chroot "$root" sh -c 'python3 -m compileall -q /usr/lib/python3.*/'
+  mkfs.ext4 -q -d "$root" "$1/root.img" 4G
+  rm -rf "$root" "$initramfs"
+}
+
+make_guest_x64() {
+  make_guest "$1" bookworm amd64 btrfs-progs e2fsprogs xfsprogs
+}
+
+# The Node.js of Debian 12 is too old for paxosd.
+make_guest_arm64() {
+  make_guest "$1" trixie arm64 dpkg e2fsprogs gzip nodejs tar
+}
+
 make_pocketbase() {
   "$project/test/keep/programs/known/get.sh" "$1" pocketbase
 }
