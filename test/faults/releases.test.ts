@@ -435,3 +435,14 @@ describeWithReleases(`faults: a rolling upgrade from the last release, ${LAST_RE
     await upgradeApplication(all, LAST_RELEASE);
   });
 });
+
+describeWithReleases('faults: a rolling upgrade from 0.6.0 (needs the Git history)', function () {
+  this.timeout(FAULTS_TIMEOUT_MS);
+  needsPython();
+  const cluster = useClusters();
+
+  itSlow('preserves all acknowledged writes while only some nodes have a grace period', async () => {
+    const all = await cluster({ nodes: 0, default_times: true });
+    await upgradeUnderLoad(all, { release: '0.6.0', keep: ['./'], pause_ms: 200 });
+  });
+});
