@@ -286,8 +286,7 @@ export class FileWriter {
       if (typeof next === 'number') yield;
     }
     const found = next === 'different' ? this.#tree.locate(file) : undefined;
-    // A file with another stamp was written by another process, and its event causes an update.
-    if (found === undefined || stampOf(found.stats) !== file.stamp) return false;
+    if (found === undefined) return false;
     const text = `${shown(found.path)} is unreadable or differs from the replica; replacing it`;
     this.#log('warn', 'keep-damaged', text);
     file.content = undefined;
