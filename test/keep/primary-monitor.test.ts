@@ -151,6 +151,17 @@ describe('keep, when the primary is replaced', () => {
     replica.run(POLL_MS, {});
     expect(replica.monitor.grace_ms).to.equal(5_000);
   });
+
+  it('retains a primary that serves after a stall that only the doubled grace period has excused', () => {
+    const replica = new Replica();
+    const starting = { report: { runs: 0 } };
+    replica.epoch++;
+    replica.run(120_000, { ...starting, is_silent: true });
+    replica.epoch++;
+    expect(replica.run(8_000, { ...starting, is_silent: true })).to.equal(undefined);
+    replica.run(1_000, starting);
+    expect(replica.run(10_000, {})).to.equal(undefined);
+  });
 });
 
 describe("keep, the probe of the primary's port", () => {

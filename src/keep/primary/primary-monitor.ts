@@ -156,6 +156,8 @@ export class PrimaryMonitor {
   /** How long the others have been able to commit without interruption. */
   #replaceable_ms = 0;
   #stalled_ms = 0;
+  /** The sum at which the last poll would have given a verdict. */
+  #limit_ms = 0;
   /** When there was last no verdict. */
   #retained_ms = 0;
   /** The cause of the latest stall in this epoch. */
@@ -203,6 +205,9 @@ export class PrimaryMonitor {
     const primary = sample.voters.find(({ node }) => node === sample.epochs.node);
     const health = primaryHealth(sample, this.#times);
     const limit_ms = this.grace_ms + (primary?.report?.directory === 'copying' ? MIGRATION_GRACE_MS : 0);
+    // The limit falls once the program serves or a migration ends. Stalls that it has excused must stay excused.
+    if (limit_ms < this.#limit_ms) this.#stalled_ms *= limit_ms / this.#limit_ms;
+    this.#limit_ms = limit_ms;
     if (this.verdict === undefined) this.#retained_ms = now_ms;
     if (now_ms - this.#retained_ms > FUTILE_VERDICT_MS && hasStallEnded(this.#health, health)) {
       this.#stalled_ms = Math.min(this.#stalled_ms, limit_ms / 2);
