@@ -292,8 +292,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       tree,
       state_paths: [state_path, ...databases.map((path) => `${path}.paxosd`)],
       test_paths: filter === undefined ? [state_path] : databases.map((path) => dirname(path)),
-      isReplicated: (path) =>
-        filter === undefined ? isWithin(path, tree.path) : databases.includes(shown(path)),
+      isReplicated: (path) => (filter === undefined ? isInTree(tree, path) : databases.includes(shown(path))),
       log: this.#log,
     });
   }
@@ -790,6 +789,12 @@ function maySave(session: Session, file: LocalFile): boolean {
   if (session.primary === undefined) return true;
   const found = provenIn(session)(file) ? session.tree.locate(file) : undefined;
   return found !== undefined && stampOf(found.stats) === file.stamp;
+}
+
+/** Whether a file at this byte path would be replicated. */
+function isInTree(tree: Tree, path: string): boolean {
+  if (!isWithin(path, tree.path)) return false;
+  return !tree.ignore.excludes(path.slice(tree.path.length + 1), () => false);
 }
 
 function rulesOf(patterns: readonly string[], { private_paths }: DirectorySettings): IgnoreRules {

@@ -189,6 +189,16 @@ describe('keep, a database that another process has open', function () {
     });
   }
 
+  it('is promoted beside a process that writes to an ignored database that was deleted', async () => {
+    const pair = await started('DIR', 'wal', ['cache.db*']);
+    const cache = pair.replica.at('cache.db');
+    await pair.replica.service.release();
+    await sqlite.another().runAll(cache, 'create table t (v)', 'begin exclusive');
+    rmSync(cache);
+    await pair.promote(pair.replica);
+    expect(await notesOn(pair.primary)).to.deep.equal([]);
+  });
+
   it('separates the shell from a wal-index that is ignored', async () => {
     const pair = await started('DIR', 'wal', ['*-shm']);
     const shell = await openShell(pair.replica);

@@ -11,7 +11,7 @@
  * therefore records the state of the files in the markers, and `check` refuses to start after such an edit.
  */
 import { closeSync, rmSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { describeError } from '../../../common/errors.js';
 import type { CopyProgress, SetAside } from '../../../cluster/members/program-status.js';
 import { runSliced } from '../../common/work.js';
@@ -52,6 +52,8 @@ import type { Condition } from '../../../cluster/common/condition.js';
 import type { EpochEnd, KeptData } from '../../program/mode.js';
 
 export type KeptDatabasesOptions = Omit<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'>;
+
+const MAX_SHOWN_MARKER = 60;
 
 export class KeptDatabases implements KeptData {
   readonly #options: KeptDatabasesOptions;
@@ -128,7 +130,14 @@ export class KeptDatabases implements KeptData {
   whyForeign(isMemberJournal: (journal: string) => boolean): string | undefined {
     const existing = this.paths.filter((path) => sizeOf(path) > 0);
     const marker = findForeignMarker(existing.flatMap(markedPathsAround), isMemberJournal);
-    return marker && foreignCopyText(`to start from these, delete ${marker}`);
+    // A greeting truncates a long text, and a truncated path would name another file.
+    const name = marker && join(basename(dirname(marker)), basename(marker));
+    return (
+      name &&
+      foreignCopyText(
+        `to start from these, delete ${name.length < MAX_SHOWN_MARKER ? name : 'their .held file'}`,
+      )
+    );
   }
 
   get lock_path(): string {
