@@ -9,7 +9,7 @@ import { MAX_SET_ASIDE_DIRECTORIES } from '../../../src/keep/checkout/displaced.
 import { MAX_FILE_BYTES } from '../../../src/keep/store/records.js';
 import { isTrusted, testFileSystem } from '../../../src/keep/fs/file-system.js';
 import { describeTree, usePair, type Pair } from './support.js';
-import { itUnless, lacks } from '../../support/skipping.js';
+import { itUnless, lacks, lacksPrograms } from '../../support/skipping.js';
 
 const UNPRIVILEGED_UID = 65_534;
 const MIB = 2 ** 20;
@@ -188,7 +188,7 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     expect(await pair.cut().catch(String)).to.include(`${link}: it was moved, deleted or replaced`);
   });
 
-  itUnless(lacks('permission to mount', MAY_MOUNT))(
+  itUnless(lacks('permission to mount', MAY_MOUNT) ?? lacksPrograms('mount', 'umount'))(
     'blocks cuts while a volume is mounted inside the directory (needs root)',
     async () => {
       const pair = newPair();
@@ -210,7 +210,7 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     },
   );
 
-  itUnless(lacks('permission to mount', MAY_MOUNT))(
+  itUnless(lacks('permission to mount', MAY_MOUNT) ?? lacksPrograms('mount', 'umount'))(
     'completes cuts while ZFS has mounted a snapshot',
     async () => {
       const pair = newPair();
