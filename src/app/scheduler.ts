@@ -109,7 +109,9 @@ export class Scheduler {
     };
   }
 
-  /** Why this leader refuses new writes; undefined while the pending alarms and calls are below their limit. */
+  /**
+   * Why this leader refuses new writes; undefined while the pending alarms and calls are below their limit.
+   */
   get whyFull(): string | undefined {
     if (!this.#is_full) return undefined;
     return (

@@ -17,7 +17,10 @@ const NODE = `try {
   console.log(error.message);
 }`;
 
-/** The commands that can check a database, in order of preference. Only the bundled runtime is known to include SQLite. */
+/**
+ * The commands that can check a database, in order of preference. Only the bundled runtime is known to
+ * include SQLite.
+ */
 function checkers(path: string): [string, ...string[]][] {
   if (IS_SELF_CONTAINED) return [[process.execPath, '--eval', NODE, path]];
   return [

@@ -161,7 +161,9 @@ export class NewDirectory {
     return name === undefined || this.#attachments.has(name) ? undefined : name;
   }
 
-  /** Verifies and flushes the contents, unless the caller has verified them and the directory `is_temporary`. */
+  /**
+   * Verifies and flushes the contents, unless the caller has verified them and the directory `is_temporary`.
+   */
   async addAttachment(name: string, bytes: Buffer, { is_temporary = false } = {}): Promise<void> {
     if (this.#attachments.size === 0) await makeAttachmentsDirectory(disk, this.part);
     if (is_temporary) await writeFile(join(attachmentsPath(this.part), name), bytes, { mode: 0o640 });

@@ -196,7 +196,9 @@ async function moveObjects(directory: string, made: NewDirectory): Promise<void>
 /** No source has an intact copy of an attachment. */
 class LostAttachment extends Error {}
 
-/** Copies the committed entries of the first source. Continues at its next snapshot if an attachment is lost. */
+/**
+ * Copies the committed entries of the first source. Continues at its next snapshot if an attachment is lost.
+ */
 async function copyLog(
   made: NewDirectory,
   sources: readonly [RecoverySource, ...RecoverySource[]],
@@ -222,7 +224,10 @@ async function copyLog(
   }
 }
 
-/** Appends an entry after its attachment, which any source may supply. An entry is never dropped for lack of it. */
+/**
+ * Appends an entry after its attachment, which any source may supply. An entry is never dropped for lack of
+ * it.
+ */
 async function copyEntry(
   made: NewDirectory,
   decree: Decree,
@@ -287,7 +292,10 @@ function freshRound(sources: readonly RecoverySource[], accepted: readonly Decre
   return roundOf(spent + RECOVERED_ROUND_JUMP + randomInt(Math.ceil(capacity * RECOVERED_ROUND_SHARE)));
 }
 
-/** A backup records its round last. If that record is lost, the session ids show which rounds have issued them. */
+/**
+ * A backup records its round last. If that record is lost, the session ids show which rounds have issued
+ * them.
+ */
 function spentRound({ identity, state }: RecoverySource, accepted: readonly Decree[]): number {
   const { seen, proposer, learner } = state;
   if (identity.is_backup !== true || proposer.used >= 0) return Math.max(seen, proposer.used);

@@ -190,7 +190,10 @@ async function verifySnapshot(
   return contents;
 }
 
-/** The journal's reader takes a damaged end for a torn write. Only the last record of a backup has a used round. */
+/**
+ * The journal's reader takes a damaged end for a torn write. Only the last record of a backup has a used
+ * round.
+ */
 function requireEnd(directory: string, { proposer }: AgentState): void {
   if (proposer.used >= 0) return;
   const text = `The backup ${directory} is incomplete: the end of its log is missing or damaged. Use another backup, or "paxosd recover" for the earlier entries.`;

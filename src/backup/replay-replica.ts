@@ -15,8 +15,8 @@ import type { RecoverySource } from './recovery-source.js';
 import { stateIn } from './rehearsal.js';
 
 /**
- * Loads a managed program's snapshot into a new replica in `directory`, and applies the backup's entries. It runs
- * in the calling process and flushes nothing.
+ * Loads a managed program's snapshot into a new replica in `directory`, and applies the backup's entries. It
+ * runs in the calling process and flushes nothing.
  */
 export async function replayReplica(
   backup: RecoverySource,

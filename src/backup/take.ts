@@ -134,7 +134,10 @@ async function addVersionSnapshot(made: NewDirectory, source: Source): Promise<E
   return entryOf(0);
 }
 
-/** A failure of this machine's disk does not show that the member lacks a snapshot. Network errors arrive as plain text. */
+/**
+ * A failure of this machine's disk does not show that the member lacks a snapshot. Network errors arrive as
+ * plain text.
+ */
 function isLocalFailure(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
   return hasCode(error, 'unreadable') || 'syscall' in error || isLocalFailure(error.cause);

@@ -6,7 +6,10 @@ const SAMPLES = 8;
 const MIN_SAMPLED_BYTES = 4 * SAMPLES * SAMPLE_BYTES;
 const MAX_SAMPLE_RATIO = 0.9;
 
-/** Whether evenly spaced samples of `bytes` shrink. Photos and archives do not, and deflate is slowest on them. */
+/**
+ * Whether evenly spaced samples of `bytes` shrink. Photos and archives do not, and deflate is slowest on
+ * them.
+ */
 export function isCompressible(bytes: Buffer): boolean {
   if (bytes.length < MIN_SAMPLED_BYTES) return true;
   const step = Math.floor(bytes.length / SAMPLES);

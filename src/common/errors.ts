@@ -22,7 +22,9 @@ export function errorCode(error: Error): string {
   return 'code' in error && typeof error.code === 'string' ? error.code : error.message;
 }
 
-/** EBADMSG and EUCLEAN, with which ext4, XFS and btrfs report corrupt metadata. Node.js has no names for them. */
+/**
+ * EBADMSG and EUCLEAN, with which ext4, XFS and btrfs report corrupt metadata. Node.js has no names for them.
+ */
 const CORRUPTION_ERRNOS: readonly unknown[] = [-74, -117];
 
 /** Whether the device or the file system has failed to deliver or store data. */

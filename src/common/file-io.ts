@@ -5,18 +5,19 @@ import { hasCode } from './errors.js';
 /**
  * Reads and writes of regular files.
  *
- * `read(2)` and `write(2)` may transfer fewer bytes than requested without reporting an error. Linux does so if
- * it reaches an unreadable block, or runs out of space, after the first page: only the next call fails. A short
- * count therefore proves nothing about the file, and these functions continue until they get all bytes, an
- * error, or the count 0 that marks the end of the file. The linter rejects the plain calls in the rest of `src`.
+ * `read(2)` and `write(2)` may transfer fewer bytes than requested without reporting an error. Linux does so
+ * if it reaches an unreadable block, or runs out of space, after the first page: only the next call fails. A
+ * short count therefore proves nothing about the file, and these functions continue until they get all bytes,
+ * an error, or the count 0 that marks the end of the file. The linter rejects the plain calls in the rest of
+ * `src`.
  */
 
 const readOnce = promisify(read);
 const writeOnce = promisify(write);
 
 /**
- * Reads from `offset`, or from the descriptor's position if that is null. Returns the number of bytes read, which
- * is less than the length of `buffer` only if the file ends there.
+ * Reads from `offset`, or from the descriptor's position if that is null. Returns the number of bytes read,
+ * which is less than the length of `buffer` only if the file ends there.
  */
 export function readFullySync(fd: number, buffer: Uint8Array, offset: number | null): number {
   let done = 0;
@@ -39,7 +40,9 @@ export async function readFully(fd: number, buffer: Uint8Array, offset: number |
   return done;
 }
 
-/** Reads a whole file. Unlike this callback version, `readFile` of `node:fs/promises` stops at a short count. */
+/**
+ * Reads a whole file. Unlike this callback version, `readFile` of `node:fs/promises` stops at a short count.
+ */
 export const readWholeFile: (path: PathLike) => Promise<Buffer> = promisify(readFile);
 
 /** Like `readWholeFile`, for text. */
@@ -68,8 +71,8 @@ export async function writeFully(fd: number, bytes: Uint8Array, offset: number |
 }
 
 /**
- * Whether `path` leads to a file or directory. Throws if that cannot be determined, whereas `existsSync` reports
- * a file on a failing disk as absent.
+ * Whether `path` leads to a file or directory. Throws if that cannot be determined, whereas `existsSync`
+ * reports a file on a failing disk as absent.
  */
 export function pathExists(path: PathLike): boolean {
   try {

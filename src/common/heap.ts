@@ -54,8 +54,8 @@ function setGrowth(percent: number): void {
 }
 
 /**
- * Call for a buffer of bulk data. Buffers count towards the growth of the heap, so with the usual limit a small
- * heap is collected in full every few megabytes, which costs more than the transfer.
+ * Call for a buffer of bulk data. Buffers count towards the growth of the heap, so with the usual limit a
+ * small heap is collected in full every few megabytes, which costs more than the transfer.
  */
 export function noteBulkBuffer(bytes: number): void {
   const usual = usual_percent;

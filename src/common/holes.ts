@@ -13,8 +13,9 @@ const ZFS_MAGIC = 0x2fc12fc1;
 const ZFS_MIN_SEEK_BYTES = 256 * 2 ** 20;
 
 /**
- * Whether a file is on ZFS. There, a search for holes in a recently written file, or a reflink of it, waits until the
- * whole pool has committed its pending writes. That can take seconds, and `fsync` does not avoid it.
+ * Whether a file is on ZFS. There, a search for holes in a recently written file, or a reflink of it, waits
+ * until the whole pool has committed its pending writes. That can take seconds, and `fsync` does not avoid
+ * it.
  */
 export function isOnZfs(path: string): boolean {
   try {
@@ -32,9 +33,9 @@ export function allocatedBytes({ size, blocks }: Stats): number {
 }
 
 /**
- * Returns the first offset from `offset` on at which a file may have bytes other than zeros, or Infinity if it
- * has none. Moves the position of `fd`. A file system without holes, or another platform, returns `offset`.
- * So does ZFS, where reading the rest of the file is faster than the search.
+ * Returns the first offset from `offset` on at which a file may have bytes other than zeros, or Infinity if
+ * it has none. Moves the position of `fd`. A file system without holes, or another platform, returns
+ * `offset`. So does ZFS, where reading the rest of the file is faster than the search.
  */
 export function nextData(fd: number, offset: number): number {
   if (HAS_LIBC && isOnZfs(`/proc/self/fd/${fd}`)) {
@@ -45,9 +46,9 @@ export function nextData(fd: number, offset: number): number {
 }
 
 /**
- * Waits until a buffered write in progress has finished, so that no later read sees only a part of it. On ext4 and
- * btrfs, reads take no lock, but `SEEK_DATA` takes the inode's before it looks at the offset. On XFS and ZFS, the read
- * itself waits. The offset is beyond the end of every file, so the call searches nothing.
+ * Waits until a buffered write in progress has finished, so that no later read sees only a part of it. On
+ * ext4 and btrfs, reads take no lock, but `SEEK_DATA` takes the inode's before it looks at the offset. On XFS
+ * and ZFS, the read itself waits. The offset is beyond the end of every file, so the call searches nothing.
  */
 export function awaitWrite(fd: number): void {
   seekData(fd, Number.MAX_SAFE_INTEGER);

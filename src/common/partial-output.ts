@@ -2,8 +2,9 @@ import { lstatSync, rmSync } from 'node:fs';
 import { describeError } from './errors.js';
 
 /**
- * Removes the paths that a failed command has created, the last one first, so that none passes for its result or
- * blocks a repetition. Returns the error to report: `cause`, with the remaining paths if the disk prevents this.
+ * Removes the paths that a failed command has created, the last one first, so that none passes for its result
+ * or blocks a repetition. Returns the error to report: `cause`, with the remaining paths if the disk prevents
+ * this.
  */
 export function removePartialOutput(created: readonly (string | Buffer)[], cause: unknown): unknown {
   const remaining = [...created];

@@ -5,8 +5,8 @@ import { pathExists } from './file-io.js';
 const PATH_ERRORS = ['ENOENT', 'ENOTDIR', 'ELOOP', 'ENAMETOOLONG', 'EACCES', 'EPERM', 'ESRCH'];
 
 /**
- * Whether an error shows that a path leads to nothing that this user can access. Any other error, such as `EIO`,
- * `ENOMEM` or `EMFILE`, is a failure of the call, and shows nothing about the path.
+ * Whether an error shows that a path leads to nothing that this user can access. Any other error, such as
+ * `EIO`, `ENOMEM` or `EMFILE`, is a failure of the call, and shows nothing about the path.
  */
 export function isPathError(error: unknown): boolean {
   return PATH_ERRORS.some((code) => hasCode(error, code));
@@ -22,7 +22,9 @@ export function unlessInaccessible<T>(read: () => T, fallback: T): T {
   }
 }
 
-/** Like `pathExists`, for a path from the user. A later step reports a denied or malformed one, with advice. */
+/**
+ * Like `pathExists`, for a path from the user. A later step reports a denied or malformed one, with advice.
+ */
 export function isAccessible(path: string): boolean {
   return unlessInaccessible(() => pathExists(path), false);
 }

@@ -41,7 +41,9 @@ export class Ticks {
     };
   };
 
-  /** Calls `run` at every multiple of `period_ms`, without making up for missed ones, until it is cancelled. */
+  /**
+   * Calls `run` at every multiple of `period_ms`, without making up for missed ones, until it is cancelled.
+   */
   readonly every = (period_ms: number, run: () => void): (() => void) => {
     const repeat = (): void => {
       cancel = this.next(period_ms, repeat);

@@ -4,7 +4,10 @@ export class TimeEstimate {
 
   constructor(private readonly now_ms: () => number = () => performance.now()) {}
 
-  /** Records the progress. Returns undefined until there has been some since the first call, or since a restart. */
+  /**
+   * Records the progress. Returns undefined until there has been some since the first call, or since a
+   * restart.
+   */
   remaining_ms(done: number, total: number): number | undefined {
     const at_ms = this.now_ms();
     if (this.#start === undefined || done < this.#start.done) this.#start = { done, at_ms };

@@ -1,7 +1,7 @@
 /**
- * Locates the system utilities that paxosd runs. A container image may have none, so `/paxosd/paxosd` brings its own,
- * in the directory of the wrapper that starts its runtime (packaging/system). They are never added to PATH, which
- * belongs to the user's program.
+ * Locates the system utilities that paxosd runs. A container image may have none, so `/paxosd/paxosd` brings
+ * its own, in the directory of the wrapper that starts its runtime (packaging/system). They are never added
+ * to PATH, which belongs to the user's program.
  */
 import { accessSync, constants } from 'node:fs';
 import { tmpdir } from 'node:os';

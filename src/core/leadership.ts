@@ -50,8 +50,8 @@ export function startElection(agent: AgentState, out: Outbox): void {
 }
 
 /**
- * Starts a claim term: this agent has won the claim of `generation`, so it campaigns as the only voter (spec.md,
- * "Tiebreaker"). Does nothing unless that is safe now.
+ * Starts a claim term: this agent has won the claim of `generation`, so it campaigns as the only voter
+ * (spec.md, "Tiebreaker"). Does nothing unless that is safe now.
  */
 export function campaignAlone(agent: AgentState, out: Outbox, generation: number): void {
   const is_current = generation === agent.learner.membership.generation;

@@ -50,7 +50,8 @@ function reasonOf(error: unknown): string {
 
 /**
  * A1: passes a value to the core only when its attachment is durable on this node (spec.md, "Attachments").
- * It only delays and drops input. A delayed input is checked again, because A2 does not retain its attachment.
+ * It only delays and drops input. A delayed input is checked again, because A2 does not retain its
+ * attachment.
  */
 export class AttachmentGate {
   readonly #options: AttachmentGateOptions;
@@ -98,8 +99,9 @@ export class AttachmentGate {
   }
 
   /**
-   * A2 retains the attachment of a vote until the gap below it is filled, so such votes could use up the space that
-   * filling it needs. Only a gap that `leader` can fill counts: another may need these votes to be chosen again.
+   * A2 retains the attachment of a vote until the gap below it is filled, so such votes could use up the
+   * space that filling it needs. Only a gap that `leader` can fill counts: another may need these votes to be
+   * chosen again.
    */
   #canAffordVote(leader: AgentIndex, entry: Entry): boolean {
     const { state, hasRoomFor } = this.#options;
@@ -203,7 +205,9 @@ export class AttachmentGate {
     this.#clients.delete(connection);
   }
 
-  /** Discards the waiting input of a connection. Its download still counts towards MAX_WAITING_CONNECTIONS. */
+  /**
+   * Discards the waiting input of a connection. Its download still counts towards MAX_WAITING_CONNECTIONS.
+   */
   closed(connection: ConnectionId): void {
     this.#clients.get(connection)?.splice(0);
   }

@@ -76,7 +76,9 @@ export interface DriverCallbacks {
   onRead(index: Entry, reads: readonly AppRead[]): void;
   /** A bug or a disk failure occurred. Nothing may be sent any more. */
   onFatal(error: Error): void;
-  /** The leader needs the large-value transport. The node dispatches `large-value-transport` with the result. */
+  /**
+   * The leader needs the large-value transport. The node dispatches `large-value-transport` with the result.
+   */
   onOpenTransport(): void;
   /** A peer's snapshot has replaced the start of the log. */
   onInstalled(snapshot: Snapshot): void;
@@ -590,8 +592,8 @@ export class Driver {
   }
 
   /**
-   * A1 for a fetched entry: pauses the stream until the attachment is durable. The entry then gets a step of its
-   * own, so that A2 never has to consider `#fetched`.
+   * A1 for a fetched entry: pauses the stream until the attachment is durable. The entry then gets a step of
+   * its own, so that A2 never has to consider `#fetched`.
    */
   #takeAttached(gate: AttachmentGate, peer: AgentIndex, entry: Entry, decree: Decree): void {
     const fetch = this.#fetch;

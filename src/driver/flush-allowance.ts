@@ -1,15 +1,16 @@
 /**
  * Extends the timeouts that wait for flushes while a quorum cannot flush quickly (spec.md, "Slow machines").
  *
- * A leader steps down if nothing is chosen for two leader timeouts, so that a node with a better disk can lead. If
- * all disks are slow, there is no such node, and the election needs several flushes in a row. Fixed timeouts would
- * then end every term and every campaign before its first flush completes.
+ * A leader steps down if nothing is chosen for two leader timeouts, so that a node with a better disk can
+ * lead. If all disks are slow, there is no such node, and the election needs several flushes in a row. Fixed
+ * timeouts would then end every term and every campaign before its first flush completes.
  */
 import type { ElectionState } from '../core/state/election-state.js';
 import type { TimerName } from '../core/types/event.js';
 
 /**
- * The flushes for which each timer allows. A record may wait for a flush in progress, so each step can take two.
+ * The flushes for which each timer allows. A record may wait for a flush in progress, so each step can take
+ * two.
  *
  * - `progress`: a leader steps down after two or three of these intervals, and a vote is one step.
  * - `try`: a candidate records its round, and then a voter its promise.
@@ -27,8 +28,8 @@ export class FlushAllowance {
   }
 
   /**
-   * Returns the time by which to extend an expired timer, or 0 if it fires. Each extension is at most `step_ms`, so
-   * that the timer fires soon after the disks have recovered.
+   * Returns the time by which to extend an expired timer, or 0 if it fires. Each extension is at most
+   * `step_ms`, so that the timer fires soon after the disks have recovered.
    */
   extend(
     timer: TimerName,

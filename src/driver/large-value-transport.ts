@@ -24,8 +24,8 @@ export interface LargeValueTransportOptions {
 
 /**
  * Opens the large-value transport for a leader (spec.md, "Large values"). The log must record that all
- * members support large values, and a majority must be connected over TCP. Dispatches `large-value-transport` once both hold,
- * or with the reason why they cannot.
+ * members support large values, and a majority must be connected over TCP. Dispatches `large-value-transport`
+ * once both hold, or with the reason why they cannot.
  */
 export class LargeValueTransport {
   readonly #options: LargeValueTransportOptions;

@@ -82,7 +82,9 @@ export interface LogFetch {
 export interface ReplyGate {
   /** Sends `reply` now or later. Without a reply, closes the connection. */
   pass(port: ClientPort, reply: ClientReply | undefined): void;
-  /** Calls `release` in order, when a response based on the committed entries may be sent or has timed out. */
+  /**
+   * Calls `release` in order, when a response based on the committed entries may be sent or has timed out.
+   */
   defer(length: number, release: (may_send: boolean) => void): void;
 }
 

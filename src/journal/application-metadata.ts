@@ -46,7 +46,10 @@ export class ApplicationMetadata {
     this.written = JSON.stringify(noted);
   }
 
-  /** A missing or invalid file counts as empty. An unreadable one is rejected, because `keep` would replace it. */
+  /**
+   * A missing or invalid file counts as empty. An unreadable one is rejected, because `keep` would replace
+   * it.
+   */
   static async open(storage: Storage, directory: string): Promise<ApplicationMetadata> {
     const text = await readSmallFile(storage, applicationMetadataPath(directory), MAX_BYTES).catch(
       (error: unknown) => {

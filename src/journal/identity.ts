@@ -100,8 +100,8 @@ const MAX_IDENTITY_BYTES = 64 * 1024;
 const JOURNAL_ID_BYTES = 16;
 
 /**
- * Names allowed in an empty directory: those created with a new file system, and those left by a node that was
- * started before `init`.
+ * Names allowed in an empty directory: those created with a new file system, and those left by a node that
+ * was started before `init`.
  */
 export const HARMLESS_NAMES: readonly string[] = [...FILE_SYSTEM_ENTRIES, 'lock', VOLUME_ID_NAME];
 
@@ -337,7 +337,9 @@ export function checksumOf(body: unknown): string {
   return crc32(JSON.stringify(body)).toString(16).padStart(8, '0');
 }
 
-/** Returns the format of an identity file. Throws unless this release supports it and uses the same constants. */
+/**
+ * Returns the format of an identity file. Throws unless this release supports it and uses the same constants.
+ */
 function supportedFormat(body: Readonly<Record<string, unknown>>, path: string): number {
   const format = body['version'];
   if (

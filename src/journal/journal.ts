@@ -105,7 +105,9 @@ export interface Journal {
    * copy made before this start (spec.md, "Greetings"). Must complete before the first `append`.
    */
   writeStartRecord(committed: Entry): Promise<void>;
-  /** Fails an idle journal whose current segment was deleted, moved or replaced. Every write checks this too. */
+  /**
+   * Fails an idle journal whose current segment was deleted, moved or replaced. Every write checks this too.
+   */
   checkPath(): Promise<void>;
   /** Writes the pending records and closes the journal. Nothing may be appended afterwards. */
   close(): Promise<void>;
@@ -178,7 +180,9 @@ class Group {
   last = position(0);
   /** The directory format that its records require. */
   format = FIRST_FORMAT;
-  /** The records that contain an entry and, in `offsets`, alternating offsets within the group and lengths. */
+  /**
+   * The records that contain an entry and, in `offsets`, alternating offsets within the group and lengths.
+   */
   entries: StoredEntry[] = [];
   offsets: number[] = [];
 }

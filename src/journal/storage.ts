@@ -53,9 +53,9 @@ export interface Storage {
   /** The space available on the file system of `path`. If absent, it is unlimited. */
   freeBytes?(path: string): Promise<number>;
   /**
-   * Writes back all files on the file system of `path`, which makes their flushes cheap. Resolves to false if it
-   * cannot. Only the flush of a file is certain to report its failure: another process may receive that of the
-   * file system, and Linux before 5.8 reports none.
+   * Writes back all files on the file system of `path`, which makes their flushes cheap. Resolves to false if
+   * it cannot. Only the flush of a file is certain to report its failure: another process may receive that of
+   * the file system, and Linux before 5.8 reports none.
    */
   syncFileSystem?(path: string): Promise<boolean>;
   /** The size of a file without its holes. If absent, files have none. */
@@ -282,7 +282,8 @@ export const disk: Storage = {
 };
 
 /**
- * Writes all of `bytes` or throws. `disk` continues after a short count by itself, so one from a `Storage` is final.
+ * Writes all of `bytes` or throws. `disk` continues after a short count by itself, so one from a `Storage` is
+ * final.
  */
 export async function writeFully(file: StorageFile, bytes: Uint8Array, offset: number): Promise<void> {
   requireFullWrite(await file.write(bytes, offset), bytes);

@@ -1,6 +1,7 @@
 /**
- * The random id of a data directory that waits for `--auto-init`. It distinguishes a founder that has restarted
- * from one that has lost its volume. A directory that has the id has never voted, because a node removes it first.
+ * The random id of a data directory that waits for `--auto-init`. It distinguishes a founder that has
+ * restarted from one that has lost its volume. A directory that has the id has never voted, because a node
+ * removes it first.
  */
 import { randomBytes } from 'node:crypto';
 import { open, unlink } from 'node:fs/promises';
@@ -17,7 +18,10 @@ export function isVolumeId(value: unknown): value is string {
   return typeof value === 'string' && value.length === ID_LENGTH && /^[0-9a-f]+$/.test(value);
 }
 
-/** Returns the id of an existing directory once it is durable. A torn id was never returned, so it is replaced. */
+/**
+ * Returns the id of an existing directory once it is durable. A torn id was never returned, so it is
+ * replaced.
+ */
 export async function ensureVolumeId(directory: string): Promise<string> {
   const path = join(directory, VOLUME_ID_NAME);
   const stored = await readSmallFile(disk, path, ID_LENGTH);

@@ -1,7 +1,7 @@
 /**
- * Checks ahead of a failover whether this machine could run the program, so that the user learns of a problem while
- * the primary still works. A lasting problem, such as a missing executable, makes the node ineligible. A conflict with
- * another process may end by itself, and only makes it the last choice.
+ * Checks ahead of a failover whether this machine could run the program, so that the user learns of a problem
+ * while the primary still works. A lasting problem, such as a missing executable, makes the node ineligible.
+ * A conflict with another process may end by itself, and only makes it the last choice.
  */
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
@@ -62,7 +62,8 @@ export class Eligibility {
   async #usedPort(primary: PrimaryProgram | undefined): Promise<number | undefined> {
     const { ports } = this.#options;
     if (primary === undefined) {
-      // A new listener may be the program of a primary on this machine. A known conflict matters most at a failover.
+      // A new listener may be the program of a primary on this machine. A known conflict matters most at a
+      // failover.
       if (this.#port_conflict === undefined) return undefined;
       return ports.find((port) => socketsAt(port, '127.0.0.1').length > 0);
     }

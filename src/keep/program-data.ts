@@ -1,11 +1,11 @@
 /**
- * The program's data on this machine: prepares it for an epoch, maintains it on a replica, and determines whether the
- * program could run on it.
+ * The program's data on this machine: prepares it for an epoch, maintains it on a replica, and determines
+ * whether the program could run on it.
  *
  * The data is a directory or a set of databases (`program/mode.ts`). This class makes that choice, so that
- * `ProgramManager` treats both alike. The mode is fixed at a promotion and lasts for the whole epoch. A node whose
- * flags contradict the log or the other members is ineligible, and its checkout fails, because it would serve the
- * wrong data.
+ * `ProgramManager` treats both alike. The mode is fixed at a promotion and lasts for the whole epoch. A node
+ * whose flags contradict the log or the other members is ineligible, and its checkout fails, because it would
+ * serve the wrong data.
  */
 import { dirname } from 'node:path';
 import { describeError } from '../common/errors.js';
@@ -90,7 +90,8 @@ export class ProgramData {
 
   constructor(options: ProgramDataOptions) {
     const { replica_dir, files: paths, names, directory, is_shared, ports, program, peers, log } = options;
-    // A marker counts only if a member of this cluster wrote it, at a point of the log that this node has reached.
+    // A marker counts only if a member of this cluster wrote it, at a point of the log that this node has
+    // reached.
     const isOwn = ({ journal, entry }: Pick<Marker, 'journal' | 'entry'>): boolean =>
       peers()?.isMemberJournal(journal) === true && (peers()?.committed ?? 0) >= entry;
     const cluster: KeptDirectoryOptions['cluster'] = () => ({
@@ -310,7 +311,10 @@ export class ProgramData {
     return this.#contents !== 'empty' && epochs.node !== node && this.#options.peers()?.primary !== undefined;
   }
 
-  /** Undefined unless another node runs the program. The report of an earlier epoch names a process that has exited. */
+  /**
+   * Undefined unless another node runs the program. The report of an earlier epoch names a process that has
+   * exited.
+   */
   get #primary_program(): PrimaryProgram | undefined {
     const peers = this.#options.peers();
     const primary = peers?.primary;
@@ -395,7 +399,8 @@ export class ProgramData {
     const volume = conditionIf('volume-failed', this.#volumes.problem);
     if (volume !== undefined) return volume;
     const replica = this.#options.peers()?.replica_problem;
-    // The other conditions predict whether a preparation will succeed, so they must not demote a running primary.
+    // The other conditions predict whether a preparation will succeed, so they must not demote a running
+    // primary.
     if (primary !== undefined && primary.stage !== 'preparing') return undefined;
     const initial =
       this.#contents === 'empty' ? conditionIf('initial-database-failed', this.#initial.problem) : undefined;
@@ -415,7 +420,8 @@ export class ProgramData {
   /** Why this replica is not ready, although it would be promoted if it were the only candidate. */
   get checkout_wait(): Condition | undefined {
     if (this.#is_primary) return undefined;
-    // No wait begins while no primary serves: a former primary cannot follow its successor yet, but holds requests.
+    // No wait begins while no primary serves: a former primary cannot follow its successor yet, but holds
+    // requests.
     if (this.#options.peers()?.primary === undefined && !this.#was_unready) return undefined;
     // A primary commits its files before it serves, so a replica without that commit counts as behind. With
     // `--keep FILE`, that includes the time until the program creates its first database.
@@ -457,7 +463,10 @@ export class ProgramData {
     );
   }
 
-  /** Whether it is still unknown which initial databases this replica has, or whether the former primary returns. */
+  /**
+   * Whether it is still unknown which initial databases this replica has, or whether the former primary
+   * returns.
+   */
   get is_unsettled(): boolean {
     if (this.#is_primary) return false;
     if (this.#contents === 'empty') return !this.#initial.is_settled;
@@ -466,7 +475,8 @@ export class ProgramData {
 
   /** The fields of this node's report to the other members. */
   get report(): Pick<ReplicationReport, 'file' | 'names' | 'directory' | 'ignore'> {
-    // Only the choice of the first primary needs the digests. Afterwards they are empty, and show only the number.
+    // Only the choice of the first primary needs the digests. Afterwards they are empty, and show only the
+    // number.
     const empty_digests = ','.repeat(this.#options.state().files - 1);
     return {
       file: this.#contents === 'empty' ? this.#initial.digests : empty_digests,

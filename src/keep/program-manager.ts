@@ -1,6 +1,6 @@
 /**
- * The entry point of `--run` with `--keep`: runs a program on one node of the cluster at a time, and replicates its
- * files (docs/design/replication.md). Every node has one `ProgramManager`.
+ * The entry point of `--run` with `--keep`: runs a program on one node of the cluster at a time, and
+ * replicates its files (docs/design/replication.md). Every node has one `ProgramManager`.
  *
  * The decisions are made in `primary`: by the state machine in `state-machine.ts`, by `PrimaryMonitor`,
  * `LocalFailures` and `QuorumWatch`, and in `own-report.ts`. This class connects them to the components:
@@ -11,15 +11,17 @@
  *     LogClient                   requests to the log
  *     Candidates, Failovers       the reports of the other members
  *
- * `#dispatch` passes an event to the state machine, and `#execute` performs each effect, whose result is a later event.
- * Periodic checks supply the other events, and `#publish` reports this node's state to the members.
+ * `#dispatch` passes an event to the state machine, and `#execute` performs each effect, whose result is a
+ * later event. Periodic checks supply the other events, and `#publish` reports this node's state to the
+ * members.
  *
  * Invariants:
  *
- * - Events are handled one at a time, in order. An event that an effect causes waits for the remaining effects.
+ * - Events are handled one at a time, in order. An event that an effect causes waits for the remaining
+ *   effects.
  * - Buffered output leaves only through a `release` effect.
- * - Preparations and starts run one at a time (`#enqueue`). The epoch can end during any `await`, so each checks
- *   afterwards that it is still wanted.
+ * - Preparations and starts run one at a time (`#enqueue`). The epoch can end during any `await`, so each
+ *   checks afterwards that it is still wanted.
  */
 import { closeSync, type FSWatcher } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -74,7 +76,10 @@ const MEMBERS_MS = 50;
 const QUIET_MEMBERS_MS = 500;
 const MACHINE_MS = 1_000;
 
-/** While the log is idle, an eligible replica skips this many polls of its machine in a row, except for the volumes. */
+/**
+ * While the log is idle, an eligible replica skips this many polls of its machine in a row, except for the
+ * volumes.
+ */
 const SKIPPED_MACHINE_POLLS = 4;
 
 /** The interval between checks while waiting for a local condition. */
@@ -212,7 +217,8 @@ export class ProgramManager {
         this.#state.primary?.is_frozen === true
           ? 'paused, because this node cannot reach a majority'
           : this.#epoch?.capture.problem,
-      // The size is given as 1, because 0 would mean the end of a connection, which gets no epoch check of its own.
+      // The size is given as 1, because 0 would mean the end of a connection, which gets no epoch check of
+      // its own.
       gate: (release) => {
         this.#dispatch({ type: 'input', has_bytes: false });
         this.#dispatch({ type: 'output', no: this.#gate.add(release), bytes: 1 });
@@ -348,7 +354,9 @@ export class ProgramManager {
     return this.#proxy.drain(() => this.#moveTo(to));
   }
 
-  /** Resolves when this node's epoch has ended, or after a timeout. A migration may promote this node again. */
+  /**
+   * Resolves when this node's epoch has ended, or after a timeout. A migration may promote this node again.
+   */
   async #moveTo(to: Member): Promise<void> {
     const until_ms = performance.now() + this.#program.stop_timeout_ms + LEAVE_MS;
     const { primary } = this.#state;
@@ -433,7 +441,9 @@ export class ProgramManager {
     }
   }
 
-  /** A primary names its successor in a switchover, and also after its program or its replication has failed. */
+  /**
+   * A primary names its successor in a switchover, and also after its program or its replication has failed.
+   */
   #notePromotion(): void {
     const { epochs, promotion, primary, node } = this.#state;
     const has_failed =
@@ -490,15 +500,16 @@ export class ProgramManager {
     const isCurrent = (): boolean => this.#state.primary?.epoch === number;
     const onLost = (error: unknown): void => {
       if (!isCurrent()) return;
-      // `LostEpochs` is for faults that may end by themselves. A wrong `--keep` path needs an operator, so it only
-      // counts towards the program's failures, as every `lost-track` does.
+      // `LostEpochs` is for faults that may end by themselves. A wrong `--keep` path needs an operator, so it
+      // only counts towards the program's failures, as every `lost-track` does.
       const is_wrong_path = error instanceof KeepError && error.code === 'bypassed';
       if (!is_wrong_path) this.#failures.lost_epochs.note(describeError(error));
       this.#data.migration.abandon();
       this.#dispatch({ type: 'lost-track' });
     };
     const whyHeld = async (): Promise<string | undefined> => {
-      // The user's own process may still be serving from the directory, so the first copy is not committed before it exits.
+      // The user's own process may still be serving from the directory, so the first copy is not committed
+      // before it exits.
       const is_first_copy =
         mode === 'directory' && this.#contents === 'empty' && this.#state.primary?.stage === 'confirming';
       const port_conflict = is_first_copy ? await this.#lock.portUser() : undefined;
@@ -638,10 +649,10 @@ export class ProgramManager {
   }
 
   /**
-   * Determines `is_latest` for an event, and passes it to `then`. Output that was buffered after the capture can join
-   * the cycle if the files have not changed since. Checking that costs a request to the replica process, so it is
-   * done only if there is such output and the cycle `may_extend`. Output that arrives during the check voids it.
-   * False is always safe: the output then waits for the next cycle.
+   * Determines `is_latest` for an event, and passes it to `then`. Output that was buffered after the capture
+   * can join the cycle if the files have not changed since. Checking that costs a request to the replica
+   * process, so it is done only if there is such output and the cycle `may_extend`. Output that arrives
+   * during the check voids it. False is always safe: the output then waits for the next cycle.
    */
   #withLatest(may_extend: boolean, then: (is_latest: boolean) => void): void {
     const { primary } = this.#state;
@@ -729,7 +740,10 @@ export class ProgramManager {
     );
   }
 
-  /** The replica process may be blocked too, so it can neither respond as the leader nor report the next epoch. */
+  /**
+   * The replica process may be blocked too, so it can neither respond as the leader nor report the next
+   * epoch.
+   */
   #leaveHungVolume(peers: ReplicationPeers, best: Member | undefined): void {
     const { primary, epochs } = this.#state;
     const { primary: reported, leads } = peers;
@@ -746,7 +760,8 @@ export class ProgramManager {
     if (epoch.mode === 'databases') {
       if (!this.#is_stopping) migration.poll(candidates, (to) => this.#switchOver(to));
     } else if (epoch.capture.problem !== undefined) {
-      // If a migration's copy is blocked, the epoch ends, so that the service resumes with only the databases.
+      // If a migration's copy is blocked, the epoch ends, so that the service resumes with only the
+      // databases.
       const is_abandoned = migration.abandon();
       if (is_abandoned) return this.#dispatch({ type: 'lost-track' });
     }
@@ -879,7 +894,10 @@ export class ProgramManager {
     });
   }
 
-  /** Whether the proxy queues requests until there is a new primary. The node then stays ready for its load balancer. */
+  /**
+   * Whether the proxy queues requests until there is a new primary. The node then stays ready for its load
+   * balancer.
+   */
   get #holdsRequests(): boolean {
     if (!this.#proxy.is_holding || this.#peers?.primary !== undefined) return false;
     // A pause or a failover must not make a node ready, because a rolling restart would then continue.

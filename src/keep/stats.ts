@@ -1,7 +1,7 @@
 /**
- * Counters and latencies of the managed program, for status output and metrics. The metrics count every part of the
- * output since the node started, and `traffic` has the recent responses.
- * `problem` is the last logged reason why the program is not running, and each start clears it.
+ * Counters and latencies of the managed program, for status output and metrics. The metrics count every part
+ * of the output since the node started, and `traffic` has the recent responses. `problem` is the last logged
+ * reason why the program is not running, and each start clears it.
  */
 import { Durations } from '../common/durations.js';
 import type { Log } from '../common/logging.js';

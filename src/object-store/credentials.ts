@@ -130,7 +130,10 @@ function fromVariables(env: Environment, prefix: string): S3Credentials | undefi
   return checked(`${prefix}ACCESS_KEY_ID and ${prefix}SECRET_ACCESS_KEY`, id, secret, token);
 }
 
-/** If that is unknown, reading the file reports the cause. A service may have no access to its home directory at all. */
+/**
+ * If that is unknown, reading the file reports the cause. A service may have no access to its home directory
+ * at all.
+ */
 function mayExist(path: string): boolean {
   try {
     return pathExists(path);
@@ -139,7 +142,10 @@ function mayExist(path: string): boolean {
   }
 }
 
-/** Reads the format of `~/.aws/credentials`, also with the syntax of shell variables, or the JSON of `credential_process`. */
+/**
+ * Reads the format of `~/.aws/credentials`, also with the syntax of shell variables, or the JSON of
+ * `credential_process`.
+ */
 async function fromFile(path: string, profile: string): Promise<S3Credentials> {
   const bytes = await readWholeFile(path).catch((error: unknown) => {
     throw unavailable(describeError(error));

@@ -36,8 +36,8 @@ export async function createStoreDirectory(path: string): Promise<boolean> {
 }
 
 /**
- * Stores each object as a file, written by flush and rename. `put` creates only the last directory of a key, and never
- * the store's own, so that nothing is written below a mount point while its file system is missing.
+ * Stores each object as a file, written by flush and rename. `put` creates only the last directory of a key,
+ * and never the store's own, so that nothing is written below a mount point while its file system is missing.
  */
 export class DirectoryStore implements ObjectStore {
   readonly is_directory = true;

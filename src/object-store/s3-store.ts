@@ -60,7 +60,9 @@ interface Response {
 const METHODS = { put: 'PUT', get: 'GET', list: 'GET', delete: 'DELETE' } as const;
 /** Bounds memory if the URL names foreign objects. */
 const MAX_RESPONSE_BYTES = 256 << 20;
-/** A body extends the deadline by its transfer time at this rate, so that a slow link still makes progress. */
+/**
+ * A body extends the deadline by its transfer time at this rate, so that a slow link still makes progress.
+ */
 const MIN_BYTES_PER_MS = 32;
 /** The signer adds a key for each day and each secret. */
 const MAX_SIGNING_KEYS = 8;

@@ -8,9 +8,9 @@ const MIN_BYTES = 1024 * 1024;
 const MIN_CPU_TICKS = 20;
 
 /**
- * Distinguishes slow work from a hang, for processes that report no progress. The returned function reports whether
- * `root` and its descendants have computed, read or written since its last call, or are waiting for the disk, as
- * in a long flush. It returns true if `/proc` cannot be read, so the caller needs a time limit.
+ * Distinguishes slow work from a hang, for processes that report no progress. The returned function reports
+ * whether `root` and its descendants have computed, read or written since its last call, or are waiting for
+ * the disk, as in a long flush. It returns true if `/proc` cannot be read, so the caller needs a time limit.
  */
 export function watchActivity(root: number): () => boolean {
   const tree = new ProcessTree({ roots: [root] });

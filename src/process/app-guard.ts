@@ -74,7 +74,8 @@ export class AppGuard {
     }
     this.#shell.on('error', onError);
     this.#shell.once('exit', (code, signal) => this.#restart(`exited (${signal ?? code})`));
-    this.#shell.stdin?.on('error', () => undefined); // The shell failed, which is handled above, or was dismissed.
+    // The shell failed, which is handled above, or was dismissed.
+    this.#shell.stdin?.on('error', () => undefined);
     this.#register();
   }
 

@@ -123,7 +123,8 @@ async function openPipes(): Promise<Pipe[]> {
   };
   try {
     const paths = NAMES.map((name) => join(directory, name));
-    // A program that has switched users must be able to open /dev/stdout. The private directory excludes others.
+    // A program that has switched users must be able to open /dev/stdout. The private directory excludes
+    // others.
     await run(utility('mkfifo'), ['-m', '666', ...paths]);
     const pipes: Pipe[] = [];
     for (const path of paths) {

@@ -41,7 +41,10 @@ function environmentOf(pid: number): string {
   return unlessInaccessible(() => `\0${readFileSync(`/proc/${pid}/environ`, 'utf8')}`, '');
 }
 
-/** Returns the entry that identifies the run of a process, unless it has cleared or overwritten its environment. */
+/**
+ * Returns the entry that identifies the run of a process, unless it has cleared or overwritten its
+ * environment.
+ */
 export function markOf(pid: number): string | undefined {
   return environmentOf(pid)
     .split('\0')

@@ -138,7 +138,9 @@ export class ProcessTree {
     for (const { pid } of this.scan().toReversed()) signal(pid, 'SIGCONT');
   }
 
-  /** Returns false if it is certain that no process was left to kill. Those of another user cannot be killed. */
+  /**
+   * Returns false if it is certain that no process was left to kill. Those of another user cannot be killed.
+   */
   kill(): boolean {
     this.suspend();
     const killed = this.members.filter(({ pid }) => signal(pid, 'SIGKILL'));

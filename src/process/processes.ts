@@ -3,8 +3,9 @@ import { isPathError, unlessInaccessible } from '../common/path-errors.js';
 import { hasCode } from '../common/errors.js';
 
 /**
- * Reads the state of processes from `/proc`. A process may exit at any point, and then has no state. A read that
- * fails for lack of memory or descriptors throws, because the capture must not overlook a process that still writes.
+ * Reads the state of processes from `/proc`. A process may exit at any point, and then has no state. A read
+ * that fails for lack of memory or descriptors throws, because the capture must not overlook a process that
+ * still writes.
  */
 
 /** The fields of `/proc/PID/stat` that follow the command name. */

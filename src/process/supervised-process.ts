@@ -8,7 +8,10 @@ import { ProcessTree, signal } from './process-tree.js';
 import { allProcesses, isRunning, linkTarget, type ProcessInfo } from './processes.js';
 import { errorCode } from '../common/errors.js';
 
-/** The time between SIGTERM and SIGKILL for an application: enough to close files, but short compared with a failover. */
+/**
+ * The time between SIGTERM and SIGKILL for an application: enough to close files, but short compared with a
+ * failover.
+ */
 export const STOP_GRACE_MS = 2000;
 
 /** The interval between scans of the processes, and the interval while they are expected to exit. */
@@ -27,7 +30,10 @@ const RESUME_AGAIN_MS = 100;
 /** On SIGTERM these kill their child after 2 s. Without the signal they exit when it does. */
 const KILLING_WRAPPERS: ReadonlySet<string> = new Set(['su', 'runuser']);
 
-/** The process groups to kill when this process exits. They share one listener, because Node.js warns about many. */
+/**
+ * The process groups to kill when this process exits. They share one listener, because Node.js warns about
+ * many.
+ */
 const groups = new Set<number>();
 
 function killGroups(): void {
@@ -47,8 +53,8 @@ export interface SupervisedProcessOptions {
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
   /**
-   * The managed program's first database, with which the processes are tagged and then found in /proc. Without
-   * it, only the process group is supervised, and `pids` and `suspend` do not apply.
+   * The managed program's first database, with which the processes are tagged and then found in /proc.
+   * Without it, only the process group is supervised, and `pids` and `suspend` do not apply.
    */
   readonly database?: string;
   /** The output pipes, of which this class takes ownership. */

@@ -18,8 +18,8 @@ export interface AgentEvents {
   /** The agent stopped after `stop` or a Done message. */
   stopped: [];
   /**
-   * The agent stopped because of a disk failure, an internal error or its removal from the cluster, or its last
-   * upload to the backup failed. It sends nothing after the failure.
+   * The agent stopped because of a disk failure, an internal error or its removal from the cluster, or its
+   * last upload to the backup failed. It sends nothing after the failure.
    */
   failed: [error: Error];
 }
@@ -137,7 +137,9 @@ export class Agent extends EventEmitter<AgentEvents> {
     return this.#leaving;
   }
 
-  /** `stop` and a removal stop a managed program first, because its last commits and responses need the node. */
+  /**
+   * `stop` and a removal stop a managed program first, because its last commits and responses need the node.
+   */
   async #afterProgram(exit: () => Promise<void>): Promise<void> {
     const stopping = this.keepers?.stopProgram();
     try {

@@ -60,7 +60,10 @@ export class AttachmentStore {
   readonly #options: AttachmentStoreOptions;
   /** The attachments that are verified and durable. */
   readonly #held = new Set<string>();
-  /** Files that failed verification or may not be durable. They stay until they are replaced or no longer named. */
+  /**
+   * Files that failed verification or may not be durable. They stay until they are replaced or no longer
+   * named.
+   */
   readonly #damaged = new Set<string>();
   /** The highest entry whose journal record names each attachment. */
   readonly #last_entry = new Map<string, Entry>();
@@ -227,7 +230,9 @@ export class AttachmentStore {
     this.#growth = undefined;
   }
 
-  /** Whether a large transaction is open before `entry`. This is a hint: another value may have been chosen. */
+  /**
+   * Whether a large transaction is open before `entry`. This is a hint: another value may have been chosen.
+   */
   isWithinTransaction(entry: Entry): boolean {
     return this.#staged_entries.has(entry - 1);
   }
@@ -413,7 +418,10 @@ export class AttachmentStore {
     });
   }
 
-  /** Resolves to whether the file is gone. One that remains is only surplus, and the next start finds it again. */
+  /**
+   * Resolves to whether the file is gone. One that remains is only surplus, and the next start finds it
+   * again.
+   */
   #remove(file: string): Promise<boolean> {
     return this.#options.storage.remove(this.#path(file)).then(
       () => true,

@@ -55,7 +55,10 @@ export function attachmentOf(value: Value, format: number): string | undefined {
   return name !== undefined && isAttachmentName(name) ? name : undefined;
 }
 
-/** Whether a value that names an attachment is a `part`: a chunk that a later entry of its transaction commits. */
+/**
+ * Whether a value that names an attachment is a `part`: a chunk that a later entry of its transaction
+ * commits.
+ */
 export function isStagedChunk(value: Value): boolean {
   return textOf(value).includes('"part":');
 }

@@ -10,8 +10,8 @@ export interface ObjectRequest {
   /** The start in the first object. */
   readonly offset: number;
   /**
-   * Receives the concatenated contents: `hole_bytes` zeros, then `bytes`. The source must await each call, also
-   * before it settles.
+   * Receives the concatenated contents: `hole_bytes` zeros, then `bytes`. The source must await each call,
+   * also before it settles.
    */
   readonly onBytes: (bytes: Buffer, hole_bytes?: number) => Promise<void>;
   readonly signal?: AbortSignal | undefined;
@@ -108,7 +108,9 @@ export class ObjectDownload {
     }
   }
 
-  /** Stores the objects that need no source, and reopens the largest partly received one. Returns its space. */
+  /**
+   * Stores the objects that need no source, and reopens the largest partly received one. Returns its space.
+   */
   async #resume(): Promise<number> {
     const objects = [...this.#missing.values()];
     for (const object of objects) if (object.size === 0) await this.#commit(this.#writerFor(object));

@@ -59,14 +59,19 @@ export class ObjectReader {
     return this.#index;
   }
 
-  /** Returns the next chunk, which is empty at the end. Rejects with an ObjectFault or another JournalError. */
+  /**
+   * Returns the next chunk, which is empty at the end. Rejects with an ObjectFault or another JournalError.
+   */
   read(): Promise<Buffer> {
     const reading = this.#read();
     this.#reading = reading.catch(() => undefined);
     return reading;
   }
 
-  /** Skips the hole that follows the last chunk, if any, and returns its length. Otherwise it is read as zeros. */
+  /**
+   * Skips the hole that follows the last chunk, if any, and returns its length. Otherwise it is read as
+   * zeros.
+   */
   skipHole(): number {
     const length = this.#hole_bytes;
     this.#hole_bytes = 0;

@@ -16,7 +16,10 @@ const FLUSH_INTERVAL_BYTES = 16 * 1024 * 1024;
 /** The partial files whose flush has failed and that could not be removed. They are never resumed. */
 const unflushable = new Set<string>();
 
-/** Writes one object, with holes for its zeros. It gets its final name only when it is verified and its contents are durable. */
+/**
+ * Writes one object, with holes for its zeros. It gets its final name only when it is verified and its
+ * contents are durable.
+ */
 export class ObjectWriter {
   readonly #path: string;
   #file: StorageFile | undefined;
@@ -42,7 +45,10 @@ export class ObjectWriter {
     return this.#path + PARTIAL_SUFFIX;
   }
 
-  /** Continues after the bytes of an earlier attempt, and returns their space. If a crash has torn them, `commit` rejects. */
+  /**
+   * Continues after the bytes of an earlier attempt, and returns their space. If a crash has torn them,
+   * `commit` rejects.
+   */
   async resume(): Promise<number> {
     if (unflushable.has(this.#partial)) return 0;
     const file = await this.storage.open(this.#partial, 'write');

@@ -93,7 +93,9 @@ export class SnapshotObjects {
     return found;
   }
 
-  /** Checks a snapshot that the application has just saved: all objects must exist, and new ones be intact. */
+  /**
+   * Checks a snapshot that the application has just saved: all objects must exist, and new ones be intact.
+   */
   async checkSaved(snapshot: string, earlier: readonly string[]): Promise<ObjectTotals> {
     const { count, bytes, large, missing, unverified } = await this.survey(snapshot, earlier);
     if (missing[0] !== undefined) {
@@ -165,8 +167,8 @@ export class SnapshotObjects {
   }
 
   /**
-   * Removes the objects that neither one of `snapshots` nor the verified list of `incoming` names. Removes nothing
-   * unless every list is readable.
+   * Removes the objects that neither one of `snapshots` nor the verified list of `incoming` names. Removes
+   * nothing unless every list is readable.
    */
   async collect(snapshots: readonly string[], mayContinue: () => boolean, incoming?: string): Promise<void> {
     try {

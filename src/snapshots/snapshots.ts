@@ -494,8 +494,8 @@ export class Snapshots {
   }
 
   /**
-   * Removes the objects that no snapshot names. That takes time in proportion to their number. `incoming` is a
-   * received snapshot whose list is verified and whose download is not running.
+   * Removes the objects that no snapshot names. That takes time in proportion to their number. `incoming` is
+   * a received snapshot whose list is verified and whose download is not running.
    */
   async collect(signal?: AbortSignal, incoming?: string): Promise<void> {
     while (this.#collecting !== undefined) await this.#collecting;
@@ -513,7 +513,10 @@ export class Snapshots {
     this.#collecting = undefined;
   }
 
-  /** A file that remains is only surplus, so it must not prevent a start or a compaction. The next `prune` retries. */
+  /**
+   * A file that remains is only surplus, so it must not prevent a start or a compaction. The next `prune`
+   * retries.
+   */
   async #tryRemove(name: string): Promise<void> {
     await this.#remove(name).catch((error: unknown) => {
       this.options.log('warn', 'snapshot-left', `cannot remove an unused snapshot: ${describeError(error)}`);

@@ -156,7 +156,9 @@ export class Calls {
     };
   }
 
-  /** Without a usable application no outcome can be confirmed, and waiting would only delay the next leader. */
+  /**
+   * Without a usable application no outcome can be confirmed, and waiting would only delay the next leader.
+   */
   get #is_drained(): boolean {
     return this.#busy.size === 0 || this.#options.open() === undefined;
   }

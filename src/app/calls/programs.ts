@@ -70,7 +70,10 @@ export function parseCalls({ calls = [], once_calls = [] }: CallOptions): Parsed
   });
 }
 
-/** Resolves the targets before the node joins the cluster. Rejects with an OptionError if every call would fail. */
+/**
+ * Resolves the targets before the node joins the cluster. Rejects with an OptionError if every call would
+ * fail.
+ */
 export async function callPrograms(options: CallOptions, log: Log): Promise<ReadonlyMap<string, CallTarget>> {
   const programs = new Map<string, CallTarget>();
   for (const call of parseCalls(options)) programs.set(call.name, await targetOf(call, log));

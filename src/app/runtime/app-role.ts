@@ -103,7 +103,8 @@ export class AppRole {
   }
 
   /**
-   * Returns whether a response may be forwarded to the core. `actions_digest` is the digest of its scheduled actions.
+   * Returns whether a response may be forwarded to the core. `actions_digest` is the digest of its scheduled
+   * actions.
    */
   passes(entry: Entry, answer: Value | undefined, actions_digest = 0): boolean {
     const { standby, divergence } = this.#options;

@@ -69,7 +69,9 @@ export function subjectOf({ is_replica }: { readonly is_replica?: boolean }): st
   return is_replica === true ? 'the replica process' : 'the application';
 }
 
-/** The remedy if the replica process crashes. Its entries must not be skipped, and a crash has a local cause. */
+/**
+ * The remedy if the replica process crashes. Its entries must not be skipped, and a crash has a local cause.
+ */
 export const REPLICA_CRASH_ADVICE = 'Check the free space in the data directory';
 
 function versionOf({ version, standby }: CommonInputs): Pick<AppSummary, 'version' | 'standby'> {

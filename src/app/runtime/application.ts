@@ -73,7 +73,9 @@ export interface ApplicationOptions extends AppProgramOptions {
 /** The active version and the skipped entries, according to the log. */
 type LoggedAppState = Pick<LearnerState, 'active_version' | 'skips'>;
 
-/** The replica process always connects, but on a slow disk it may first flush its databases for a long time. */
+/**
+ * The replica process always connects, but on a slow disk it may first flush its databases for a long time.
+ */
 const REPLICA_CONNECT_MS = 600_000;
 
 /** An application that lags by more entries counts as replaying the log. */
@@ -303,7 +305,8 @@ export class Application {
           return this.#limit === undefined ? end : entry(Math.min(end, this.#limit));
         },
         // Also request the responses that no client can retrieve any more, so that they can be compared.
-        // Without snapshots, the next version is compared with all of them, so missing digests are recomputed.
+        // Without snapshots, the next version is compared with all of them, so missing digests are
+        // recomputed.
         isRemembered: (at, decree) =>
           role.is_standby ||
           this.features.lacks_save === true ||
@@ -616,8 +619,8 @@ export class Application {
   }
 
   /**
-   * Saves the state after all entries below `entry`, which must be the commit index or the limit of `stopBefore`. Resolves to the alarms
-   * and calls that are pending at that point.
+   * Saves the state after all entries below `entry`, which must be the commit index or the limit of
+   * `stopBefore`. Resolves to the alarms and calls that are pending at that point.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     const saves = (path: string): Promise<readonly PendingAction[]> =>

@@ -9,8 +9,9 @@ import { afterTimeout } from '../../cluster/common/platform.js';
 const FOLLOWER_BATCH_MS = 20;
 
 /**
- * The replica process serves no reads, so its batch continues for this many intervals while the log grows. The
- * promotion of a node is the last entry until that node has applied it, so it waits for two intervals at most.
+ * The replica process serves no reads, so its batch continues for this many intervals while the log grows.
+ * The promotion of a node is the last entry until that node has applied it, so it waits for two intervals at
+ * most.
  */
 export const REPLICA_BATCH_INTERVALS = 5;
 

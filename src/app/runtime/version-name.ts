@@ -13,8 +13,8 @@ export interface VersionNameInputs {
 
 /**
  * Returns the name under which a node runs its program (spec.md, "Application versions"). A program with the
- * name of the active version is assumed to be that version until it diverges. From then on it is the successor
- * of that version, under the same name on every node.
+ * name of the active version is assumed to be that version until it diverges. From then on it is the
+ * successor of that version, under the same name on every node.
  */
 export function versionName({
   version,

@@ -12,7 +12,9 @@ export interface AlarmsStatus {
   /** The size of the pending alarms and calls, and `--max-pending-bytes`; absent if none are pending. */
   readonly pending_bytes?: number;
   readonly max_pending_bytes?: number;
-  /** How far the log time is ahead of the clocks; absent unless that is significant. Every node reports it. */
+  /**
+   * How far the log time is ahead of the clocks; absent unless that is significant. Every node reports it.
+   */
   readonly time_ahead_ms?: number;
 }
 

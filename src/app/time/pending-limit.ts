@@ -9,9 +9,9 @@ import type { ClientRequest } from '../../core/types/message.js';
 export const MAX_PENDING_BYTES = 256 * 1024 * 1024;
 
 /**
- * Returns the request if it would add a new entry to the log. Only such requests are refused while the pending
- * alarms and calls are at their limit. The refusal precedes the log, so it never affects a replay, and no
- * accepted alarm or call is dropped. Reads and retries of earlier requests proceed.
+ * Returns the request if it would add a new entry to the log. Only such requests are refused while the
+ * pending alarms and calls are at their limit. The refusal precedes the log, so it never affects a replay,
+ * and no accepted alarm or call is dropped. Reads and retries of earlier requests proceed.
  */
 export function asNewWrite(
   state: AgentState,

@@ -16,7 +16,10 @@ import type { Log } from '../../common/logging.js';
 import { FRESH_MS, type TimeSource } from '../../net/log/log-time.js';
 import { ClusterClock, VALID_MS } from './cluster-clock.js';
 
-/** The log time is reported if it is this far ahead of the clocks. Corrections of a running cluster are smaller. */
+/**
+ * The log time is reported if it is this far ahead of the clocks. Corrections of a running cluster are
+ * smaller.
+ */
 const EXCESS_MS = 5_000;
 
 /** Members that start together exchange greetings within this time. After it, the missing ones are logged. */

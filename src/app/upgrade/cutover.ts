@@ -41,8 +41,8 @@ const TOLERANCE = 2;
 export const RETRY_MS = 500;
 
 /**
- * How long a stopping leader waits for a member's first report. That member's `/readyz` can return 200, and so
- * let the rolling restart continue, before its next greeting arrives.
+ * How long a stopping leader waits for a member's first report. That member's `/readyz` can return 200, and
+ * so let the rolling restart continue, before its next greeting arrives.
  */
 const LAST_REPORT_MS = 1_000;
 
@@ -336,7 +336,10 @@ export class Cutover {
     );
   }
 
-  /** Returns a `Wait` whose calls share one deadline, and fail when this leadership term ends or `isAbandoned`. */
+  /**
+   * Returns a `Wait` whose calls share one deadline, and fail when this leadership term ends or
+   * `isAbandoned`.
+   */
   #deadline(limit_ms: number, isAbandoned = (): boolean => false): Wait {
     const { state, now_ms } = this.#options;
     const end_ms = now_ms() + limit_ms;
@@ -419,7 +422,9 @@ export class Cutover {
     }
   }
 
-  /** Whether this node leads with the active version, and a member with another has not reported its standby. */
+  /**
+   * Whether this node leads with the active version, and a member with another has not reported its standby.
+   */
   get #awaitsReport(): boolean {
     const { state, voters } = this.#options;
     const active = state.learner.active_version?.version;

@@ -2,16 +2,21 @@ import type { Log } from '../../common/logging.js';
 import type { After } from '../../driver/ports.js';
 
 /**
- * The total time for the snapshots of a stopping node. The supplied units and manifests allow at least 60 s for a stop,
- * of which outbound calls may take 20 s.
+ * The total time for the snapshots of a stopping node. The supplied units and manifests allow at least 60 s
+ * for a stop, of which outbound calls may take 20 s.
  */
 export const FINAL_SNAPSHOT_MS = 30_000;
 
-/** A snapshot without progress is abandoned after this time, which fits into Docker's default of 10 s for a stop. */
+/**
+ * A snapshot without progress is abandoned after this time, which fits into Docker's default of 10 s for a
+ * stop.
+ */
 const STALL_MS = 4_500;
 
 export interface FinalSnapshotOptions {
-  /** Returns a function that reports whether there was progress since its last call. By default there is none. */
+  /**
+   * Returns a function that reports whether there was progress since its last call. By default there is none.
+   */
   readonly watchProgress?: () => () => boolean;
   readonly after: After;
   readonly now_ms: () => number;
@@ -19,8 +24,9 @@ export interface FinalSnapshotOptions {
 }
 
 /**
- * Waits for `saving`, which must not reject, while it makes progress and at most until `until_ms`. Resolves to whether
- * it has ended. A node that abandons its snapshot may have to fetch the whole state after its restart.
+ * Waits for `saving`, which must not reject, while it makes progress and at most until `until_ms`. Resolves
+ * to whether it has ended. A node that abandons its snapshot may have to fetch the whole state after its
+ * restart.
  */
 export function awaitSnapshot(
   saving: Promise<unknown>,

@@ -142,7 +142,10 @@ function besideActiveVersion(inputs: RolloutInputs): Rollout {
   return { state: 'able', reason };
 }
 
-/** Without the active version, the new one may continue only if it reproduces all responses since its snapshot. */
+/**
+ * Without the active version, the new one may continue only if it reproduces all responses since its
+ * snapshot.
+ */
 function withoutActiveVersion(inputs: RolloutInputs): RolloutState {
   const { run, voters, active_version } = inputs;
   const entry = firstMismatch(run);

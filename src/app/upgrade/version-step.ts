@@ -26,8 +26,8 @@ export interface VoterVersion {
   /** Whether it is ineligible for leadership for a reason other than its version. */
   readonly is_ineligible: boolean;
   /**
-   * Set on a stopping leader that is one of two full voters. It completes the majority for the other's version,
-   * which is about to be the only one, and holds the second copy of the snapshot.
+   * Set on a stopping leader that is one of two full voters. It completes the majority for the other's
+   * version, which is about to be the only one, and holds the second copy of the snapshot.
    */
   readonly is_yielding?: boolean;
   /** A witness runs no version. */
@@ -105,8 +105,8 @@ export function nextVersionStep(
 }
 
 /**
- * Counts the reachable witnesses. They complete a majority only if no member can run the active version, since
- * requests would otherwise wait for a failed member.
+ * Counts the reachable witnesses. They complete a majority only if no member can run the active version,
+ * since requests would otherwise wait for a failed member.
  */
 export function countWitnesses(voters: readonly VoterVersion[]): number {
   return voters.filter(({ is_here, is_witness }) => is_here && is_witness === true).length;

@@ -61,7 +61,9 @@ export class Archive {
     return this.store.delete(key);
   }
 
-  /** Stores a document with its own name. It has format 1, which release 0.4.0 reads, unless it names another. */
+  /**
+   * Stores a document with its own name. It has format 1, which release 0.4.0 reads, unless it names another.
+   */
   putJson(key: string, document: object): Promise<void> {
     return this.put(key, Buffer.from(JSON.stringify({ format: 1, key, ...document })));
   }

@@ -1,6 +1,6 @@
 /**
- * Stores the attachments of a timeline's entries. Each is an object of its own, named by its entry, and is uploaded
- * before the segment that names it (spec.md, "Attachments").
+ * Stores the attachments of a timeline's entries. Each is an object of its own, named by its entry, and is
+ * uploaded before the segment that names it (spec.md, "Attachments").
  */
 import { ATTACHMENTS_FORMAT, FIRST_FORMAT } from '../../core/types/configuration.js';
 import type { ClusterDescription } from '../../server/backup/protocol.js';

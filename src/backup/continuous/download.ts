@@ -39,7 +39,10 @@ export function segmentBytes({ path }: History, first: number, end: number): num
   return path.reduce((sum, one) => sum + (one.end > first && one.first < end ? one.bytes : 0), 0);
 }
 
-/** Builds a directory like that of `paxosd backup`, but only partly flushed. On failure it leaves no files behind. */
+/**
+ * Builds a directory like that of `paxosd backup`, but only partly flushed. On failure it leaves no files
+ * behind.
+ */
 export async function download(archive: Archive, directory: string, options: DownloadOptions): Promise<void> {
   const { history, end, onProgress = () => undefined } = options;
   const info = await clusterAt(archive, history, end);
@@ -94,8 +97,8 @@ export async function download(archive: Archive, directory: string, options: Dow
 }
 
 /**
- * The description in the segment at `end`. It may be newer than that entry, which is harmless: a restored cluster
- * only needs numbers above those in the log.
+ * The description in the segment at `end`. It may be newer than that entry, which is harmless: a restored
+ * cluster only needs numbers above those in the log.
  */
 async function clusterAt(archive: Archive, history: History, end: number): Promise<ClusterDescription> {
   const { id, info } = history.timeline;

@@ -31,8 +31,8 @@ export async function testStore(archive: Archive, needs_delete: boolean): Promis
 }
 
 /**
- * The point that `--restore-if-empty` restores; undefined if the store has no log entries, so that a new cluster
- * hides nothing. Rejects if an operator must choose.
+ * The point that `--restore-if-empty` restores; undefined if the store has no log entries, so that a new
+ * cluster hides nothing. Rejects if an operator must choose.
  */
 export async function automaticRestorePoint(
   archive: Archive,
@@ -43,8 +43,9 @@ export async function automaticRestorePoint(
 }
 
 /**
- * The note of a directory that `--restore-if-empty` has downloaded up to `point`. Its cluster takes the place of the
- * previous one, and like that one may not replace entries that it lacks. Rejects if the backup has grown since.
+ * The note of a directory that `--restore-if-empty` has downloaded up to `point`. Its cluster takes the place
+ * of the previous one, and like that one may not replace entries that it lacks. Rejects if the backup has
+ * grown since.
  */
 export async function noteOfAutomaticRestore(archive: Archive, point: RestorePoint): Promise<BackupNote> {
   const note = noteOfRestore(point);

@@ -44,8 +44,8 @@ export interface Base {
 /** The contents of `timeline.json`. The facts are those of the cluster that started the timeline. */
 export interface TimelineInfo extends ClusterDescription {
   /**
-   * Format 1 lacks the optional fields and attachments. Only the cluster that started it continues such a timeline.
-   * Format 3 differs from 2 only in that its log may have the owners of files.
+   * Format 1 lacks the optional fields and attachments. Only the cluster that started it continues such a
+   * timeline. Format 3 differs from 2 only in that its log may have the owners of files.
    */
   readonly format: 1 | 2 | 3;
   readonly reason: TimelineReason;
@@ -55,11 +55,17 @@ export interface TimelineInfo extends ClusterDescription {
   readonly barrier?: number;
   /** The timelines that this one replaces, each with the end of its log at that time. */
   readonly replaces?: Readonly<Record<string, number>>;
-  /** The histories that it replaces, as `TIMELINE.HASH` of their last entry. Retention adds shorter copies of its log. */
+  /**
+   * The histories that it replaces, as `TIMELINE.HASH` of their last entry. Retention adds shorter copies of
+   * its log.
+   */
   readonly heads?: readonly string[];
   /** The timelines that it does not replace, because they had entries that its cluster lacked. */
   readonly rivals?: readonly string[];
-  /** From release 0.6.0 on: the log hashes at its barrier, which identify late uploads of the entries before it. */
+  /**
+   * From release 0.6.0 on: the log hashes at its barrier, which identify late uploads of the entries before
+   * it.
+   */
   readonly log_hashes?: readonly number[];
 }
 

@@ -13,9 +13,9 @@ export interface Crossing {
 }
 
 /**
- * Returns the last crossing, which has every write before `at_ms`. There are several only if the clock went back.
- * One whose timestamp is a day older than another's is ignored, so that a machine that starts in 1970 does not
- * hide all earlier times.
+ * Returns the last crossing, which has every write before `at_ms`. There are several only if the clock went
+ * back. One whose timestamp is a day older than another's is ignored, so that a machine that starts in 1970
+ * does not hide all earlier times.
  */
 export async function findCrossing(
   history: History,

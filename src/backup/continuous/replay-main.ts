@@ -1,6 +1,7 @@
 /**
- * `node replay-main.js BACKUP DIRECTORY SNAPSHOT` replays a managed program's backup in DIRECTORY, and saves the
- * result as SNAPSHOT. Verification starts it with an IPC channel, because the file work would delay uploads.
+ * `node replay-main.js BACKUP DIRECTORY SNAPSHOT` replays a managed program's backup in DIRECTORY, and saves
+ * the result as SNAPSHOT. Verification starts it with an IPC channel, because the file work would delay
+ * uploads.
  */
 import { describeError } from '../../common/errors.js';
 import { readRecoverySource } from '../recovery-source.js';

@@ -165,7 +165,9 @@ function hasStarted(history: History, at_ms: number): boolean {
   return (restorableFrom(history) ?? Infinity) <= at_ms;
 }
 
-/** Whether a wrong clock makes `one` a candidate for a time that, by their periods, only `covering` includes. */
+/**
+ * Whether a wrong clock makes `one` a candidate for a time that, by their periods, only `covering` includes.
+ */
 async function competesAt(
   archive: Archive,
   one: History,

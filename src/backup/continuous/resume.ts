@@ -1,31 +1,34 @@
 /**
  * Decides whether a node continues a timeline of the backup, starts one, or must leave the backup alone.
  *
- * An uploader takes no lock, and finds its position by listing the object store. The store may not match the node's
- * log: a disk may have been rolled back, a cluster cloned, or a bucket given to two clusters. Appending without a
- * check would then join two different logs into one backup.
+ * An uploader takes no lock, and finds its position by listing the object store. The store may not match the
+ * node's log: a disk may have been rolled back, a cluster cloned, or a bucket given to two clusters.
+ * Appending without a check would then join two different logs into one backup.
  *
- * A timeline is one unbroken run of a log, stored in segments. A history is one path through those segments. The
- * parent is the timeline that this cluster has used or was restored from, normally named in the node's note
- * (`backup.json`). A rival is a timeline with entries that this cluster lacks.
+ * A timeline is one unbroken run of a log, stored in segments. A history is one path through those segments.
+ * The parent is the timeline that this cluster has used or was restored from, normally named in the node's
+ * note (`backup.json`). A rival is a timeline with entries that this cluster lacks.
  *
- * In the normal case the leader has changed. For example, the backup has the entries below 900 and the new leader
- * has those below 950. `compare` reads the parent's segments backwards and compares them with the log until it has
- * matched a timestamp entry, which identifies the log before it. The upload then resumes at entry 900.
+ * In the normal case the leader has changed. For example, the backup has the entries below 900 and the new
+ * leader has those below 950. `compare` reads the parent's segments backwards and compares them with the log
+ * until it has matched a timestamp entry, which identifies the log before it. The upload then resumes at
+ * entry 900.
  *
  * Otherwise a new timeline starts, for one of these reasons:
  *
  * - `first`: the store has no backup.
  * - `restored`: the operator has rebuilt the cluster from a chosen state, which replaces all timelines.
- * - `gap`: entries were compacted before their upload, or a leader ran without a backup. It replaces the parent.
+ * - `gap`: entries were compacted before their upload, or a leader ran without a backup. It replaces the
+ *   parent.
  * - `damaged`: an object is missing or damaged. It replaces the parent.
  * - `diverged`: the backup has, or may have, entries that the log lacks. The parent becomes a rival.
  *
  * Invariants:
  *
  * - A history is continued only if the node's log extends it.
- * - A replaced timeline is eventually deleted, so doubt means `diverged`. If the entries to compare are compacted,
- *   only a matching log hash, or a restore from the end of the history, shows that the log contains the backup.
+ * - A replaced timeline is eventually deleted, so doubt means `diverged`. If the entries to compare are
+ *   compacted, only a matching log hash, or a restore from the end of the history, shows that the log
+ *   contains the backup.
  * - A cluster that has no timeline in the store and was not rebuilt never replaces an existing backup.
  * - This file only reads the store.
  */
@@ -68,8 +71,8 @@ export interface NewTimeline {
 }
 
 /**
- * Compares the store with the node's log. `catalog` must have been read before the call. With `is_damaged`, no
- * timeline is continued. Rejects if the store is not this cluster's.
+ * Compares the store with the node's log. `catalog` must have been read before the call. With `is_damaged`,
+ * no timeline is continued. Rejects if the store is not this cluster's.
  */
 export async function planUpload(
   archive: Archive,
@@ -237,7 +240,8 @@ async function compare(
   const is_restore_point = isRestorePoint(history, await source.cluster(), state);
   let is_damaged = history.bases.length === 0;
   let next: Position | undefined;
-  // A new timeline replaces the intact segments too, so the comparison continues past damaged and missing ones.
+  // A new timeline replaces the intact segments too, so the comparison continues past damaged and missing
+  // ones.
   for (const segment of [history, ...others].flatMap(({ path }) => path.toReversed())) {
     const contents = await getSegment(archive, segment).catch(ifDamaged);
     if (contents === undefined) {
@@ -270,7 +274,10 @@ function reachesLog({ end, after }: Segment, { first, head }: LogState): boolean
   return end > first || (end === first && after === head);
 }
 
-/** Compares the log with the segments after an intact one. Their names have the chain hash even if they are damaged. */
+/**
+ * Compares the log with the segments after an intact one. Their names have the chain hash even if they are
+ * damaged.
+ */
 async function differsAfter(
   source: UploadSource,
   { path }: History,

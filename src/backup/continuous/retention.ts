@@ -48,7 +48,8 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
     timeline.segments,
     timeline.segments.filter(({ end }) => end < oldest.entry),
   );
-  // Attachments follow their segments. A remaining segment keeps all of its own, also those before the snapshot.
+  // Attachments follow their segments. A remaining segment keeps all of its own, also those before the
+  // snapshot.
   const first = timeline.segments.reduce((least, segment) => Math.min(least, segment.first), oldest.entry);
   await remove(
     archive,
@@ -70,7 +71,8 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
     const is_aborted = !histories.some(isComplete) && other.info?.origin === timeline.info?.origin;
     if (!is_aborted && !areRelated(timeline, other)) continue;
     await remove(archive, other.snapshots, [...other.snapshots]);
-    // Each history keeps its head to the end, or the remains of an interrupted run would look like a new branch.
+    // Each history keeps its head to the end, or the remains of an interrupted run would look like a new
+    // branch.
     for (const kept of [histories.flatMap(({ path }) => path), histories.map(({ path }) => path.at(-1))]) {
       const needed = new Set(kept);
       await remove(
@@ -86,7 +88,9 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
   }
 }
 
-/** The newest verified base that is older than the retention period plus a day, as are all bases before it. */
+/**
+ * The newest verified base that is older than the retention period plus a day, as are all bases before it.
+ */
 function oldestNeeded({ bases, timeline }: History, now_ms: number, retain_ms: number): Base | undefined {
   // A base from a clock that was far ahead would otherwise stop all retention until its time has come.
   const isRecent = ({ time_ms }: Base): boolean => time_ms >= now_ms - retain_ms - DAY_MS;

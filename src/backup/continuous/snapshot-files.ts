@@ -241,7 +241,10 @@ export async function getManifest(archive: Archive, key: string): Promise<Manife
   return manifest;
 }
 
-/** Writes a snapshot's files into a data directory, with holes for zeros, and without flushing them. Each chunk is requested once. */
+/**
+ * Writes a snapshot's files into a data directory, with holes for zeros, and without flushing them. Each
+ * chunk is requested once.
+ */
 export async function downloadSnapshot(
   archive: Archive,
   { chunks, files }: Manifest,

@@ -9,15 +9,24 @@ import { isFork, pathsOf, segmentAt, type History } from './history.js';
 import { infoKey, type Timeline, type TimelineInfo } from './layout.js';
 import { getSegment, isCoveredBy, timeOfLine, type SegmentContents } from './segment.js';
 
-/** In format 1, a history that was written this shortly before the last write of a later timeline is its rival. */
+/**
+ * In format 1, a history that was written this shortly before the last write of a later timeline is its
+ * rival.
+ */
 const RIVAL_MS = DAY_MS;
 
-/** Whether the history has all entries that its cluster had when the timeline started. Format 1 records only a restore point. */
+/**
+ * Whether the history has all entries that its cluster had when the timeline started. Format 1 records only a
+ * restore point.
+ */
 export function isComplete({ timeline, end }: History): boolean {
   return end >= (timeline.info?.barrier ?? timeline.info?.before.at(-1)?.entry ?? 0);
 }
 
-/** Whether `timeline` replaces `old`. It does not if `old` has grown or branched off since, because a cluster still ran. */
+/**
+ * Whether `timeline` replaces `old`. It does not if `old` has grown or branched off since, because a cluster
+ * still ran.
+ */
 export function replaces({ info }: Timeline, old: History): boolean {
   // The name of a branch is not a timeline's id, so only its head can match.
   return old.end <= (info?.replaces?.[old.name] ?? -1) || info?.heads?.includes(headOf(old)) === true;
@@ -51,7 +60,10 @@ export function supersedes(later: History, old: History): boolean {
   return is_later && old.last_ms <= Math.max(one.started_ms, later.last_ms - RIVAL_MS);
 }
 
-/** Returns the histories that no other supersedes. If there are several, each has entries that the others lack. */
+/**
+ * Returns the histories that no other supersedes. If there are several, each has entries that the others
+ * lack.
+ */
 export async function latestAmong(archive: Archive, histories: readonly History[]): Promise<History[]> {
   const left = histories.filter((old) => !histories.some((later) => supersedes(later, old)));
   if (left.length < 2) return left;
@@ -67,8 +79,8 @@ export async function latestAmong(archive: Archive, histories: readonly History[
 }
 
 /**
- * Whether `old` is a shorter copy of the log of `later`. The upload of a deposed leader can arrive after its successor
- * has started another timeline.
+ * Whether `old` is a shorter copy of the log of `later`. The upload of a deposed leader can arrive after its
+ * successor has started another timeline.
  */
 async function outruns(archive: Archive, later: History, old: History): Promise<boolean> {
   const { id, info } = later.timeline;
@@ -93,7 +105,10 @@ async function isProvenCopy(archive: Archive, later: History, old: History): Pro
   return (await outruns(archive, later, old)) && (await compareTail(archive, later, old)) === 'equal';
 }
 
-/** Adds the shorter copies of `later` to its `TimelineInfo.heads`. Call before the segments that prove this are deleted. */
+/**
+ * Adds the shorter copies of `later` to its `TimelineInfo.heads`. Call before the segments that prove this
+ * are deleted.
+ */
 export async function recordShorterCopies(
   archive: Archive,
   later: History,
@@ -117,10 +132,10 @@ export function areRelated(one: Timeline, other: Timeline): boolean {
 }
 
 /**
- * Whether `later` has the entries of `old` from its last timestamp below the barrier of `later`, which identifies the
- * log before it. Later timestamps prove nothing, because another cluster may have continued either timeline.
- * If `old` has no such timestamp, all of its entries must match, and include a timestamp. The result is `hidden` if
- * the entries that both have match, but are too few.
+ * Whether `later` has the entries of `old` from its last timestamp below the barrier of `later`, which
+ * identifies the log before it. Later timestamps prove nothing, because another cluster may have continued
+ * either timeline. If `old` has no such timestamp, all of its entries must match, and include a timestamp.
+ * The result is `hidden` if the entries that both have match, but are too few.
  */
 async function compareTail(
   archive: Archive,

@@ -33,7 +33,9 @@ import { isComplete, replacing } from './succession.js';
 /** Bounds the size of `timeline.json`. */
 const MAX_ANCESTORS = 10_000;
 
-/** A segment ends with the attachment that reaches this total, so that a long upload is restorable in steps. */
+/**
+ * A segment ends with the attachment that reaches this total, so that a long upload is restorable in steps.
+ */
 const SEGMENT_ATTACHMENT_BYTES = 32 << 20;
 
 /** The timeline being written. `timeline` is the last listing plus this process's uploads. */
@@ -115,7 +117,9 @@ export class Uploader {
     });
   }
 
-  /** Lists the store and compares it with the log again, which detects deleted objects and a second writer. */
+  /**
+   * Lists the store and compares it with the log again, which detects deleted objects and a second writer.
+   */
   async relist(): Promise<Catalog> {
     const own = this.#cursor?.timeline;
     const known = own?.segments.length;

@@ -27,9 +27,9 @@ export interface VerifyOptions {
 }
 
 /**
- * Restores from `base` using only the store, and checks every later segment and attachment. A managed program's log is also
- * replayed up to the next snapshot, whose contents the result must equal. Rejects with a DamagedObject if the
- * backup is at fault.
+ * Restores from `base` using only the store, and checks every later segment and attachment. A managed
+ * program's log is also replayed up to the next snapshot, whose contents the result must equal. Rejects with
+ * a DamagedObject if the backup is at fault.
  */
 export async function verify(
   archive: Archive,

@@ -198,7 +198,10 @@ function replicaDirectory(data_dir: string): string {
   return resolve(data_dir, 'kept');
 }
 
-/** `own_directories` are those that the node writes besides `data_dir`, and must not report as unreplicated data. */
+/**
+ * `own_directories` are those that the node writes besides `data_dir`, and must not report as unreplicated
+ * data.
+ */
 export function programManagerFrom(
   flags: KeepFlags & { readonly keepShared?: true },
   data_dir: string,
@@ -239,7 +242,10 @@ export function programManagerFrom(
   });
 }
 
-/** Returns the flags for one node of a single-machine cluster. The nodes share the paths, but not the proxy ports. */
+/**
+ * Returns the flags for one node of a single-machine cluster. The nodes share the paths, but not the proxy
+ * ports.
+ */
 export function keepArguments(flags: KeepFlags, node: number): string[] {
   const { keep, run, front = [] } = flags;
   if (keep === undefined || run === undefined) return [];

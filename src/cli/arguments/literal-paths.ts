@@ -1,4 +1,6 @@
-/** Refuses a path that was evidently not meant literally, such as `~/backup` in a file that no shell reads. */
+/**
+ * Refuses a path that was evidently not meant literally, such as `~/backup` in a file that no shell reads.
+ */
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { isAccessible } from '../../common/path-errors.js';
@@ -37,7 +39,10 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/\n|, /, 'is a list. Give each path separately'],
 ];
 
-/** Validates the paths of each command before it runs. Call this after `addConfigFlags`, whose hook sets values. */
+/**
+ * Validates the paths of each command before it runs. Call this after `addConfigFlags`, whose hook sets
+ * values.
+ */
 export function addPathChecks(command: Command): void {
   if (command.commands.length > 0) command.commands.forEach(addPathChecks);
   else command.hook('preAction', () => void checkPaths(command));

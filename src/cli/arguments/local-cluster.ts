@@ -7,8 +7,8 @@ import { isLockedByCluster } from '../../keep/program/sharing-lock.js';
 const MEMBER_DIRECTORY = /^(node|member)-\d+$/;
 
 /**
- * Whether a node belongs to the local cluster that is using `directory` now. Both paths are resolved. This recognizes
- * the restart commands that releases up to 0.5.0 printed, which have no `--keep-shared`.
+ * Whether a node belongs to the local cluster that is using `directory` now. Both paths are resolved. This
+ * recognizes the restart commands that releases up to 0.5.0 printed, which have no `--keep-shared`.
  */
 export function joinsLocalCluster(directory: string, data_dir: string): boolean {
   if (!MEMBER_DIRECTORY.test(basename(data_dir))) return false;

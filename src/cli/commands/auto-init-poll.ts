@@ -28,8 +28,9 @@ const MAX_CONNECTIONS = 256;
 const MAX_QUERY_BYTES = 4_096;
 
 /**
- * Serves the query on the node's own port, and resolves to a function that releases the port. Any other connection is
- * closed without a response, so that clients and commands treat the node as one that is not running.
+ * Serves the query on the node's own port, and resolves to a function that releases the port. Any other
+ * connection is closed without a response, so that clients and commands treat the node as one that is not
+ * running.
  */
 export async function servePolls(
   listen: Address,

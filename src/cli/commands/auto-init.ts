@@ -58,7 +58,9 @@ export function checkAutoInit({ autoInit, join = [] }: AutoInitFlags): void {
   }
 }
 
-/** Resolves when the data directory is initialized, or when a cluster exists that this node must join instead. */
+/**
+ * Resolves when the data directory is initialized, or when a cluster exists that this node must join instead.
+ */
 export async function autoInit(
   flags: AutoInitFlags,
   backup_url: string | undefined,
@@ -89,8 +91,8 @@ export async function autoInit(
 }
 
 /**
- * Finds this node in the list. In a container its name may resolve only later, so a node that seems unlisted repeats
- * the search. Resolves to undefined once a cluster exists.
+ * Finds this node in the list. In a container its name may resolve only later, so a node that seems unlisted
+ * repeats the search. Resolves to undefined once a cluster exists.
  */
 async function findOwnEntry(context: Context): Promise<{ self: Address; listen: Address } | undefined> {
   const { flags, agents, wait } = context;
@@ -118,7 +120,8 @@ async function found(context: Context, self: Address, listen: Address): Promise<
   const { dataDir, key } = flags;
   const keyring = key === undefined ? undefined : await readKeyring(key);
   const credentials = keyring && ownCredentials(keyring);
-  // A directory without an identity may still have a journal or snapshots, and must then not be reported as empty.
+  // A directory without an identity may still have a journal or snapshots, and must then not be reported as
+  // empty.
   await requireInitialisable(dataDir);
   const volume = await ensureVolumeId(dataDir);
   const members = agents.map(formatAddress);

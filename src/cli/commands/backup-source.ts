@@ -89,7 +89,8 @@ export async function withBackup<T>(
     const directory = archive === undefined ? text : join(scratch, 'backup');
     const point =
       archive && (await fetchInto(archive, directory, { at_ms, name: flags.timeline }, { report, progress }));
-    // Extraction verifies each file. Only a one-off backup can have a second snapshot to replace a damaged one.
+    // Extraction verifies each file. Only a one-off backup can have a second snapshot to replace a damaged
+    // one.
     const options = { is_temporary: !is_one_off, skips_objects: !is_one_off && flags.is_extraction === true };
     const source = await readRecoverySource(directory, progress, options);
     progress.end();

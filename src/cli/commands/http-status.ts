@@ -179,7 +179,10 @@ async function newValidator(): Promise<Ajv2020> {
   return new ajv.Ajv2020({ strict: true, allowUnionTypes: true });
 }
 
-/** Returns a function that fetches and validates a route. It never rejects; a failure is returned with its remedy. */
+/**
+ * Returns a function that fetches and validates a route. It never rejects; a failure is returned with its
+ * remedy.
+ */
 function fetcherOf<Status>(path: string, schema: object, unexpected: string) {
   return async (
     target: Address,

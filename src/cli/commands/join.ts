@@ -35,7 +35,10 @@ const MAX_REFUSALS = 10;
 const BEFORE_FIRST_START =
   'If the cluster does not exist yet, run "paxosd init --bootstrap" on the first machine';
 
-/** With `--auto-init`, a node only joins after it has seen a member, and then no longer takes part in a first start. */
+/**
+ * With `--auto-init`, a node only joins after it has seen a member, and then no longer takes part in a first
+ * start.
+ */
 const AFTER_AUTO_INIT =
   'This node has seen an existing cluster, so --auto-init does not create one. Start a member that has its data. ' +
   'If all data is lost, restart this node and the other waiting ones; they then create a new, empty cluster';

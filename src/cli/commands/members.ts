@@ -30,7 +30,10 @@ const POLL_MS = 250;
 /** After this delay `--wait` prints why it is waiting, since the change may need operator action. */
 const REPORT_AFTER_MS = 2_000;
 
-/** A node that sends its data to a new member can respond late, so `--wait` repeats this many failed polls in a row. */
+/**
+ * A node that sends its data to a new member can respond late, so `--wait` repeats this many failed polls in
+ * a row.
+ */
 const WAIT_RETRIES = 5;
 
 /** Poll interval of `--watch`. */

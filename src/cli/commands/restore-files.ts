@@ -51,7 +51,10 @@ export function requireAbsent(targets: readonly string[]): void {
   }
 }
 
-/** Writes the databases of a replica, in the order of `--keep`: all or none. Returns the rollback journals among the files. */
+/**
+ * Writes the databases of a replica, in the order of `--keep`: all or none. Returns the rollback journals
+ * among the files.
+ */
 export async function extractDatabases(
   { replica, scratch, options }: Replayed,
   targets: readonly string[],

@@ -5,13 +5,17 @@ import type { Credentials } from '../../keys/credentials.js';
 import type { MemberList, MemberStatus } from '../../cluster/members/member-list.js';
 import { requestMembers } from './members-request.js';
 
-/** A running node responds within milliseconds. Addresses are probed concurrently, and lost machines often drop packets silently. */
+/**
+ * A running node responds within milliseconds. Addresses are probed concurrently, and lost machines often
+ * drop packets silently.
+ */
 const PROBE_TIMEOUT_MS = 2_000;
 
 /**
- * Finds the running nodes that count `listen` as a member of their cluster. A new cluster at that address would split the clients that
- * use the old member list between two clusters. If `listen` is not in one of the memberships, no node is contacted.
- * With `is_any`, finds every member that is still running, including one at `listen`.
+ * Finds the running nodes that count `listen` as a member of their cluster. A new cluster at that address
+ * would split the clients that use the old member list between two clusters. If `listen` is not in one of the
+ * memberships, no node is contacted. With `is_any`, finds every member that is still running, including one
+ * at `listen`.
  */
 export async function runningMembers(
   listen: Address,

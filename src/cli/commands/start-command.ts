@@ -3,8 +3,9 @@ import { OptionError } from '../../index.js';
 import { joinWords } from '../../process/shell-words.js';
 
 /**
- * Makes `paxosd start -- COMMAND...` equivalent to `--run`, because a container engine appends the image's command
- * to its entrypoint as separate arguments. Returns the arguments after `start`, in the form with `--run`.
+ * Makes `paxosd start -- COMMAND...` equivalent to `--run`, because a container engine appends the image's
+ * command to its entrypoint as separate arguments. Returns the arguments after `start`, in the form with
+ * `--run`.
  */
 export function takeProgramCommand(start: Command, argv = process.argv): string[] {
   const typed = argv.slice(argv.indexOf('start', 2) + 1);

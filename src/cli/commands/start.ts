@@ -62,7 +62,10 @@ export interface StartFlags extends BackupFlags, PairFlags, NodeFlags, KeepFlags
   readonly logFormat?: 'pretty' | 'json';
   /** Hidden. The node reports to its parent, `paxosd cluster`, and stops when the parent exits. */
   readonly supervised?: true;
-  /** The node belongs to `paxosd cluster`, also if it was restarted by hand, and uses the same files as its peers. */
+  /**
+   * The node belongs to `paxosd cluster`, also if it was restarted by hand, and uses the same files as its
+   * peers.
+   */
   readonly keepShared?: true;
   /** Hidden. The parent owns the terminal and displays the node's progress. */
   readonly reportProgress?: true;

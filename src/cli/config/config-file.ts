@@ -53,7 +53,9 @@ export async function readSettings(path: string): Promise<Setting[]> {
   return parseSettings(decodeTextFile(bytes), path);
 }
 
-/** Detects the accidents of editors and of copying from a page, which YAML would misread or report obscurely. */
+/**
+ * Detects the accidents of editors and of copying from a page, which YAML would misread or report obscurely.
+ */
 function faultOfLine(bytes: Buffer): string | undefined {
   if (!isUtf8(bytes)) return 'the line is not UTF-8; save the file as UTF-8';
   const line = decodeTextFile(bytes);

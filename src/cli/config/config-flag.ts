@@ -154,7 +154,9 @@ function excludes(option: Option, other: Option): boolean {
   return (option as Option & { conflictsWith: string[] }).conflictsWith.includes(other.attributeName());
 }
 
-/** Adds the line to an error about a flag whose value came from a file, such as a conflict found at startup. */
+/**
+ * Adds the line to an error about a flag whose value came from a file, such as a conflict found at startup.
+ */
 export function withConfigLine(program: Command, error: unknown): unknown {
   if (!(error instanceof Error)) return error;
   const setting = program.commands

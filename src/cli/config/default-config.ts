@@ -9,9 +9,9 @@ import { CONFIG_VARIABLE, environmentOf } from './environment.js';
 const CONFIG_DIRECTORY = '/etc/paxosd';
 
 /**
- * Makes the machine's only configuration file the default for `--config` if `isNeeded`, unless the environment
- * `variable` supplies the needed setting. Use it only for commands that change no cluster, and before `--config` is
- * added, because hooks run in order.
+ * Makes the machine's only configuration file the default for `--config` if `isNeeded`, unless the
+ * environment `variable` supplies the needed setting. Use it only for commands that change no cluster, and
+ * before `--config` is added, because hooks run in order.
  */
 export function defaultToOnlyConfig(command: Command, variable: string, isNeeded: () => boolean): void {
   command.hook('preAction', async () => {

@@ -1,4 +1,7 @@
-/** Settings from environment variables, which configure a container without a file: `--data-dir` is `PAXOSD_DATA_DIR`. */
+/**
+ * Settings from environment variables, which configure a container without a file: `--data-dir` is
+ * `PAXOSD_DATA_DIR`.
+ */
 import type { Command, Option } from 'commander';
 import { OptionError } from '../../index.js';
 import { CLIENT_VARIABLE } from '../../keys/credentials.js';
@@ -19,8 +22,9 @@ function variableOf(option: Option): string {
 }
 
 /**
- * Returns the variables that configure a parsed command. Scripts for releases up to 0.5.0 may use the same names for
- * their own purposes, so the variables apply only if they locate a node, and the command line does not.
+ * Returns the variables that configure a parsed command. Scripts for releases up to 0.5.0 may use the same
+ * names for their own purposes, so the variables apply only if they locate a node, and the command line does
+ * not.
  */
 export function environmentOf(command: Command, env = process.env): NodeJS.ProcessEnv {
   const isTyped = (name: string): boolean => command.getOptionValueSource(name) === 'cli';
@@ -38,7 +42,10 @@ export function usesEnvironment(command: Command): boolean {
   return environmentOf(command) === process.env;
 }
 
-/** Returns the settings that `env` has for `options`. An empty variable counts as unset, so that it can cancel an image's `ENV`. */
+/**
+ * Returns the settings that `env` has for `options`. An empty variable counts as unset, so that it can cancel
+ * an image's `ENV`.
+ */
 export function environmentSettings(options: readonly Option[], env = process.env): Setting[] {
   return options.flatMap((option) => {
     const where = variableOf(option);
@@ -62,8 +69,8 @@ function parseList(variable: string, text: string): string[] {
 }
 
 /**
- * Removes the node's settings from `env`, which its program inherits. Returns the remaining variables that look
- * like settings, and are probably misspelt.
+ * Removes the node's settings from `env`, which its program inherits. Returns the remaining variables that
+ * look like settings, and are probably misspelt.
  */
 export function consumeSettings(options: readonly Option[], env = process.env): string[] {
   for (const name of [CONFIG_VARIABLE, ...options.map(variableOf)]) Reflect.deleteProperty(env, name);

@@ -1,6 +1,6 @@
 /**
- * Proposes the directory for `--keep`. A wrong one would leave the data unreplicated, so there is a proposal only if
- * all evidence leads to one directory. Otherwise the user chooses among the candidates.
+ * Proposes the directory for `--keep`. A wrong one would leave the data unreplicated, so there is a proposal
+ * only if all evidence leads to one directory. Otherwise the user chooses among the candidates.
  */
 import { lstatSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -13,7 +13,10 @@ import { listIn, type Unit } from './unit.js';
 /** Trees for code, settings, logs and temporary state. */
 const SYSTEM_TREE = /^\/(dev|proc|sys|run|boot|etc|usr(?!\/local\/)|var\/(log|cache))(\/|$)/;
 
-/** Open files that do not show where the data is. If they are in the chosen directory, they are still replicated. */
+/**
+ * Open files that do not show where the data is. If they are in the chosen directory, they are still
+ * replicated.
+ */
 const INCIDENTAL_FILE = /^\/(dev|proc|sys|run|var\/(log|cache))\/|\.(log|out|pid|lock)$/;
 
 /** Directories that several programs share. A replica would set the files of the others aside. */
@@ -49,7 +52,8 @@ export function findDataDirectory({ name, main, unit, launch }: Service): DataDi
   const paths = values.filter((value) => value !== '').map((value) => resolve(main.working_directory, value));
   const named = usable(paths, 'the command names it');
   const data_files = main.written_files.filter((file) => !INCIDENTAL_FILE.test(file));
-  // An open file shows only a part of the data, so the enclosing directory of the service is preferred to its own.
+  // An open file shows only a part of the data, so the enclosing directory of the service is preferred to its
+  // own.
   const written = data_files.flatMap((file) => {
     const enclosing = [...declared, ...named].find(({ path }) => isWithin(file, path))?.path;
     const directory = enclosing ?? /^\/var\/lib\/[^/]+(?=\/)/.exec(file)?.[0] ?? dirname(file);
@@ -87,7 +91,10 @@ function outermost(candidates: readonly Candidate[]): Candidate[] {
   return all.filter((one) => !all.some((other) => other !== one && isWithin(one.path, other.path)));
 }
 
-/** Returns the files at the top of `directory` that record `pid`. They are the only ones that are safe to ignore. */
+/**
+ * Returns the files at the top of `directory` that record `pid`. They are the only ones that are safe to
+ * ignore.
+ */
 export function pidFilesIn(directory: string, pid: number): string[] {
   const hasPid = (path: string): boolean => {
     const stats = lstatSync(path);

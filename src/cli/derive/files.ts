@@ -29,7 +29,10 @@ export function pathsFor(
   };
 }
 
-/** Wraps a comment. It may contain the names of the program's files, so no character may end or continue a line. */
+/**
+ * Wraps a comment. It may contain the names of the program's files, so no character may end or continue a
+ * line.
+ */
 export function comment(text: string, bullet = ''): string {
   const lines: string[] = [];
   for (const word of text.replaceAll(/[\p{Cc}\u2028\u2029\\]/gu, '?').split(' ')) {
@@ -46,7 +49,9 @@ export function section(evidence: string, ...settings: readonly string[]): strin
   return settings.length === 0 ? '' : `\n${comment(evidence)}\n${settings.join('\n')}\n`;
 }
 
-/** Creates the files durably and never replaces one. After a failure, it removes those that it has created. */
+/**
+ * Creates the files durably and never replaces one. After a failure, it removes those that it has created.
+ */
 export async function createFiles(files: readonly DerivedFile[]): Promise<void> {
   const existing = files.map(({ path }) => path).filter((path) => pathExists(path));
   if (existing.length > 0) {

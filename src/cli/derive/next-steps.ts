@@ -1,6 +1,7 @@
 /**
- * Generates the commands that replace the service with a cluster. They use `init --bootstrap`, not `--auto-init`:
- * packages often create an empty database on every machine, and a cluster that starts here has this machine's data.
+ * Generates the commands that replace the service with a cluster. They use `init --bootstrap`, not
+ * `--auto-init`: packages often create an empty database on every machine, and a cluster that starts here has
+ * this machine's data.
  */
 import { statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -70,7 +71,10 @@ function dependentSteps({ name, unit }: Service): string[] {
   return [step(title, [['systemctl', 'edit', '--full', ...dependents]])];
 }
 
-/** systemd enters the working directory before the node has replicated it. `install` sets the owner only of a path that it is given. */
+/**
+ * systemd enters the working directory before the node has replicated it. `install` sets the owner only of a
+ * path that it is given.
+ */
 function directoriesToCreate(keep: string, { launch }: Service): string[] {
   const working_directory = resolve('/', launch.working_directory.replace(/^-/, ''));
   if (!isWithin(working_directory, keep) || !pathExists(working_directory)) return [keep];
@@ -79,7 +83,10 @@ function directoriesToCreate(keep: string, { launch }: Service): string[] {
   return [keep, ...below];
 }
 
-/** A dependency or a package upgrade can start a disabled unit. A mask prevents that, but needs the name in /etc. */
+/**
+ * A dependency or a package upgrade can start a disabled unit. A mask prevents that, but needs the name in
+ * /etc.
+ */
 function retire({ id, properties }: Unit): string[][] {
   const is_local = properties['FragmentPath'] === `/etc/systemd/system/${id}`;
   // A masked unit has no ExecStop, so it is stopped first.

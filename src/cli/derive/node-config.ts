@@ -1,4 +1,6 @@
-/** Generates the YAML file. A setting that could not be determined has no value, which `paxosd start` rejects. */
+/**
+ * Generates the YAML file. A setting that could not be determined has no value, which `paxosd start` rejects.
+ */
 import { formatAddress, type Address } from '../../index.js';
 import { joinWords } from '../../process/shell-words.js';
 import { caveatsOf } from './caveats.js';

@@ -1,4 +1,6 @@
-/** Generates the drop-in that makes `paxosd@.service` run the program under the conditions that it has now. */
+/**
+ * Generates the drop-in that makes `paxosd@.service` run the program under the conditions that it has now.
+ */
 import { isWithin } from '../../keep/fs/paths.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { stateDirectories, writablePaths } from './data-directory.js';
@@ -31,7 +33,9 @@ export const SANDBOX_SWITCHES = [
   'RestrictSUIDSGID',
 ];
 
-/** The template's filters. The program's own could block the node, so a unit that has one gets the template's. */
+/**
+ * The template's filters. The program's own could block the node, so a unit that has one gets the template's.
+ */
 export const SANDBOX_FILTERS = ['RestrictAddressFamilies', 'SystemCallArchitectures', 'SystemCallFilter'];
 
 const COPIED = [

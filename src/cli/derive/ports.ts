@@ -56,7 +56,10 @@ export function proxiedPorts(
   );
 }
 
-/** Many TLS servers reject plain text with status 400. TCP mode suits every protocol, so any doubt yields false. */
+/**
+ * Many TLS servers reject plain text with status 400. TCP mode suits every protocol, so any doubt yields
+ * false.
+ */
 export function servesHttp(listener: Listener): Promise<boolean> {
   return new Promise((resolve) => {
     let response = '';

@@ -1,6 +1,7 @@
 /**
- * Hides the arguments of a command that could be secrets. A secret cannot be recognized, so an argument is shown only
- * if it is recognized as something else: an option's name, an existing path, a port of the program or a common keyword.
+ * Hides the arguments of a command that could be secrets. A secret cannot be recognized, so an argument is
+ * shown only if it is recognized as something else: an option's name, an existing path, a port of the program
+ * or a common keyword.
  */
 import { resolve } from 'node:path';
 import { isAccessible } from '../../common/path-errors.js';

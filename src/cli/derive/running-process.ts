@@ -95,7 +95,10 @@ export async function readProcess(pid: number): Promise<RunningProcess> {
   return found;
 }
 
-/** `family` starts with the main process. Its descendants count only below a shell, because a server may run jobs in containers. */
+/**
+ * `family` starts with the main process. Its descendants count only below a shell, because a server may run
+ * jobs in containers.
+ */
 function requireNoContainerClient(proc: string, family: readonly number[]): void {
   const is_shell = SHELLS.has(basename(readlinkSync(`${proc}/exe`)));
   for (const pid of is_shell ? family : family.slice(0, 1)) {
@@ -154,7 +157,9 @@ function withDescendants(root: number): number[] {
   return [...pids];
 }
 
-/** A worker may exit or close a file at any time. Any other error, such as denied access, would hide evidence. */
+/**
+ * A worker may exit or close a file at any time. Any other error, such as denied access, would hide evidence.
+ */
 function unlessClosed<T>(read: () => T[]): T[] {
   try {
     return read();

@@ -96,8 +96,8 @@ export function serviceOf(main: RunningProcess, unit: Unit | undefined): Service
 }
 
 /**
- * The unit is preferred, because a program can change its title, user and directory. However, a forking unit names
- * only a launcher, and the values of the variables in a command are visible only in the process.
+ * The unit is preferred, because a program can change its title, user and directory. However, a forking unit
+ * names only a launcher, and the values of the variables in a command are visible only in the process.
  */
 function launchOf(main: RunningProcess, unit: Unit | undefined): Launch {
   if (unit === undefined || unit.properties['Type'] === 'forking' || unit.command.join().includes('$')) {

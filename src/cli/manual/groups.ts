@@ -1,6 +1,9 @@
 import { Help, type Command, type Option } from 'commander';
 
-/** Names by heading, separated by spaces. The help lists headings and names in this order, so the usual ones are first. */
+/**
+ * Names by heading, separated by spaces. The help lists headings and names in this order, so the usual ones
+ * are first.
+ */
 type Groups = Readonly<Record<string, string>>;
 
 export const COMMAND_GROUPS: Groups = {
@@ -34,14 +37,20 @@ export const FLAG_GROUPS: Groups = {
     'segment-bytes snapshot-log-bytes record-bytes',
 };
 
-/** `--help` describes the flags that a first cluster needs, and only names the others. `paxosd help` describes all. */
+/**
+ * `--help` describes the flags that a first cluster needs, and only names the others. `paxosd help` describes
+ * all.
+ */
 const BASIC_FLAGS = new Set(
   'nodes base-port data-dir config join http key run keep front keep-ignore front-mode app backup-to'.split(
     ' ',
   ),
 );
 
-/** Groups the commands, and the flags of the commands that run nodes, by task. Call this after all are defined. */
+/**
+ * Groups the commands, and the flags of the commands that run nodes, by task. Call this after all are
+ * defined.
+ */
 export function groupHelp(program: Command): void {
   const standard = new Help();
   program.configureHelp({
@@ -80,7 +89,9 @@ function briefHelp(command: Command, help: Help): string {
 const groupItems: Help['groupItems'] = (_defined, visible, groupOf) =>
   new Help().groupItems(visible, visible, groupOf);
 
-/** Assigns each item its group, and sorts the items. Those that `groups` does not list are last, under `rest`. */
+/**
+ * Assigns each item its group, and sorts the items. Those that `groups` does not list are last, under `rest`.
+ */
 function arrange<Item extends Command | Option>(
   items: readonly Item[],
   groups: Groups,

@@ -20,8 +20,8 @@ export function table(rows: readonly (readonly string[])[]): string {
 const MAX_TEXT_LENGTH = 1_000;
 
 /**
- * Wraps untrusted text, with `label` before the first line and an equal indentation before the others. A quoted
- * command is never split, so that it can be copied.
+ * Wraps untrusted text, with `label` before the first line and an equal indentation before the others. A
+ * quoted command is never split, so that it can be copied.
  */
 export function paragraph(text: string, label = ''): string {
   const indent = ' '.repeat(label.length);

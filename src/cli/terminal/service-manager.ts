@@ -48,9 +48,9 @@ export function serviceManager(log: Log, env: NodeJS.ProcessEnv = process.env): 
 }
 
 /**
- * Returns a function that sends a datagram to `path`, and logs the first of consecutive failures. Node.js has no Unix
- * datagram sockets, so it calls the C library. The socket stays open, so that a node at its limit of tasks or
- * descriptors is not taken for a hung one.
+ * Returns a function that sends a datagram to `path`, and logs the first of consecutive failures. Node.js has
+ * no Unix datagram sockets, so it calls the C library. The socket stays open, so that a node at its limit of
+ * tasks or descriptors is not taken for a hung one.
  */
 function notifier(path: string, log: Log): (states: string) => void {
   // A `struct sockaddr_un`. A leading @ denotes the abstract namespace.

@@ -17,7 +17,9 @@ export type ShownView = Omit<ClusterView, LaterField> & Partial<Pick<ClusterView
 /** Completes the commands that a text quotes, as `asTyped` does. */
 export type Typist = (text: string) => string;
 
-/** Formats each node's own status for `--verbose`: a table per subject, then the details that fit no table. */
+/**
+ * Formats each node's own status for `--verbose`: a table per subject, then the details that fit no table.
+ */
 export function detailsText(nodes: readonly AgentStatus[], typed: Typist): string {
   const chosen = Math.max(
     ...nodes.map(({ entries }) => Math.max(entries.chosen, entries.known_chosen_elsewhere)),
@@ -65,7 +67,9 @@ function findingsOf(node: AgentStatus): string[] {
   ];
 }
 
-/** Lists a node's current task and its warnings about files and security, which `/cluster` does not report. */
+/**
+ * Lists a node's current task and its warnings about files and security, which `/cluster` does not report.
+ */
 export function warningsOf(node: AgentStatus, isReachable: (peer: string) => boolean): string[] {
   const task = taskOf(node);
   const left = task?.remaining_ms === undefined ? '' : `, ${durationText(task.remaining_ms)} left`;

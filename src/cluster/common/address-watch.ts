@@ -23,9 +23,9 @@ export interface AddressWatchOptions {
 }
 
 /**
- * Detects that the address to which the node's sockets are bound is outdated, as after a new DHCP lease. If the node's
- * name has moved to another address of this machine, a restart repairs that, so the node exits. If the address is only
- * missing, a restart would fail, whereas the sockets work again as soon as it returns.
+ * Detects that the address to which the node's sockets are bound is outdated, as after a new DHCP lease. If
+ * the node's name has moved to another address of this machine, a restart repairs that, so the node exits. If
+ * the address is only missing, a restart would fail, whereas the sockets work again as soon as it returns.
  */
 export class AddressWatch {
   readonly #options: AddressWatchOptions;

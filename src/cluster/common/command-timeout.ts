@@ -1,4 +1,7 @@
-/** An administrative command that has taken effect or still may, but was not seen to complete. Its code is `timeout`. */
+/**
+ * An administrative command that has taken effect or still may, but was not seen to complete. Its code is
+ * `timeout`.
+ */
 export interface CommandTimeout {
   readonly ok: false;
   readonly text: string;

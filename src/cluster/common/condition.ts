@@ -1,4 +1,6 @@
-/** The identifier of a `Condition`. Codes are exchanged between nodes, so a released code keeps its meaning. */
+/**
+ * The identifier of a `Condition`. Codes are exchanged between nodes, so a released code keeps its meaning.
+ */
 export const CONDITION_CODES = [
   // The node and its volume.
   'stopping',

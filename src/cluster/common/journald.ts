@@ -1,7 +1,10 @@
 import { fstatSync } from 'node:fs';
 import { printable } from '../../common/logging.js';
 
-/** The syslog priority of each pino level. journald takes it from the start of a line, for `journalctl --priority`. */
+/**
+ * The syslog priority of each pino level. journald takes it from the start of a line, for
+ * `journalctl --priority`.
+ */
 const PRIORITIES: Readonly<Record<number, number>> = { 10: 7, 20: 7, 30: 6, 40: 4, 50: 3, 60: 2 };
 
 interface LogLine {
@@ -10,7 +13,10 @@ interface LogLine {
   readonly msg?: string;
 }
 
-/** Whether a descriptor leads to systemd's journal. A process with redirected output inherits the variable too. */
+/**
+ * Whether a descriptor leads to systemd's journal. A process with redirected output inherits the variable
+ * too.
+ */
 export function isJournald(fd: number, env = process.env): boolean {
   const stream = env['JOURNAL_STREAM'];
   if (stream === undefined) return false;

@@ -52,7 +52,8 @@ export interface AgentOptions {
   /** Size of the pending alarms and calls at which the leader refuses new writes. Default: 256 MiB. */
   readonly max_pending_bytes?: number;
   /**
-   * The S3 URL of the bucket that lets one of two voters continue alone; `true` selects the bucket of the backup.
+   * The S3 URL of the bucket that lets one of two voters continue alone; `true` selects the bucket of the
+   * backup.
    */
   readonly tiebreaker?: string | true;
   /** How long a failed voter must stay reachable before it votes again. Default: 25 leader timeouts. */
@@ -105,7 +106,10 @@ export interface AgentOptions {
    * Allow only members and operators to write, because the log belongs to a managed program. Requires `key`.
    */
   readonly members_write?: boolean;
-  /** File descriptors that the host program needs for itself. The node lowers its own connection limits to leave them free. */
+  /**
+   * File descriptors that the host program needs for itself. The node lowers its own connection limits to
+   * leave them free.
+   */
   readonly reserved_descriptors?: number;
   /** Suppress the warning about running without a key. */
   readonly insecure?: boolean;

@@ -1,8 +1,8 @@
 /**
  * Matches the `--front` flags of two nodes (docs/proxy-reference.md, "Several ports").
  *
- * The position of a flag does not identify it, because an operator can reorder, add or remove flags on one node at a
- * time. The port numbers alone do not either, because nodes on one machine need different ones.
+ * The position of a flag does not identify it, because an operator can reorder, add or remove flags on one
+ * node at a time. The port numbers alone do not either, because nodes on one machine need different ones.
  */
 
 /** One `--front` flag. */
@@ -15,7 +15,9 @@ export interface PortMapping {
 
 type Mappings = readonly PortMapping[];
 
-/** Returns, for each of `own`, the index in `primary` that leads to the same service; undefined if none does. */
+/**
+ * Returns, for each of `own`, the index in `primary` that leads to the same service; undefined if none does.
+ */
 export function matchMappings(own: Mappings, primary: Mappings): (number | undefined)[] {
   const by_program_port = namesServices('program_port', own, primary);
   const by_proxy_port = namesServices('proxy_port', own, primary);
@@ -45,8 +47,8 @@ export function matchMappings(own: Mappings, primary: Mappings): (number | undef
 }
 
 /**
- * Whether one node has all of the other's ports of this kind. If they share only some, such as 8001 and 8002 here and
- * 8000 and 8001 there, the common number may be a coincidence.
+ * Whether one node has all of the other's ports of this kind. If they share only some, such as 8001 and 8002
+ * here and 8000 and 8001 there, the common number may be a coincidence.
  */
 function namesServices(port: 'proxy_port' | 'program_port', own: Mappings, primary: Mappings): boolean {
   const hasAll = (all: Mappings, some: Mappings): boolean =>

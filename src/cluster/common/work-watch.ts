@@ -23,7 +23,9 @@ interface Sample {
   readonly device_bytes: number;
 }
 
-/** Returns a function that tells whether the directory's device or this process was busy in the last second. */
+/**
+ * Returns a function that tells whether the directory's device or this process was busy in the last second.
+ */
 export function watchWork(directory: string): () => boolean {
   let device: number | undefined;
   let before = sample(device);

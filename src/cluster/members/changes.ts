@@ -89,7 +89,8 @@ export class MembershipChanges {
 
   /**
    * Whether this node can propose a change: it leads the current set of voters, has committed the inherited
-   * entries, and no other change or leadership transfer is in progress. Otherwise the core drops the proposal.
+   * entries, and no other change or leadership transfer is in progress. Otherwise the core drops the
+   * proposal.
    */
   get #may_log(): boolean {
     const { state } = this.#options;
@@ -172,8 +173,8 @@ export class MembershipChanges {
   }
 
   /**
-   * The last step of a change of voters. Until the new voters elect the leader, it commits with a majority of the previous ones, so
-   * the change is not complete. Undefined on other nodes, and after that election.
+   * The last step of a change of voters. Until the new voters elect the leader, it commits with a majority of
+   * the previous ones, so the change is not complete. Undefined on other nodes, and after that election.
    */
   get pendingElection(): { readonly in_progress: string; readonly blocked_by: string } | undefined {
     const { electorate } = this.#options.state.proposer.term ?? {};
@@ -236,9 +237,10 @@ export class MembershipChanges {
   /**
    * Proposes `members` as the successor of `before`. Resolves to undefined on success.
    *
-   * Each configuration number is used once, and the leader also logs entries that change no member, such as the one
-   * before the first snapshot. If such an entry takes the number, `retry` repeats the whole command with its checks.
-   * It passes on the deadline of the first attempt, after which nothing is proposed: the client may have given up.
+   * Each configuration number is used once, and the leader also logs entries that change no member, such as
+   * the one before the first snapshot. If such an entry takes the number, `retry` repeats the whole command
+   * with its checks. It passes on the deadline of the first attempt, after which nothing is proposed: the
+   * client may have given up.
    */
   async #commit(
     before: Membership,

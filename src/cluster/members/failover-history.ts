@@ -1,6 +1,7 @@
 /**
- * The latest failovers of the managed program, for the status. The member that promotes a successor records the
- * failover. Every member repeats the records in its greetings, so they survive as long as one node keeps running.
+ * The latest failovers of the managed program, for the status. The member that promotes a successor records
+ * the failover. Every member repeats the records in its greetings, so they survive as long as one node keeps
+ * running.
  */
 
 /** The primary is replaced for one of these once its stalls add up to the grace period. */
@@ -26,7 +27,9 @@ export interface Failover {
   readonly at_ms: number;
   /** How long the former primary had stalled by then. */
   readonly waited_ms: number;
-  /** The time without a serving program; absent until one serves, or if the promoting member has restarted. */
+  /**
+   * The time without a serving program; absent until one serves, or if the promoting member has restarted.
+   */
   readonly outage_ms?: number | undefined;
 }
 

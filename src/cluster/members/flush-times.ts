@@ -1,13 +1,17 @@
 /**
- * Measures how long the journal's flushes take, so that timeouts can allow for disks that are slow on every node
- * (spec.md, "Slow machines"). `PaceMonitor` needs seconds for its verdict, while a leader would step down after one.
+ * Measures how long the journal's flushes take, so that timeouts can allow for disks that are slow on every
+ * node (spec.md, "Slow machines"). `PaceMonitor` needs seconds for its verdict, while a leader would step
+ * down after one.
  */
 
 /** The slowest of this many flushes counts, as long as it is this recent. */
 const RECENT_FLUSHES = 4;
 const RECENT_MS = 60_000;
 
-/** A slower disk has failed for all practical purposes. This bounds every timeout that is derived from the time. */
+/**
+ * A slower disk has failed for all practical purposes. This bounds every timeout that is derived from the
+ * time.
+ */
 const MAX_FLUSH_MS = 5_000;
 
 /** The timeouts allow for shorter flushes anyway. */
@@ -49,8 +53,8 @@ export class FlushTimes {
 }
 
 /**
- * Returns the time in which the fastest `quorum` of the running voters completes a flush, or 0 if fewer are running.
- * No other leader could commit sooner.
+ * Returns the time in which the fastest `quorum` of the running voters completes a flush, or 0 if fewer are
+ * running. No other leader could commit sooner.
  */
 export function quorumFlush_ms(flushes_ms: readonly number[], quorum: number): number {
   return Math.min(flushes_ms.toSorted((a, b) => a - b)[quorum - 1] ?? 0, MAX_FLUSH_MS);

@@ -1,11 +1,12 @@
 /**
  * The rule by which empty nodes create a cluster with `--auto-init` (spec.md, "Automatic initialization").
  *
- * Each empty data directory has a random volume id. A node polls all other listed nodes. If all are empty, it proposes
- * their ids as the founders. If a later poll shows that all propose the same founders, it initializes its directory.
+ * Each empty data directory has a random volume id. A node polls all other listed nodes. If all are empty, it
+ * proposes their ids as the founders. If a later poll shows that all propose the same founders, it
+ * initializes its directory.
  *
- * One poll is not enough, because its responses come from different moments. Between two of them, a cluster may have
- * been created and one of its volumes lost.
+ * One poll is not enough, because its responses come from different moments. Between two of them, a cluster
+ * may have been created and one of its volumes lost.
  */
 
 /** The response of a node that waits with an empty data directory. */
@@ -15,7 +16,9 @@ export interface EmptyNode {
   /** The addresses of its `--join` list, in the order of member ids. */
   readonly members: readonly string[];
   readonly volume: string;
-  /** The volume ids of `members`, from its latest poll that found all of them empty. Empty before that poll. */
+  /**
+   * The volume ids of `members`, from its latest poll that found all of them empty. Empty before that poll.
+   */
   readonly proposal: readonly string[];
 }
 
@@ -37,8 +40,8 @@ export type FoundingStep =
   | { readonly action: 'join' };
 
 /**
- * Decides on one poll. `responses` has an element for each of `own.members`, including this node. The caller must
- * send the requests after it has completed the previous step, and must never reuse a response.
+ * Decides on one poll. `responses` has an element for each of `own.members`, including this node. The caller
+ * must send the requests after it has completed the previous step, and must never reuse a response.
  */
 export function nextFoundingStep(own: EmptyNode, responses: readonly PollResponse[]): FoundingStep {
   const running = responses.filter((response) => response.state === 'running');

@@ -19,8 +19,8 @@ export interface GreetingContext extends Origin {
   /** Looks up a member in the logged membership. */
   readonly memberOf: (agent: AgentIndex) => Member | undefined;
   /**
-   * The ID of this node's journal. `incarnation` identifies this incarnation, and `began` is the journal's batch
-   * count at its start.
+   * The ID of this node's journal. `incarnation` identifies this incarnation, and `began` is the journal's
+   * batch count at its start.
    */
   readonly journal: string;
   readonly incarnation: string;
@@ -57,7 +57,8 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
   if (greeting.members !== ours) {
     return `${peer} was initialised with a different member list: ${differences(greeting.members, ours, peer)}`;
   }
-  // The peer was downgraded before it stored the format. Its replica would skip the entries that it cannot read.
+  // The peer was downgraded before it stored the format. Its replica would skip the entries that it cannot
+  // read.
   if (here.format() >= ATTACHMENTS_FORMAT && greeting.format < here.format()) {
     return `${peer} runs an older release that cannot read format ${here.format()} of this cluster; upgrade it`;
   }

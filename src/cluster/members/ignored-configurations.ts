@@ -3,14 +3,17 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import type { Greeting } from '../../core/types/message.js';
 
 /**
- * The release that ignores the configuration entries of a rebuilt cluster after it has joined one. Such a member never applies its own
- * promotion, and so never votes.
+ * The release that ignores the configuration entries of a rebuilt cluster after it has joined one. Such a
+ * member never applies its own promotion, and so never votes.
  */
 export const RELEASE_WITH_REBUILD_FAULT = '0.3.0';
 
 type Progress = Pick<LearnerState, 'committed' | 'membership' | 'is_membership_ahead'>;
 
-/** Detects members that have committed a configuration entry without applying it. Ordinary replication lag does not count. */
+/**
+ * Detects members that have committed a configuration entry without applying it. Ordinary replication lag
+ * does not count.
+ */
 export class IgnoredConfigurations {
   /** The latest configuration number seen here, and a commit index that includes its entry. */
   #latest = { no: 0, committed: 0 };

@@ -1,22 +1,26 @@
 /**
- * Decides which voters the others should continue without, although their datagrams arrive (spec.md, "Link checks").
+ * Decides which voters the others should continue without, although their datagrams arrive (spec.md, "Link
+ * checks").
  *
- * A firewall may drop only the packets that a machine receives, or only TCP. That machine still sends heartbeats, so
- * no timeout replaces it, but it cannot commit or serve the clients of other nodes. Each voter therefore reports its
- * faulty links (`link-monitor.ts`), and every node evaluates these reports in the same way:
+ * A firewall may drop only the packets that a machine receives, or only TCP. That machine still sends
+ * heartbeats, so no timeout replaces it, but it cannot commit or serve the clients of other nodes. Each voter
+ * therefore reports its faulty links (`link-monitor.ts`), and every node evaluates these reports in the same
+ * way:
  *
  * 1. A voter is *isolated* if it lacks working links to a majority.
- * 2. The isolated voters are *excluded* if another voter could serve with a majority that contains none of them.
+ * 2. The isolated voters are *excluded* if another voter could serve with a majority that contains none of
+ *    them.
  *
  * A voter that reports itself as slow (`pace-monitor.ts`) is excluded likewise, if that other voter is fast.
  *
- * The others ignore an excluded voter as a leader or candidate, and elect another. An isolated primary is replaced
- * after its grace period, while a slow one keeps the program and commits as a client. The votes of both still
- * count, because another voter may fail in a way that these checks do not detect. Without the second
- * condition nothing changes, so a cluster in which TCP fails everywhere still commits small entries over UDP.
+ * The others ignore an excluded voter as a leader or candidate, and elect another. An isolated primary is
+ * replaced after its grace period, while a slow one keeps the program and commits as a client. The votes of
+ * both still count, because another voter may fail in a way that these checks do not detect. Without the
+ * second condition nothing changes, so a cluster in which TCP fails everywhere still commits small entries
+ * over UDP.
  *
- * Exclusion only drops messages, which Paxos tolerates at any time. If nodes disagree about it, that costs time and
- * never data.
+ * Exclusion only drops messages, which Paxos tolerates at any time. If nodes disagree about it, that costs
+ * time and never data.
  */
 import type { AgentIndex } from '../../core/types/ids.js';
 import { quorumSize } from '../../core/types/quorum.js';
@@ -47,8 +51,8 @@ export const EXCLUSION_TEXTS: Readonly<Record<Exclusion, string>> = {
 };
 
 /**
- * A conclusion takes effect after it has held for this long, which exceeds the interval of the TCP probes. If all links
- * or disks fail together, the first node to notice would otherwise appear to be the faulty one.
+ * A conclusion takes effect after it has held for this long, which exceeds the interval of the TCP probes. If
+ * all links or disks fail together, the first node to notice would otherwise appear to be the faulty one.
  */
 export const SETTLE_MS = 2_500;
 

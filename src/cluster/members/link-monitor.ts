@@ -1,12 +1,13 @@
 /**
- * Checks that this node's links to the other voters work in both directions, over UDP and TCP, and combines the result
- * with their reports (`isolation.ts`).
+ * Checks that this node's links to the other voters work in both directions, over UDP and TCP, and combines
+ * the result with their reports (`isolation.ts`).
  *
- * UDP needs no further message: each greeting echoes the counter of the last greeting that its sender received, so a
- * changing echo shows a round trip. TCP is tested with a short connection (`link-probe.ts`).
+ * UDP needs no further message: each greeting echoes the counter of the last greeting that its sender
+ * received, so a changing echo shows a round trip. TCP is tested with a short connection (`link-probe.ts`).
  *
- * A crash, a pause or an overload must not look like a faulty link. The time without a success is therefore counted only
- * while both nodes are running: each tick of this node and each greeting of the peer vouches for one interval.
+ * A crash, a pause or an overload must not look like a faulty link. The time without a success is therefore
+ * counted only while both nodes are running: each tick of this node and each greeting of the peer vouches for
+ * one interval.
  */
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { Greeting } from '../../core/types/message.js';
@@ -28,7 +29,10 @@ import { quorumSize } from '../../core/types/quorum.js';
 const MAX_TICK_MS = 1_000;
 const SILENCE_MS = 1_200;
 
-/** A round trip may take this long, or two leader timeouts if that is more. It allows for two lost TCP handshakes. */
+/**
+ * A round trip may take this long, or two leader timeouts if that is more. It allows for two lost TCP
+ * handshakes.
+ */
 const MIN_ROUND_TRIP_MS = 3_000;
 
 const PROBE_INTERVAL_MS = 2_000;
@@ -120,9 +124,10 @@ export class LinkMonitor {
   }
 
   /**
-   * Whether a candidate must ignore a Promise with the commit index `committed`, which exceeds its own. A new leader
-   * does not propose the entries below that index, but fetches them over TCP. If only an excluded voter that accepts
-   * no connection has them as committed, every term would stall. Without its Promise, they are proposed again.
+   * Whether a candidate must ignore a Promise with the commit index `committed`, which exceeds its own. A new
+   * leader does not propose the entries below that index, but fetches them over TCP. If only an excluded
+   * voter that accepts no connection has them as committed, every term would stall. Without its Promise, they
+   * are proposed again.
    */
   isUnfetchable(voter: AgentIndex, committed: number): boolean {
     if (!this.isExcluded(voter) || this.#own_faults.get(voter) !== 'tcp') return false;
@@ -263,7 +268,9 @@ export class LinkMonitor {
     });
   }
 
-  /** The time in which a majority of the voters, including this node, can respond; undefined if it is unknown. */
+  /**
+   * The time in which a majority of the voters, including this node, can respond; undefined if it is unknown.
+   */
   get majority_round_trip_ms(): number | undefined {
     const voters = this.#options.voters();
     if (!voters.includes(this.#options.self)) return undefined;

@@ -83,7 +83,10 @@ type Outcome =
   | { readonly ok: false; readonly code: ErrorCode; readonly text: string }
   | { readonly ok: false; readonly redirect_to: Address };
 
-/** Under load, a primary pauses its program while the log is late, and does not report itself as the primary meanwhile. */
+/**
+ * Under load, a primary pauses its program while the log is late, and does not report itself as the primary
+ * meanwhile.
+ */
 const PRIMARY_WAIT_MS = 2_000;
 const PRIMARY_POLL_MS = 50;
 

@@ -2,19 +2,24 @@
  * Determines whether this machine completes durable writes fast enough for a leader (spec.md, "Slow
  * machines"). The other voters compare the result with their own (`isolation.ts`).
  *
- * Normally this only times the flushes that the node makes anyway. One that takes half a leader timeout starts a
- * check: test writes to the same volume, repeated until they are fast again. The time includes the event loop, so a
- * machine that lacks CPU time or memory fails the check like one with a slow disk.
+ * Normally this only times the flushes that the node makes anyway. One that takes half a leader timeout
+ * starts a check: test writes to the same volume, repeated until they are fast again. The time includes the
+ * event loop, so a machine that lacks CPU time or memory fails the check like one with a slow disk.
  *
- * A machine may be slow because of a large write, which every voter has to store. That must not demote the replica
- * of a pair, or mark a node as faulty. Time in which the machine does much work is therefore not counted.
+ * A machine may be slow because of a large write, which every voter has to store. That must not demote the
+ * replica of a pair, or mark a node as faulty. Time in which the machine does much work is therefore not
+ * counted.
  */
 import { SETTLE_MS, type Pace } from './isolation.js';
 
-/** The flushes of one test. A disk that allows a few writes per second would complete a single one at once. */
+/**
+ * The flushes of one test. A disk that allows a few writes per second would complete a single one at once.
+ */
 export const FLUSHES_PER_TEST = 4;
 
-/** A flush is slow above the first share of the leader timeout. A fast machine averages less than the second. */
+/**
+ * A flush is slow above the first share of the leader timeout. A fast machine averages less than the second.
+ */
 const SLOW_SHARE = 1 / 2;
 const FAST_SHARE = 1 / 4;
 
@@ -27,7 +32,10 @@ const MIN_SLOW_MS = 2_500;
 /** After another `SETTLE_MS` it may have lost the leadership, and must pass this many tests in a row. */
 const RECOVERY_TESTS = 10;
 
-/** By then a failed test is followed by this pause, because the tests compete with the journal for a slow disk. */
+/**
+ * By then a failed test is followed by this pause, because the tests compete with the journal for a slow
+ * disk.
+ */
 const RETEST_MS = 10_000;
 
 /** The work may be another process's, which burdens no other voter. This allows for a long migration. */

@@ -1,6 +1,7 @@
 /**
- * Classifies a peer by what this node has received from it. `Peers` derives every decision about reachability from
- * this one state. Whether a peer's votes are safe to count is a separate question, which `Greetings` answers.
+ * Classifies a peer by what this node has received from it. `Peers` derives every decision about reachability
+ * from this one state. Whether a peer's votes are safe to count is a separate question, which `Greetings`
+ * answers.
  */
 import type { Exclusion } from './isolation.js';
 

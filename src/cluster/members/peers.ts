@@ -75,7 +75,10 @@ const NOWHERE: Address = { address: '', port: '' };
 /** A wrong source address is reported for this long after the last greeting from it. */
 const WRONG_SOURCE_MS = 5_000;
 
-/** A member that sends from another address than its own, as with `--listen 0.0.0.0` on a machine that has several. */
+/**
+ * A member that sends from another address than its own, as with `--listen 0.0.0.0` on a machine that has
+ * several.
+ */
 export interface WrongSource {
   readonly member: number;
   readonly source: string;
@@ -124,8 +127,8 @@ export interface PeersOptions {
 /**
  * Tracks the other members: which are reachable, whose votes count, and whether they form a quorum.
  *
- * Safety depends only on `accepts` and `send`, which pass no message that `Greetings` forbids. Everything else follows
- * from one `PeerStatus` per peer, and affects only availability.
+ * Safety depends only on `accepts` and `send`, which pass no message that `Greetings` forbids. Everything
+ * else follows from one `PeerStatus` per peer, and affects only availability.
  */
 export class Peers {
   readonly #options: PeersOptions;
@@ -266,7 +269,10 @@ export class Peers {
     return this.#links.reportOf(member);
   }
 
-  /** The time in which the fastest `count` voters that are running complete a flush; 0 if their disks are fast. */
+  /**
+   * The time in which the fastest `count` voters that are running complete a flush; 0 if their disks are
+   * fast.
+   */
   flush_ms(count = quorumSize(this.#options.state.learner.membership.voters.length)): number {
     const { state, flush_times } = this.#options;
     const flushes_ms = state.learner.membership.voters.flatMap((voter) => {
@@ -280,7 +286,9 @@ export class Peers {
     return this.#links.majority_round_trip_ms;
   }
 
-  /** Records the source of a greeting that was dropped, if it names a member of this cluster as its sender. */
+  /**
+   * Records the source of a greeting that was dropped, if it names a member of this cluster as its sender.
+   */
   onWrongSource({ name, address }: UnknownSender, greeting: Greeting): void {
     const { state, clock } = this.#options;
     const index = indexOfName(state.config.agents, name);

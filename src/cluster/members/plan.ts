@@ -174,8 +174,8 @@ export function list(items: readonly (number | string)[]): string {
 }
 
 /**
- * Returns the next configuration entry for a leader to propose. `randomHex` generates the cluster name if there
- * is none yet.
+ * Returns the next configuration entry for a leader to propose. `randomHex` generates the cluster name if
+ * there is none yet.
  */
 export function nextConfiguration(
   { membership, configuration }: Pick<LearnerState, 'membership' | 'configuration'>,

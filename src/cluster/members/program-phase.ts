@@ -4,7 +4,8 @@
  * - `replica`: the member is not the primary.
  * - `starting`: it is, and its program is about to accept clients.
  * - `serving`: its program accepts clients.
- * - `paused`: its program is suspended until the log confirms the epoch, and then continues without a restart.
+ * - `paused`: its program is suspended until the log confirms the epoch, and then continues without a
+ *   restart.
  * - `unavailable`: its program is stopping or has failed, or the pre-start command is running.
  */
 export type ProgramPhase = 'replica' | 'starting' | 'serving' | 'paused' | 'unavailable';

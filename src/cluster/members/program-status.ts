@@ -27,8 +27,8 @@ export interface ReplicationMember extends ReplicationReport {
 }
 
 /**
- * Orders the candidates for the primary, lowest first. A node on which the program might not work comes even after
- * one that the user has marked as the last resort, because a slow service is better than none.
+ * Orders the candidates for the primary, lowest first. A node on which the program might not work comes even
+ * after one that the user has marked as the last resort, because a slow service is better than none.
  */
 export function rankOf({ problem, is_last_resort }: ReplicationReport): number {
   return (problem === undefined ? 0 : 2) + (is_last_resort === true ? 1 : 0);
@@ -95,7 +95,9 @@ export interface ProgramReport {
   /** The time that output was buffered on this node: for all of it, and for the recent responses. */
   readonly held_back: Durations;
   readonly lately: HeldBack | null;
-  /** The whole time of those responses, including the program's. Absent if there are none, and up to 0.5.0. */
+  /**
+   * The whole time of those responses, including the program's. Absent if there are none, and up to 0.5.0.
+   */
   readonly response_time?: HeldBack | undefined;
   readonly traffic?: { history(): TrafficHistory };
   /** Why the program cannot run here or last exited; undefined if no reason is known. */
@@ -104,7 +106,9 @@ export interface ProgramReport {
   readonly not_ready?: string | undefined;
   /** A full or broken volume of this node. Absent otherwise. */
   readonly volume_problem?: string | undefined;
-  /** The last write to a database that only verification has found, since this node started. Absent otherwise. */
+  /**
+   * The last write to a database that only verification has found, since this node started. Absent otherwise.
+   */
   readonly missed_write?: string | undefined;
   /** There is no primary, and the proxy holds HTTP requests for the next one. Absent otherwise. */
   readonly holds_requests?: true | undefined;
@@ -112,7 +116,10 @@ export interface ProgramReport {
   readonly awaited_primary?: number | undefined;
   /** Absent if there are none. */
   readonly set_aside?: SetAside | undefined;
-  /** One line for each replaced file that another process still has open on this node. Absent if there are none. */
+  /**
+   * One line for each replaced file that another process still has open on this node. Absent if there are
+   * none.
+   */
   readonly in_use?: readonly string[] | undefined;
   /** Absent unless a directory is replicated. */
   readonly directory?: DirectoryReport | undefined;
@@ -129,10 +136,15 @@ export interface UnreplicatedPaths {
 /** The procedure to which messages about such files refer. */
 export const IMPORT_GUIDE = '"Importing unreplicated data" in docs/troubleshoot.md';
 
-/** The responses to clients and their delay, by second and oldest first; null while the program did not run here. */
+/**
+ * The responses to clients and their delay, by second and oldest first; null while the program did not run
+ * here.
+ */
 export type TrafficHistory = Readonly<Record<'answers' | 'median_ms' | 'p99_ms', readonly (number | null)[]>>;
 
-/** `adoption`: from the first primary's files into the log. `checkout`: from a replica's store into its files. */
+/**
+ * `adoption`: from the first primary's files into the log. `checkout`: from a replica's store into its files.
+ */
 export interface CopyProgress {
   readonly kind: 'adoption' | 'checkout';
   readonly done_bytes: number;

@@ -278,7 +278,9 @@ export class ReplicationPeers {
     return peers.whyNotAll(DIRECTORY_FORMAT) ?? 'waiting for the leader to enable the replication of files';
   }
 
-  /** The node retains each draft of the primary, and the attachment made from it, until it is released here. */
+  /**
+   * The node retains each draft of the primary, and the attachment made from it, until it is released here.
+   */
   get attachments(): ReplicationPeersOptions['attachments'] {
     return this.#options.attachments;
   }

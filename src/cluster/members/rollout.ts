@@ -5,7 +5,9 @@ const PHRASES = {
   blocked: 'is blocked',
 } as const;
 
-/** The rollout state of a node whose application version is not the active one (spec.md, "Rollout states"). */
+/**
+ * The rollout state of a node whose application version is not the active one (spec.md, "Rollout states").
+ */
 export interface Rollout {
   /** The node is ready only in the state `able`. */
   readonly state: keyof typeof PHRASES;

@@ -33,7 +33,10 @@ export function chooseSwitchoverTarget(
   return { ok: false, text: reasons.length === 0 ? 'there is no other member' : reasons.join('; ') };
 }
 
-/** The target reports a failed start by itself. This limit only ends the wait for one that keeps making progress. */
+/**
+ * The target reports a failed start by itself. This limit only ends the wait for one that keeps making
+ * progress.
+ */
 export const MAX_SWITCHOVER_MS = 600_000;
 
 /** The old primary has stopped its program by this time, or never will. */
@@ -46,7 +49,10 @@ const STEADY_MS = 3_000;
 export class SwitchoverMonitor {
   readonly #wanted: number;
   readonly #start_ms: number;
-  /** How long the current run has served on the target. Pauses do not count, because a paused program cannot exit. */
+  /**
+   * How long the current run has served on the target. Pauses do not count, because a paused program cannot
+   * exit.
+   */
   #served_ms = 0;
   /** The time of the previous poll, if the target was serving then. */
   #serving_at_ms: number | undefined;

@@ -37,19 +37,25 @@ export interface LogCompactorOptions {
   readonly log: Log;
 }
 
-/** Removes the snapshots, journal segments and attachments that are no longer needed (spec.md, "Compaction"). */
+/**
+ * Removes the snapshots, journal segments and attachments that are no longer needed (spec.md, "Compaction").
+ */
 export class LogCompactor {
   readonly #options: LogCompactorOptions;
   /** The free space at the last successful `measure`. */
   free_bytes = Infinity;
-  /** The size of the log that two more snapshots would release, up to the newest one, at the last `measure`. */
+  /**
+   * The size of the log that two more snapshots would release, up to the newest one, at the last `measure`.
+   */
   covered_bytes = 0;
   /** The entry at which a hold stopped the last compaction; undefined if none did. */
   #held_at: Entry | undefined;
   /** The attachments of the entries below this one are deleted. */
   #collected_to = 0;
   #has_failed = false;
-  /** The last snapshot that was read in full to make space for a transfer. If intact, it needs no older one. */
+  /**
+   * The last snapshot that was read in full to make space for a transfer. If intact, it needs no older one.
+   */
   #checked: { readonly snapshot: StoredSnapshot; readonly is_intact: boolean } | undefined;
 
   constructor(options: LogCompactorOptions) {
@@ -71,7 +77,9 @@ export class LogCompactor {
     this.covered_bytes = this.bytesSince(target) - this.bytesSince(snapshots.newest?.entry ?? target);
   }
 
-  /** Whether a peer's snapshot might not fit after the next write. It may share nothing with the local ones. */
+  /**
+   * Whether a peer's snapshot might not fit after the next write. It may share nothing with the local ones.
+   */
   get is_space_short(): boolean {
     const { snapshots, transfer } = this.#options;
     if (transfer?.lacks_space === true) return true;
@@ -80,7 +88,9 @@ export class LogCompactor {
     return this.free_bytes < Math.max(state_bytes, total_bytes - bytes) + RESERVE_BYTES;
   }
 
-  /** The newest snapshot, if a transfer needs the space of everything before it and it is not verified yet. */
+  /**
+   * The newest snapshot, if a transfer needs the space of everything before it and it is not verified yet.
+   */
   get #unchecked(): StoredSnapshot | undefined {
     const { state, snapshots, transfer } = this.#options;
     const { newest } = snapshots;
@@ -153,7 +163,9 @@ export class LogCompactor {
     return entries.filter((entry) => entry >= state.learner.first);
   }
 
-  /** The needed entries for which there is space. The work that needs another restarts from a newer snapshot. */
+  /**
+   * The needed entries for which there is space. The work that needs another restarts from a newer snapshot.
+   */
   #affordableEntries(): Entry[] {
     const needed = this.#neededEntries();
     const affordable = needed.filter((entry) => this.#canAfford(this.#anchorOf(entry)));
@@ -178,8 +190,8 @@ export class LogCompactor {
   }
 
   /**
-   * Whether there is space to retain the log from `first` on. Beyond the next snapshot, as much must be free as
-   * the hold occupies, so that the margin grows with the size of the disk.
+   * Whether there is space to retain the log from `first` on. Beyond the next snapshot, as much must be free
+   * as the hold occupies, so that the margin grows with the size of the disk.
    */
   #canAfford(first: Entry): boolean {
     const target = this.#target;

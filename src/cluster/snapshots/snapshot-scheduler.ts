@@ -25,8 +25,9 @@ const MAX_JITTER = 1.5;
 const LEADER_GROWTH = 2;
 
 /**
- * A snapshot within a large transaction of a managed program stores and verifies the staged data, all of it again each
- * time, while clients wait. It is therefore postponed until the commit, or until this multiple of the threshold.
+ * A snapshot within a large transaction of a managed program stores and verifies the staged data, all of it
+ * again each time, while clients wait. It is therefore postponed until the commit, or until this multiple of
+ * the threshold.
  */
 const TRANSACTION_GROWTH = 8;
 
@@ -49,8 +50,9 @@ const URGENT_RETRY_MS = 10_000;
 const LISTED_OBJECT_BYTES = 4_096;
 
 /**
- * The cost of a snapshot that a longer interval would spread. Added data is saved once, whatever the interval,
- * so it does not count. Otherwise the log of a large import would remain until as much was written again.
+ * The cost of a snapshot that a longer interval would spread. Added data is saved once, whatever the
+ * interval, so it does not count. Otherwise the log of a large import would remain until as much was written
+ * again.
  */
 export function overheadBytes(
   { app_bytes, objects }: Pick<StoredSnapshot, 'app_bytes' | 'objects'>,
@@ -123,7 +125,10 @@ export class SnapshotScheduler {
     return this.#busy !== undefined;
   }
 
-  /** Whether `saveNow` may be called. A joining node has a newer membership than its entries, so it cannot save. */
+  /**
+   * Whether `saveNow` may be called. A joining node has a newer membership than its entries, so it cannot
+   * save.
+   */
   get can_save(): boolean {
     const { state, app } = this.#options;
     return app.can_save && state.learner.configuration !== undefined && !state.learner.is_membership_ahead;
@@ -262,13 +267,19 @@ export class SnapshotScheduler {
     return fits && now_ms() >= this.#urgent_retry_ms[this.can_save ? 'save' : 'fetch'];
   }
 
-  /** Whether this much log could fill the disk before it reaches the threshold, and snapshots would free space. */
+  /**
+   * Whether this much log could fill the disk before it reaches the threshold, and snapshots would free
+   * space.
+   */
   #isTooLarge(log_bytes: number): boolean {
     const share_bytes = this.#compactor.free_bytes * MAX_LOG_PER_FREE_BYTE;
     return log_bytes > Math.max(MIN_URGENT_LOG_BYTES, share_bytes) && log_bytes > this.#overhead_bytes;
   }
 
-  /** Whether this node, which is behind, may download another attachment (spec.md, "Catching up with little space"). */
+  /**
+   * Whether this node, which is behind, may download another attachment (spec.md, "Catching up with little
+   * space").
+   */
   hasRoomFor(purpose: LaggingDownload): boolean {
     const { config, learner } = this.#options.state;
     const compactor = this.#compactor;

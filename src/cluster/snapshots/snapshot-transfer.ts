@@ -103,7 +103,9 @@ export class SnapshotTransfer {
     return partial !== undefined || this.#may_restart ? { partial } : undefined;
   }
 
-  /** Call when the commit index advances. Discards a partly received snapshot once it has reached its entry. */
+  /**
+   * Call when the commit index advances. Discards a partly received snapshot once it has reached its entry.
+   */
   overtaken(committed: Entry): void {
     this.lacks_space = false;
     const incoming = this.#incoming;

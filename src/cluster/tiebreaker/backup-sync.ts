@@ -36,8 +36,8 @@ interface Held {
 }
 
 /**
- * `--backup-sync`: holds each response until the entries that it may depend on have a second copy, in the backup
- * or on another voter. Entries that several voters have chosen never wait.
+ * `--backup-sync`: holds each response until the entries that it may depend on have a second copy, in the
+ * backup or on another voter. Entries that several voters have chosen never wait.
  */
 export class BackupSync implements ReplyGate {
   readonly #options: BackupSyncOptions;

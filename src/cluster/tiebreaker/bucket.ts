@@ -79,16 +79,17 @@ export class Bucket {
   }
 
   /**
-   * Sends the first request of a claim, a conditional PUT to a new key. A store can stop accepting that long after the
-   * probe, as some do once the bucket is versioned. The credentials need no permission to delete, so an object that
-   * remains is used again.
+   * Sends the first request of a claim, a conditional PUT to a new key. A store can stop accepting that long
+   * after the probe, as some do once the bucket is versioned. The credentials need no permission to delete,
+   * so an object that remains is used again.
    */
   async #checkCondition(): Promise<void> {
     const { store, randomHex } = this.#options;
     const key = this.#undeleted_key ?? `tiebreaker/probe/${randomHex(MARKER_BYTES)}`;
     const { kind } = await this.#send({ method: 'put', key, body: key, if_absent: true });
     if (kind === 'exists' && (await store.get(key, this.#request)) === undefined) {
-      // A deletion that reported an error may have taken effect, and some stores treat a deleted key as taken.
+      // A deletion that reported an error may have taken effect, and some stores treat a deleted key as
+      // taken.
       this.#undeleted_key = undefined;
       throw new Error(PHANTOM_OBJECT);
     }

@@ -60,7 +60,8 @@ async function probeKey(
   if (results.includes('unsupported')) await store.put(key, body, options);
   else if (results.length === 0 && (await create()) === 'stored') results.push('stored');
   const reads_after_writes = (await store.get(key, options))?.equals(body) === true;
-  // If the winner's response was lost, its retry reports `exists` too, and only the object shows that there was one.
+  // If the winner's response was lost, its retry reports `exists` too, and only the object shows that there
+  // was one.
   const has_winner = results.includes('stored') || reads_after_writes;
   if (!has_winner && !results.includes('unsupported')) throw new Error(PHANTOM_OBJECT);
   // Some stores accept only one write per second to a key.

@@ -49,7 +49,10 @@ export interface TiebreakerOptions {
   readonly isSlow?: () => boolean;
   /** The time of a flush on the faster of the two voters; 0 if its disk is fast. */
   readonly sharedFlush_ms?: () => number;
-  /** Whether a member is the primary of the managed program, and must not be replaced yet. Its demotion would do that. */
+  /**
+   * Whether a member is the primary of the managed program, and must not be replaced yet. Its demotion would
+   * do that.
+   */
   readonly isRetained?: (member: number) => boolean;
   /** See `PairInputs.backup`. */
   readonly backup: () => string;
@@ -126,8 +129,9 @@ export class Tiebreaker {
   }
 
   /**
-   * Call when shutdown begins. From then on this node neither claims nor demotes a stopping peer. Resolves when a
-   * peer that was just readmitted has voted, because it cannot accept a leadership transfer before that.
+   * Call when shutdown begins. From then on this node neither claims nor demotes a stopping peer. Resolves
+   * when a peer that was just readmitted has voted, because it cannot accept a leadership transfer before
+   * that.
    */
   async beginStop(): Promise<void> {
     const { state } = this.#options;
@@ -401,7 +405,8 @@ export class Tiebreaker {
   #mayClaim({ peer }: ClaimTarget): boolean {
     const { state, isRetained } = this.#options;
     if (whyNoClaim(state) !== undefined || state.not_ready?.blocks_election === true) return false;
-    // Once the claim is taken, the peer cannot continue alone, so waiting for it would only prolong the outage.
+    // Once the claim is taken, the peer cannot continue alone, so waiting for it would only prolong the
+    // outage.
     return !state.catchup.installs && (this.#findings.outcome === 'won' || isRetained?.(peer) !== true);
   }
 

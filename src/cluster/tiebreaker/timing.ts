@@ -5,8 +5,8 @@ import type { PeerState } from '../members/peer-state.js';
 
 /**
  * When to claim and when to readmit (spec.md, "Tiebreaker timing"). Safety does not depend on this file. Time
- * is counted in ticks, so a process that resumes after a pause does not blame its peer. Constants are in leader
- * timeouts.
+ * is counted in ticks, so a process that resumes after a pause does not blame its peer. Constants are in
+ * leader timeouts.
  */
 export const TICKS_PER_TIMEOUT = 4;
 
@@ -21,7 +21,10 @@ const INELIGIBLE = 25;
 /** A slow network may need this long for large values. */
 const LARGE_VALUE = 12;
 
-/** If both disks are slow, neither voter is at fault, and the waits allow for the flushes of a commit or an election. */
+/**
+ * If both disks are slow, neither voter is at fault, and the waits allow for the flushes of a commit or an
+ * election.
+ */
 const COMMIT_FLUSHES = 2;
 const ELECTION_FLUSHES = 6;
 
@@ -71,8 +74,8 @@ export class FailureDetector {
   }
 
   /**
-   * Whether the peer is running, but the service would be better without it. Connections go from the follower to the
-   * leader, so a leader that only cannot connect itself keeps the second copy of the data.
+   * Whether the peer is running, but the service would be better without it. Connections go from the follower
+   * to the leader, so a leader that only cannot connect itself keeps the second copy of the data.
    */
   #isImpaired({ checks }: PeerState, is_retained: boolean): boolean {
     if (checks?.can_replace !== true) return false;
@@ -81,8 +84,8 @@ export class FailureDetector {
   }
 
   /**
-   * Whether this node should claim now. One whose own disk has stalled never should, and one whose disk `is_slow` lets
-   * a faster peer win.
+   * Whether this node should claim now. One whose own disk has stalled never should, and one whose disk
+   * `is_slow` lets a faster peer win.
    */
   isDue(peer: PeerState, is_fit: boolean, is_slow = false): boolean {
     if (this.state.journal.durable < this.#appended) return false;
@@ -111,8 +114,8 @@ export class FailureDetector {
 }
 
 /**
- * Whether either voter may be claiming because the other is impaired. Small entries are still chosen then, so the
- * leader could renew the claim by demoting its follower, and would win even if it is the faulty one.
+ * Whether either voter may be claiming because the other is impaired. Small entries are still chosen then, so
+ * the leader could renew the claim by demoting its follower, and would win even if it is the faulty one.
  */
 export function isContested({ checks }: PeerState): boolean {
   if (checks === undefined) return false;
@@ -131,7 +134,9 @@ export function whyNotRecovered({ checks }: PeerState): string | undefined {
   return is_slower && checks.can_replace ? 'it cannot write to its disk in time' : undefined;
 }
 
-/** Delays the readmission of a failed peer, so that an unstable machine does not interrupt service repeatedly. */
+/**
+ * Delays the readmission of a failed peer, so that an unstable machine does not interrupt service repeatedly.
+ */
 export class ReadmissionDelay {
   /** The delay after the last claim. It applies while `#is_pending`; a planned demotion has none. */
   #delay = 0;

@@ -1,13 +1,14 @@
 /**
- * The acceptor: the part of an agent that votes (spec.md, "Acceptors"; introduced in docs/paxos.md). It has two
- * rules:
+ * The acceptor: the part of an agent that votes (spec.md, "Acceptors"; introduced in docs/paxos.md). It has
+ * two rules:
  *
  * 1. `onPrepare`: promise a round unless a higher one is promised, and report the accepted values. The
  *    report is final for lower rounds, because this acceptor no longer votes in them.
  * 2. `onAcceptRequest`: accept a proposal unless a higher round is promised.
  *
- * One promise covers the whole log, and a round is promised to only one proposer, its owner. A promise or vote is
- * journaled, and its message is sent only once the record is durable, so that a restart cannot retract it.
+ * One promise covers the whole log, and a round is promised to only one proposer, its owner. A promise or
+ * vote is journaled, and its message is sent only once the record is durable, so that a restart cannot
+ * retract it.
  *
  * Paxos tolerates lost messages, so ignoring one is always safe. The limits on memory rely on that.
  */

@@ -1,5 +1,6 @@
 /**
- * The rules under which one of two voters continues alone (spec.md, "Tiebreaker", which numbers them from T1).
+ * The rules under which one of two voters continues alone (spec.md, "Tiebreaker", which numbers them from
+ * T1).
  *
  * A majority of two voters is both, so either one has accepted every value that they chose together. One may
  * therefore continue alone, provided that the other cannot. A claim in a bucket, which at most one of them

@@ -1,6 +1,7 @@
 /**
  * Snapshots of the core's state. A snapshot replaces a chosen prefix of the log, so that the journal can be
- * compacted and a lagging agent can skip ahead. It never lowers a promise or removes a vote for a later entry.
+ * compacted and a lagging agent can skip ahead. It never lowers a promise or removes a vote for a later
+ * entry.
  */
 import { forget } from '../collections/acceptances.js';
 import { restoreTable, saveTable } from '../collections/sessions.js';

@@ -3,11 +3,11 @@
  * catch-up"; introduced in docs/paxos.md). Its rules are:
  *
  * 1. `learnChosen`: an entry has one chosen value, which never changes.
- * 2. `markIfNotified`: only the leader counts votes, and it sends its commit index without the values. A follower
- *    may therefore take its accepted value as chosen only if it accepted it in that leader's round. A value from
- *    an earlier round may have been replaced, so catch-up fetches that entry.
- * 3. `advance`: entries can be chosen in any order, but are applied in log order. Every agent thus derives the
- *    same sessions, membership and time.
+ * 2. `markIfNotified`: only the leader counts votes, and it sends its commit index without the values. A
+ *    follower may therefore take its accepted value as chosen only if it accepted it in that leader's round.
+ *    A value from an earlier round may have been replaced, so catch-up fetches that entry.
+ * 3. `advance`: entries can be chosen in any order, but are applied in log order. Every agent thus derives
+ *    the same sessions, membership and time.
  */
 import { forget } from '../collections/acceptances.js';
 import { configurationOf, DIRECTORY_FORMAT } from '../types/configuration.js';
@@ -175,10 +175,11 @@ function applyConfiguration(learner: LearnerState, entry: Entry, decree: Decree)
 }
 
 /**
- * Whether a configuration entry takes effect (spec.md, "Membership changes"). A leader proposes number n only when its membership has
- * number n - 1, so the numbers in a log are consecutive, except that each rebuild assigns a number without an entry. Such a gap is at
- * or below the number of the membership that a member of the rebuilt cluster starts with. Entries up to that number never change its
- * membership; above it, no number may be skipped.
+ * Whether a configuration entry takes effect (spec.md, "Membership changes"). A leader proposes number n only
+ * when its membership has number n - 1, so the numbers in a log are consecutive, except that each rebuild
+ * assigns a number without an entry. Such a gap is at or below the number of the membership that a member of
+ * the rebuilt cluster starts with. Entries up to that number never change its membership; above it, no number
+ * may be skipped.
  */
 function isNext(learner: LearnerState, no: number): boolean {
   const { configured, membership, is_membership_ahead, is_rebuilt } = learner;

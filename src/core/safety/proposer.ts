@@ -4,13 +4,13 @@
  *
  * 1. `startCampaign`: use a round only once, even across restarts.
  * 2. `campaignOutcome`: lead only after a majority has promised the round and reported its accepted values.
- * 3. `valueToPropose`: at each entry, propose the reported value with the highest round. Any two majorities share
- *    a voter, so this repeats every value that may have been chosen. New values go after those entries.
+ * 3. `valueToPropose`: at each entry, propose the reported value with the highest round. Any two majorities
+ *    share a voter, so this repeats every value that may have been chosen. New values go after those entries.
  * 4. `propose`: propose at most one value per entry in a round.
  * 5. `countVote`: a value is chosen once a majority has durably accepted it in this round.
  *
- * Rules 1 to 3 run once per leader, for the whole log. Each write then needs only rules 4 and 5. No rule depends
- * on time or on other leaders; `src/core/liveness` decides when to campaign and when to retransmit.
+ * Rules 1 to 3 run once per leader, for the whole log. Each write then needs only rules 4 and 5. No rule
+ * depends on time or on other leaders; `src/core/liveness` decides when to campaign and when to retransmit.
  */
 import { isFenced, recordAcceptance, recordPromise, report } from './acceptor.js';
 import { decreeOfConfiguration, type ConfigurationEntry } from '../types/configuration.js';
@@ -62,8 +62,8 @@ type ProposerContext = Pick<
 // Phase 1: collecting promises.
 
 /**
- * Marks a new round above all seen rounds as used, and sends Prepare to the other voters. With `is_claim`, the
- * agent is the only voter of this round; the caller must have checked `whyNoClaim`.
+ * Marks a new round above all seen rounds as used, and sends Prepare to the other voters. With `is_claim`,
+ * the agent is the only voter of this round; the caller must have checked `whyNoClaim`.
  */
 export function startCampaign(agent: ProposerContext, out: Outbox, is_claim = false): void {
   const { config, acceptor, learner, proposer } = agent;
@@ -207,9 +207,9 @@ export function beginTerm(agent: ProposerContext): LeaderState {
 }
 
 /**
- * The value reported with the highest round. If a value was chosen, at least one report has a vote from that round
- * or a later one, and every later leader proposed the same value by this rule. If no value was reported, none was
- * chosen, and a no-op fills the hole so that later entries can be applied.
+ * The value reported with the highest round. If a value was chosen, at least one report has a vote from that
+ * round or a later one, and every later leader proposed the same value by this rule. If no value was
+ * reported, none was chosen, and a no-op fills the hole so that later entries can be applied.
  */
 function valueToPropose(candidate: Candidate, entry: Entry): Decree {
   let best: RoundValue | undefined;
@@ -320,8 +320,8 @@ export function onDurable(agent: ProposerContext): void {
 }
 
 /**
- * Adds a vote, and returns whether the value is now chosen. The votes are a set of voters, because the network can
- * deliver one Accepted twice.
+ * Adds a vote, and returns whether the value is now chosen. The votes are a set of voters, because the
+ * network can deliver one Accepted twice.
  */
 function countVote(
   agent: ProposerContext,
@@ -437,8 +437,8 @@ function ownValues(agent: ProposerContext, candidate: Candidate): Map<Entry, Rou
 }
 
 /**
- * The highest commit index among the reports and the candidate's own, called C in spec.md. Entries below it are
- * already chosen, so the new leader fetches them instead of proposing them.
+ * The highest commit index among the reports and the candidate's own, called C in spec.md. Entries below it
+ * are already chosen, so the new leader fetches them instead of proposing them.
  */
 function highestCommitted(candidate: Candidate): Entry {
   let highest = candidate.first;
@@ -543,8 +543,8 @@ function hasGap({ values, missing, length }: Report): boolean {
 }
 
 /**
- * A Prepare that keeps a voter from starting its own campaign. The entry is beyond the voter's log, so that the
- * response is short, and it rises only as the reports grow.
+ * A Prepare that keeps a voter from starting its own campaign. The entry is beyond the voter's log, so that
+ * the response is short, and it rises only as the reports grow.
  */
 function keepaliveFor({ round, first, reports, electorate }: Candidate, known: Report): Prepare {
   const received = [...reports.values()].reduce((sum, { missing }) => sum + missing - first, 0);

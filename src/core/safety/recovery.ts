@@ -1,6 +1,6 @@
 /**
- * Rebuilds an agent from its journal after a restart. Other agents have acted on its promises and votes, so it
- * must return with every one that it sent, and must not use a round again.
+ * Rebuilds an agent from its journal after a restart. Other agents have acted on its promises and votes, so
+ * it must return with every one that it sent, and must not use a round again.
  */
 import { keepAcceptance } from './acceptor.js';
 import { assertInvariant } from '../state/invariants.js';

@@ -33,7 +33,9 @@ export interface Candidate {
   own_promise: Position | undefined;
   /** Whether the campaign has made progress since the `try` timer last fired. */
   progress: boolean;
-  /** The size of the Promises received since the last retransmission, if any, except duplicates after a gap. */
+  /**
+   * The size of the Promises received since the last retransmission, if any, except duplicates after a gap.
+   */
   received_cost: number | undefined;
   /** Set once `received_cost` has reached BUSY_PROMISE_BYTES. */
   has_long_reports?: true;

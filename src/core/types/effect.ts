@@ -53,7 +53,10 @@ export type Effect =
   /** Stream the raw log of `peer` from `first` on. Replaces any open stream. */
   | { readonly type: 'fetch'; readonly peer: AgentIndex; readonly first: Entry }
   | { readonly type: 'cancel-fetch' }
-  /** Open the large-value transport, then dispatch `large-value-transport` when it is ready or has been refused. */
+  /**
+   * Open the large-value transport, then dispatch `large-value-transport` when it is ready or has been
+   * refused.
+   */
   | { readonly type: 'open-transport' }
   /**
    * Every entry below `committed` is chosen, known locally and applied. Applications and log readers may

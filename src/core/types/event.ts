@@ -76,7 +76,8 @@ export type Event =
   /** Propose this system entry (time, alarm or call) if this agent leads. */
   | { readonly type: 'system-entry'; readonly decree: Decree }
   /**
-   * The result of `open-transport`: large values can reach a majority, or `refusal` explains why they are rejected.
+   * The result of `open-transport`: large values can reach a majority, or `refusal` explains why they are
+   * rejected.
    */
   | { readonly type: 'large-value-transport'; readonly refusal: string | undefined }
   /** A snapshot is being taken at the commit index, which must be journaled first. */

@@ -72,8 +72,8 @@ export const RECOVERED_ROUND_SHARE = 1 / 16;
 export const MAX_PROMISE_BYTES = 64 * 1024;
 
 /**
- * A candidate that receives this much within a retransmission interval does not request a batch again. On a slow
- * link the duplicates would displace the entries that it is waiting for.
+ * A candidate that receives this much within a retransmission interval does not request a batch again. On a
+ * slow link the duplicates would displace the entries that it is waiting for.
  */
 export const BUSY_PROMISE_BYTES = 16 * 1024;
 

@@ -1,9 +1,11 @@
 /**
- * Hashes that identify the log at the places where a continuous backup may end (spec.md, "Log hashes"). Snapshots
- * contain them, so a node can prove that the backup is a prefix of its log after it has compacted those entries.
+ * Hashes that identify the log at the places where a continuous backup may end (spec.md, "Log hashes").
+ * Snapshots contain them, so a node can prove that the backup is a prefix of its log after it has compacted
+ * those entries.
  *
- * One hash at the snapshot's entry could not be compared with a backup that ends earlier, and a hash for every entry
- * would grow with the log. The uploader therefore marks the places with unique entries, the barriers.
+ * One hash at the snapshot's entry could not be compared with a backup that ends earlier, and a hash for
+ * every entry would grow with the log. The uploader therefore marks the places with unique entries, the
+ * barriers.
  */
 import { NO_REQUEST, type Decree } from './decree.js';
 import { NO_CLIENT } from './ids.js';
@@ -16,7 +18,10 @@ export interface HashWindow {
   readonly hashes: number[];
 }
 
-/** An upload within this many entries of a barrier needs no new one, which a leader that is stopping could not log. */
+/**
+ * An upload within this many entries of a barrier needs no new one, which a leader that is stopping could not
+ * log.
+ */
 export const WINDOW_ENTRIES = 256;
 
 /** Limits the hashes in a snapshot to about 35 kB. */
@@ -27,7 +32,10 @@ const HASHED_LENGTH = 128;
 
 const BARRIER = /^\{"backup_ms":\d+,"nonce":"[0-9a-f]+","uploaded":(\d+)\}$/;
 
-/** `uploaded` is an entry that the backup is known to have reached. Earlier releases take a barrier for a timestamp. */
+/**
+ * `uploaded` is an entry that the backup is known to have reached. Earlier releases take a barrier for a
+ * timestamp.
+ */
 export function barrierEntry(time_ms: number, nonce: string, uploaded: number): Decree {
   return { ...NO_REQUEST, value: JSON.stringify({ backup_ms: time_ms, nonce, uploaded }) };
 }
@@ -51,7 +59,10 @@ export function applyToHashes(windows: HashWindow[], entry: number, decree: Decr
   }
 }
 
-/** The barriers of failed uploads must not displace the hash of the last successful one, however many they are. */
+/**
+ * The barriers of failed uploads must not displace the hash of the last successful one, however many they
+ * are.
+ */
 function evictWindow(windows: HashWindow[], uploaded: number): void {
   const [oldest] = windows;
   if (oldest !== undefined && endOf(oldest) < uploaded) windows.shift();
@@ -78,7 +89,10 @@ function hashAfter(previous: number, { id, no, value }: Decree): number {
   return hashOfText(`${previous} ${id} ${no} ${text}`);
 }
 
-/** 53 bits from two multiplicative hashes. It detects accidents, and is not cryptographic. Backups store the results. */
+/**
+ * 53 bits from two multiplicative hashes. It detects accidents, and is not cryptographic. Backups store the
+ * results.
+ */
 function hashOfText(text: string): number {
   let low = 0;
   let high = 0;

@@ -135,13 +135,19 @@ const KEEPS = {
   file: TEXT,
   /** The program cannot run on the member now: it has failed repeatedly, or the node is about to stop. */
   is_failing: FLAG,
-  /** Why the program cannot run on the member, or might not; on the primary, why some requests get no response. */
+  /**
+   * Why the program cannot run on the member, or might not; on the primary, why some requests get no
+   * response.
+   */
   problem: optional(TEXT),
   /** A digest of the name of each database, separated by commas. */
   names: optional(TEXT),
   /** On a primary of a release up to 0.4.0: the file mode of each database in octal, separated by commas. */
   modes: optional(TEXT),
-  /** Until the log has a directory: `missing`, `empty`, `files`, `adopt` or `copying`, if `--keep` can name one. */
+  /**
+   * Until the log has a directory: `missing`, `empty`, `files`, `adopt` or `copying`, if `--keep` can name
+   * one.
+   */
   directory: optional(TEXT),
   /** The member accepts proxy tunnels on its node port. */
   tunnel: optional(FLAG),
@@ -246,13 +252,18 @@ const GREETING = {
   witness: optional(FLAG),
   /** The sender's faulty links to voters (spec.md, "Link checks"); absent if there are none. */
   links: optional(TEXT),
-  /** How fast the sender completes durable writes (spec.md, "Slow machines"). Absent in releases up to 0.5.0. */
+  /**
+   * How fast the sender completes durable writes (spec.md, "Slow machines"). Absent in releases up to 0.5.0.
+   */
   pace: optional(TEXT),
   /** Absent if the sender was started without a tiebreaker. */
   tiebreaker: optional({ kind: 'object', required: true, fields: TIEBREAKER }),
   /** The code of the reason in `unfit`. Absent in releases up to 0.4.0. */
   unfit_code: optional(TEXT),
-  /** The time that a flush of the sender's journal may take now (spec.md, "Slow machines"); absent if it is short. */
+  /**
+   * The time that a flush of the sender's journal may take now (spec.md, "Slow machines"); absent if it is
+   * short.
+   */
   flush_ms: optional(counter()),
 };
 
@@ -479,7 +490,10 @@ export const MESSAGES = {
     /** Extension: the chunk is not in `value`, but in this many raw bytes after the line. */
     raw_bytes: optional(counter()),
   },
-  /** App, log reader or agent → node: stream the log. Extensions: from `entry`; with `request.noset`, the raw log. */
+  /**
+   * App, log reader or agent → node: stream the log. Extensions: from `entry`; with `request.noset`, the raw
+   * log.
+   */
   ClientApp: {
     request: ALONE,
     entry: ENTRY,

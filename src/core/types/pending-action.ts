@@ -20,7 +20,9 @@ export interface PendingCall {
   readonly name: string;
   /** Deadline after which the outcome is `unknown`; absent for no deadline. */
   readonly until_ms?: number;
-  /** The `begins` of the entry that logged the start of this call, or `BEGUN_BEFORE`; absent if not started. */
+  /**
+   * The `begins` of the entry that logged the start of this call, or `BEGUN_BEFORE`; absent if not started.
+   */
   readonly begun?: number;
 }
 

@@ -32,8 +32,8 @@ export interface Snapshot {
 }
 
 /**
- * A response; undefined if it was too large to send. `actions_digest` is a digest of the actions that it scheduled,
- * if any.
+ * A response; undefined if it was too large to send. `actions_digest` is a digest of the actions that it
+ * scheduled, if any.
  */
 export type CachedResponse = readonly [entry: Entry, answer: string | undefined, actions_digest?: number];
 

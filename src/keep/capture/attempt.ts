@@ -1,27 +1,31 @@
 /**
- * One attempt to read everything that has changed in the directory. `Capture` repeats attempts until one is valid.
+ * One attempt to read everything that has changed in the directory. `Capture` repeats attempts until one is
+ * valid.
  *
- * Files are read one after another while the program runs, so the result could mix states that never existed together.
- * An attempt is therefore optimistic: `run` reads, and `validate` checks that nothing has changed meanwhile. If the
- * program writes `a` and then `b` after `a` was read, the event for `a` marks it again, and the attempt is invalid.
+ * Files are read one after another while the program runs, so the result could mix states that never existed
+ * together. An attempt is therefore optimistic: `run` reads, and `validate` checks that nothing has changed
+ * meanwhile. If the program writes `a` and then `b` after `a` was read, the event for `a` marks it again, and
+ * the attempt is invalid.
  *
- * A file is marked if the tree lists it as changed. Its stamp is its size, mtime and ctime. A stamp is racy if another
- * write could leave it unchanged, as within one clock tick. A file is silent if it can change without an event or a new
- * stamp, as through a writable shared mapping. The steps are:
+ * A file is marked if the tree lists it as changed. Its stamp is its size, mtime and ctime. A stamp is racy
+ * if another write could leave it unchanged, as within one clock tick. A file is silent if it can change
+ * without an event or a new stamp, as through a writable shared mapping. The steps are:
  *
  * 1. Examine the marked names (scanner.ts).
  * 2. Take the stamps of the files that may have a writer, and mark those that have changed (open-files.ts).
  * 3. Compare the checkpointed pages of SQLite databases (wal-tracker.ts).
  * 4. Read the program's mappings to find the silent files.
- * 5. Compare the other marked files with the store: in full, or the pages that their journals list (journals/).
+ * 5. Compare the other marked files with the store: in full, or the pages that their journals list
+ *    (journals/).
  * 6. Compare the new frames of each WAL.
  * 7. Unless the program is stopped, compare the files with racy stamps a second time.
  *
  * Invariants:
  *
  * - A valid attempt has the directory as it was at one instant (D2).
- * - Stamps precede mappings, and mappings precede full comparisons. A write through a mapping that ended before step 4
- *   is seen in step 5, and one through a mapping that began after step 4 changes a stamp of step 2.
+ * - Stamps precede mappings, and mappings precede full comparisons. A write through a mapping that ended
+ *   before step 4 is seen in step 5, and one through a mapping that began after step 4 changes a stamp of
+ *   step 2.
  * - A silent file is compared only while the program is stopped. Otherwise `run` throws `PauseNeeded` (D12).
  * - Only a WAL that was read last may change before the validation. The instant is then that of its reading.
  * - A file whose comparison has not finished is marked, so an attempt can be abandoned at any `yield`.
@@ -103,11 +107,14 @@ export class CaptureAttempt {
     this.is_stopped = stop !== undefined;
   }
 
-  /** Returns false if nothing had changed. With `has_output`, the files of silent writers count as changed. */
+  /**
+   * Returns false if nothing had changed. With `has_output`, the files of silent writers count as changed.
+   */
   *run(has_output: boolean): Work<boolean> {
     const { tree, scanner, open, silent } = this.#context;
     const had_changes = findMarked(tree, undefined) !== undefined;
-    // A new wal-index is recognized only once it has a header, so the scanner examines it again after a write.
+    // A new wal-index is recognized only once it has a header, so the scanner examines it again after a
+    // write.
     for (const file of [...tree.dirty_files, ...silent.keys()]) {
       if (file.links.some(({ name }) => mayBecomeSharedMemory(name))) tree.markLinks(file);
     }
@@ -158,7 +165,9 @@ export class CaptureAttempt {
     }
   }
 
-  /** A racy stamp costs a second comparison. For a large file, it is cheaper to wait for the clock to tick. */
+  /**
+   * A racy stamp costs a second comparison. For a large file, it is cheaper to wait for the clock to tick.
+   */
   #settleStamps(files: readonly LocalFile[]): void {
     const { abilities, open, journals } = this.#context;
     if (abilities.timestamps !== 'coarse') return;
@@ -171,7 +180,9 @@ export class CaptureAttempt {
     this.#readMappings();
   }
 
-  /** Whether the program has a shared mapping of the file that is writable; undefined if it has none at all. */
+  /**
+   * Whether the program has a shared mapping of the file that is writable; undefined if it has none at all.
+   */
   #mappingOf(file: LocalFile): boolean | undefined {
     const { shared } = this.#readMappings();
     const [inode_number = ''] = file.identity.split('/');
@@ -195,13 +206,14 @@ export class CaptureAttempt {
   }
 
   /**
-   * Decides again which files are silent. `others` are those of `changed` that need a full comparison. A file whose
-   * mapping is gone may have been written until then, so this attempt still compares it (D12).
+   * Decides again which files are silent. `others` are those of `changed` that need a full comparison. A file
+   * whose mapping is gone may have been written until then, so this attempt still compares it (D12).
    */
   #findSilent(changed: readonly LocalFile[], others: readonly LocalFile[]): void {
     const { journals, open, silent } = this.#context;
     for (const file of changed) {
-      // No journal lists silent writes. A new tracker begins with a full comparison, even if the silence has ended (J2).
+      // No journal lists silent writes. A new tracker begins with a full comparison, even if the silence has
+      // ended (J2).
       if (silent.has(file)) journals.forget(file);
       silent.delete(file);
     }
@@ -238,8 +250,8 @@ export class CaptureAttempt {
   *#compareAll(file: LocalFile, source: Source): Work<BigIntStats> {
     const { abilities, open, silent } = this.#context;
     if (file.watch === 0 && !silent.has(file)) this.#coverDirectWrites(file, source);
-    // A dirty page can be written without a fault, and so without a new ctime: after `mprotect`, or through a mapping
-    // that the list lacks. After writeback, the next write causes a fault.
+    // A dirty page can be written without a fault, and so without a new ctime: after `mprotect`, or through a
+    // mapping that the list lacks. After writeback, the next write causes a fault.
     if (this.#mappings !== undefined && open.mayHaveWriter(file) && !silent.has(file)) {
       accessing(source.path, () => writeProtect(abilities, source.fd));
     }
@@ -264,9 +276,9 @@ export class CaptureAttempt {
   }
 
   /**
-   * A write with `O_DIRECT` sets ctime before its data arrives, and holds no lock for which the comparison would wait,
-   * so only its event shows that it has ended. Before a file without a watch is compared, this rules out such a write,
-   * or gets a watch, or makes the file silent.
+   * A write with `O_DIRECT` sets ctime before its data arrives, and holds no lock for which the comparison
+   * would wait, so only its event shows that it has ended. Before a file without a watch is compared, this
+   * rules out such a write, or gets a watch, or makes the file silent.
    */
   #coverDirectWrites(file: LocalFile, { fd, path }: Source): void {
     const { abilities, tree, silent } = this.#context;
@@ -275,15 +287,16 @@ export class CaptureAttempt {
     accessing(path, () => tree.watches.addInsteadOfIdle(file, fd));
     if (file.watch !== 0) return;
     if (!this.is_stopped) throw new PauseNeeded();
-    // No later lease would end the silence of such a file, but a thread that has stopped is in no system call.
+    // No later lease would end the silence of such a file, but a thread that has stopped is in no system
+    // call.
     if (lease === 'failed' && this.#stop?.has_blocked_thread === false) return;
     silent.set(file, 'it may be open for writing, and fs.inotify.max_user_watches is too low to watch it');
   }
 
   /**
-   * If `file` is a tracked database, compares the pages that checkpoints have written (D7). Returns whether that
-   * suffices. Its mark is cleared before the WAL is read and its stamp stays, so a later checkpoint invalidates the
-   * attempt.
+   * If `file` is a tracked database, compares the pages that checkpoints have written (D7). Returns whether
+   * that suffices. Its mark is cleared before the WAL is read and its stamp stays, so a later checkpoint
+   * invalidates the attempt.
    */
   *#readCheckpoint(file: LocalFile): Work<boolean> {
     const { tree, open, databases, reader, verifier, onRead } = this.#context;
@@ -322,8 +335,8 @@ export class CaptureAttempt {
   }
 
   /**
-   * Compares the new frames of a WAL (D7). The fallback, a full comparison, is sound only after `#findSilent` has
-   * examined the WAL, which `may_compare_all` states. Without that, the WAL stays marked instead.
+   * Compares the new frames of a WAL (D7). The fallback, a full comparison, is sound only after `#findSilent`
+   * has examined the WAL, which `may_compare_all` states. Without that, the WAL stays marked instead.
    */
   *#readWal({ main, wal, tracker }: Database, may_compare_all: boolean): Work {
     const { tree, open, reader } = this.#context;
@@ -339,12 +352,15 @@ export class CaptureAttempt {
       tracker.is_current = false;
       return may_compare_all ? yield* compareAll(source) : undefined;
     });
-    // The last connection deletes the WAL after its checkpoint, so a WAL that is gone may have had unseen frames.
+    // The last connection deletes the WAL after its checkpoint, so a WAL that is gone may have had unseen
+    // frames.
     if (!is_read) tracker.is_current = false;
     if (open.isTracked(wal)) this.#last_wal = wal;
   }
 
-  /** A racy stamp cannot show a write during the comparison, so the file must give the same result twice (D2). */
+  /**
+   * A racy stamp cannot show a write during the comparison, so the file must give the same result twice (D2).
+   */
   *#confirm(file: LocalFile): Work {
     const { tree, patches } = this.#context;
     const { revision } = patches;
@@ -353,10 +369,12 @@ export class CaptureAttempt {
   }
 
   /**
-   * Returns a file or directory that may have changed since it was read; undefined if the attempt is valid (D2).
+   * Returns a file or directory that may have changed since it was read; undefined if the attempt is valid
+   * (D2).
    *
-   * An attempt `is_fresh` if it began during the current request. All writes for which output waits then precede it, so
-   * it may lack later ones, such as new frames in its last WAL. An older attempt may lack none.
+   * An attempt `is_fresh` if it began during the current request. All writes for which output waits then
+   * precede it, so it may lack later ones, such as new frames in its last WAL. An older attempt may lack
+   * none.
    */
   validate(is_fresh: boolean): LocalFile | undefined {
     const is_still_stopped = this.#stop?.isUnbroken() === true;

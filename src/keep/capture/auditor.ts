@@ -1,15 +1,15 @@
 /**
- * The primary's part of scrubbing: compares a file of the directory with the store, although no event has reported a
- * change (D10). A difference has one of three causes:
+ * The primary's part of scrubbing: compares a file of the directory with the store, although no event has
+ * reported a change (D10). A difference has one of three causes:
  *
  * - The file may have been written since the last cut. It is marked, and the next cut replicates it.
- * - Its stamp (size and timestamps) is unchanged, but it had a writer at its last comparison. The capture has missed a
- *   write, which is logged as an error and replicated.
- * - Its stamp is unchanged and it had no writer. The disk has damaged it. Such a difference must never be replicated,
- *   so the epoch ends.
+ * - Its stamp (size and timestamps) is unchanged, but it had a writer at its last comparison. The capture has
+ *   missed a write, which is logged as an error and replicated.
+ * - Its stamp is unchanged and it had no writer. The disk has damaged it. Such a difference must never be
+ *   replicated, so the epoch ends.
  *
- * Until `Verifier` has confirmed it, a narrowed comparison of a database counts like one with a writer. If it has missed
- * a write, that database is compared in full for the rest of the epoch (D17).
+ * Until `Verifier` has confirmed it, a narrowed comparison of a database counts like one with a writer. If it
+ * has missed a write, that database is compared in full for the rest of the epoch (D17).
  */
 import { fstatSync } from 'node:fs';
 import { isDiskError } from '../../common/errors.js';
@@ -51,8 +51,8 @@ export class Auditor {
   }
 
   /**
-   * Compares one file with the store, whose contents were just verified. Throws a KeepError that ends the epoch
-   * if the file is damaged, so that it is restored instead of replicated.
+   * Compares one file with the store, whose contents were just verified. Throws a KeepError that ends the
+   * epoch if the file is damaged, so that it is restored instead of replicated.
    */
   *audit(id: number): Work {
     const { tree, open, databases, verifier } = this.#context;
@@ -76,7 +76,8 @@ export class Auditor {
     const is_stamp_conclusive = opened.is_same_file && this.#isQuiet(file) && open.isSettled(file);
     const found = is_stamp_conclusive ? tree.locate(file) : undefined;
     if (found !== undefined && stampOf(found.stats) === file.stamp) {
-      // Only a writer that was already there at the last comparison can write without changing the stamp (D11).
+      // Only a writer that was already there at the last comparison can write without changing the stamp
+      // (D11).
       if (!this.#had_writer.has(file) && !verifier.isNarrowed(file)) {
         this.#options.onDamage();
         const text = `${shown(path)} is damaged: it differs from the replica, although it was not written. Check the disk of this node`;
@@ -88,7 +89,9 @@ export class Auditor {
     this.#compareInFull(file);
   }
 
-  /** Replicates a write that a narrowed comparison has missed, and turns the trackers off. Call between cuts. */
+  /**
+   * Replicates a write that a narrowed comparison has missed, and turns the trackers off. Call between cuts.
+   */
   distrust(file: LocalFile): void {
     const { tree, databases, verifier } = this.#context;
     const wal = databases.of(file)?.wal;

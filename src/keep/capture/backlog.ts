@@ -1,7 +1,7 @@
 /**
- * Estimates how much data the next cut will find, so that the node can throttle a program that writes faster than the
- * log accepts (D6). It takes the sizes of a few files, reads no contents and clears no mark. A wrong estimate therefore
- * affects only latency.
+ * Estimates how much data the next cut will find, so that the node can throttle a program that writes faster
+ * than the log accepts (D6). It takes the sizes of a few files, reads no contents and clears no mark. A wrong
+ * estimate therefore affects only latency.
  */
 import { lstat, sizeOfStamp } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';

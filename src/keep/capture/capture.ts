@@ -1,30 +1,34 @@
 /**
  * Finds the changes that the program has made to the primary's directory, and encodes them for the log.
  *
- * The program's output may be released only when all its earlier writes are replicated, but paxosd does not intercept
- * writes. inotify and timestamps show which files have changed, and a comparison with the store, this node's copy of
- * the replicated state, shows which bytes. The result is a cut: the directory as it was at one instant.
+ * The program's output may be released only when all its earlier writes are replicated, but paxosd does not
+ * intercept writes. inotify and timestamps show which files have changed, and a comparison with the store,
+ * this node's copy of the replicated state, shows which bytes. The result is a cut: the directory as it was
+ * at one instant.
  *
- * For example, the program appends to `orders.csv` and responds. An event marks the file, and the node calls `cut`. An
- * attempt (attempt.ts) compares the file with the store, and is valid if nothing has changed meanwhile. `cut` returns
- * the new bytes and attributes as chunks. Once the log has them, the node releases the response.
+ * For example, the program appends to `orders.csv` and responds. An event marks the file, and the node calls
+ * `cut`. An attempt (attempt.ts) compares the file with the store, and is valid if nothing has changed
+ * meanwhile. `cut` returns the new bytes and attributes as chunks. Once the log has them, the node releases
+ * the response.
  *
- * A call of `cut` is a request. It reads for about `REQUEST_MS` at most, so a cut can take several, with these
- * outcomes:
+ * A call of `cut` is a request. It reads for about `REQUEST_MS` at most, so a cut can take several, with
+ * these outcomes:
  *
  * - `complete`: an attempt was valid, or nothing had changed. The chunks, if any, commit the cut.
  * - `partial`: the next request continues. Large data is staged: sent ahead, to take effect with the commit.
  * - `blocked`: like `partial`, but a cause such as an unreadable file prevents progress.
  *
- * A busy program can invalidate every attempt, or write faster than the log accepts. The result then has `needs_pause`.
- * The program is paused once the node has sent SIGSTOP, and stopped once `/proc` shows that no thread can run.
+ * A busy program can invalidate every attempt, or write faster than the log accepts. The result then has
+ * `needs_pause`. The program is paused once the node has sent SIGSTOP, and stopped once `/proc` shows that no
+ * thread can run.
  *
  * Invariants:
  *
  * - Only `complete` allows the release of output. The cut then has every write that preceded that output.
- * - The store has applied the chunks of one result before the next request, because differences are relative to it.
- * - A change stays marked until it has been read, so reading can be retried after an error. Staging and committing
- *   consume the differences, so their errors must end the epoch.
+ * - The store has applied the chunks of one result before the next request, because differences are relative
+ *   to it.
+ * - A change stays marked until it has been read, so reading can be retried after an error. Staging and
+ *   committing consume the differences, so their errors must end the epoch.
  *
  * D1 to D20 in this directory are the rules in docs/design/replication.md.
  */
@@ -130,15 +134,15 @@ export interface CaptureOptions {
 const MIB = 2 ** 20;
 
 /**
- * The range of the window, which is the amount of data that the log accepts in 100 ms. Once twice the window is unsent,
- * the program is paused until the log has it (D6).
+ * The range of the window, which is the amount of data that the log accepts in 100 ms. Once twice the window
+ * is unsent, the program is paused until the log has it (D6).
  */
 export const WINDOW_BYTES = { min: MIB / 2, max: 6 * MIB } as const;
 /** A result has at most this much data, or twice the window. */
 const BATCH_BYTES = 4 * MIB;
 /**
- * An upload is compared in full at each cut, which would take quadratic time if it grew by one window per cut. It may
- * therefore grow by this share of its size between two cuts (D6).
+ * An upload is compared in full at each cut, which would take quadratic time if it grew by one window per
+ * cut. It may therefore grow by this share of its size between two cuts (D6).
  */
 export const GROWTH_PER_CUT = 1 / 32;
 
@@ -147,7 +151,10 @@ const REQUEST_MS = 50;
 
 /** The program is paused after this many invalid attempts (D2). */
 const ATTEMPTS_BEFORE_PAUSE = 2;
-/** The cut is blocked after this many invalid attempts, once they have continued this long without this growth. */
+/**
+ * The cut is blocked after this many invalid attempts, once they have continued this long without this
+ * growth.
+ */
 const UNSTABLE = { attempts: 5, ms: 2_000, growth_bytes: MIB / 4 };
 
 /** A program that has not stopped is resumed after this many requests, and blocks the cut after that many. */
@@ -174,7 +181,10 @@ interface Progress {
   /** Since when they have continued with a stopped program, and the size of the changed file at that time. */
   unstable: { readonly since_ms: number; readonly size: number } | undefined;
   has_staged: boolean;
-  /** Whether the attempts need a stopped program, and the number of requests that have waited for that in vain. */
+  /**
+   * Whether the attempts need a stopped program, and the number of requests that have waited for that in
+   * vain.
+   */
   needs_stop: boolean;
   waits: number;
 }
@@ -216,8 +226,9 @@ export class Capture {
   /** Whether this cut has found a file that was moved in from outside the directory. */
   #has_imports = false;
   /**
-   * Whether the log lacks files that may exist nowhere else, and may lack them for long. A rollback normally discards
-   * unreplicated files as unacknowledged writes. While this is set, it must set them aside instead (D8).
+   * Whether the log lacks files that may exist nowhere else, and may lack them for long. A rollback normally
+   * discards unreplicated files as unacknowledged writes. While this is set, it must set them aside instead
+   * (D8).
    */
   has_only_copies = false;
   /** The ignore rules that replace the tree's at the next request. */
@@ -226,8 +237,8 @@ export class Capture {
   constructor(options: CaptureOptions) {
     const { tree, store, abilities, processes, filter, log } = options;
     const databases = new WalDatabases(tree, abilities, (file) => filter?.isPinned(file) === true);
-    // A pinned database retains its WAL, so its `WalTracker` suffices. Without reliable timestamps, nothing would reveal
-    // a write through a short mapping (J9).
+    // A pinned database retains its WAL, so its `WalTracker` suffices. Without reliable timestamps, nothing
+    // would reveal a write through a short mapping (J9).
     const tracks_journals = filter === undefined && abilities.timestamps !== 'unreliable';
     const journals = new JournalDatabases(
       tree,
@@ -288,7 +299,9 @@ export class Capture {
     return this.#tree.ignore.key !== this.#options.store.ignore.join('\0');
   }
 
-  /** Adds a file to a cut that records all owners, without reading it. A reading replaces these attributes. */
+  /**
+   * Adds a file to a cut that records all owners, without reading it. A reading replaces these attributes.
+   */
   #noteOwner(file: LocalFile, stats: BigIntStats): void {
     const stored = this.owners.is_recording_all ? this.#options.store.table.get(file.id) : undefined;
     if (stored === undefined || this.#scanner.attributes.has(file)) return;
@@ -360,9 +373,9 @@ export class Capture {
   }
 
   /**
-   * A request has two phases. Reading can be repeated after an error, because a name or file stays marked until it
-   * has been read. The commit cannot: it consumes the differences, and a retry would find nothing to send. It is
-   * therefore outside the `try`, and so is the staging of data.
+   * A request has two phases. Reading can be repeated after an error, because a name or file stays marked
+   * until it has been read. The commit cannot: it consumes the differences, and a retry would find nothing to
+   * send. It is therefore outside the `try`, and so is the staging of data.
    */
   async #serve(request: CutRequest): Promise<Cut> {
     this.#proofs.applied();
@@ -392,7 +405,10 @@ export class Capture {
     this.#tree.markSubtree(this.#tree.root);
   }
 
-  /** Decides how a cut continues after an error of its reading phase. Rethrows any that is not known to be harmless. */
+  /**
+   * Decides how a cut continues after an error of its reading phase. Rethrows any that is not known to be
+   * harmless.
+   */
   #recover(error: unknown): Verdict {
     const was_stopped = this.#running?.attempt.is_stopped === true;
     const current = this.#running?.attempt.current ?? this.#tree.root;
@@ -430,8 +446,8 @@ export class Capture {
   }
 
   /**
-   * Returns whether the error comes from a directory that the node's user owns, but whose mode denies access. If the
-   * program is stopped, this also adds the permission for the next attempt.
+   * Returns whether the error comes from a directory that the node's user owns, but whose mode denies access.
+   * If the program is stopped, this also adds the permission for the next attempt.
    */
   #gainAccess(error: unknown, is_stopped: boolean): boolean {
     if (!(error instanceof AccessError) || !hasCode(error.cause, 'EACCES')) return false;
@@ -500,7 +516,10 @@ export class Capture {
     return { attempt, work: attempt.run(has_output || this.#cut !== undefined) };
   }
 
-  /** Validates an attempt that has read everything. Returns undefined if another may follow in the same request. */
+  /**
+   * Validates an attempt that has read everything. Returns undefined if another may follow in the same
+   * request.
+   */
   #finishAttempt(
     attempt: CaptureAttempt,
     is_fresh: boolean,
@@ -518,14 +537,17 @@ export class Capture {
     return needs_pause ? { type: 'unfinished' } : undefined;
   }
 
-  /** Returns undefined unless the program is stopped. Two equal results show that it has not run in between. */
+  /**
+   * Returns undefined unless the program is stopped. Two equal results show that it has not run in between.
+   */
   #stampStop(): string | undefined {
     return this.#paused && stopStamp(this.#paused);
   }
 
   /**
-   * Returns whether the cut is blocked. If attempts keep failing although the program is stopped, another process is
-   * writing. A file that keeps growing is probably being copied in, which will end, so it blocks nothing.
+   * Returns whether the cut is blocked. If attempts keep failing although the program is stopped, another
+   * process is writing. A file that keeps growing is probably being copied in, which will end, so it blocks
+   * nothing.
    */
   #countInvalidAttempt({ stamp }: LocalFile, { is_stopped }: CaptureAttempt): boolean {
     const cut = this.#ensureProgress();
@@ -541,8 +563,8 @@ export class Capture {
   }
 
   /**
-   * The program was paused but has not stopped. A parent that waits for its stopped child in `vfork` can keep its other
-   * threads from stopping, so the program is periodically resumed and paused again.
+   * The program was paused but has not stopped. A parent that waits for its stopped child in `vfork` can keep
+   * its other threads from stopping, so the program is periodically resumed and paused again.
    */
   async #retryPause(): Promise<Cut> {
     const cut = this.#ensureProgress();
@@ -565,8 +587,8 @@ export class Capture {
       const cut = this.#ensureProgress();
       if (isFull() || performance.now() > end_ms) return undefined;
       await turn();
-      // A file that is marked again during its comparison invalidates the attempt. If it is large, request a pause now
-      // instead of reading it to the end.
+      // A file that is marked again during its comparison invalidates the attempt. If it is large, request a
+      // pause now instead of reading it to the end.
       const is_futile = attempt.current !== undefined && this.#tree.dirty_files.has(attempt.current);
       const is_large = reader.bytes - before >= BATCH_BYTES;
       if (!is_futile || !is_large || !large.may_pause) continue;
@@ -597,7 +619,9 @@ export class Capture {
     return { outcome: 'blocked', chunks, needs_pause: false, reason };
   }
 
-  /** Ends a request within a cut, and stages a backlog. Staged data takes effect only with the commit (D5). */
+  /**
+   * Ends a request within a cut, and stages a backlog. Staged data takes effect only with the commit (D5).
+   */
   #partial(): Cut {
     const cut = this.#ensureProgress();
     const is_backlog = this.#patches.bytes >= this.#backlog_bytes;
@@ -734,7 +758,8 @@ export class Capture {
     const tree = this.#tree;
     this.#open.drain();
     if (this.#cut === undefined) {
-      // Writes to silent files cause no event, so without this mark they would be replicated only before output.
+      // Writes to silent files cause no event, so without this mark they would be replicated only before
+      // output.
       for (const file of this.#context.silent.keys()) tree.dirty_files.add(file);
     }
     this.costs.noteOpenSet(this.#open.lasting_files, tree.watches.has_capacity);

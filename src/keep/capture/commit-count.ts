@@ -1,17 +1,18 @@
 /**
  * Counts the transactions in a part of a WAL. Each normally has one commit frame. Without powersafe overwrite
- * (`psow=0`), SQLite repeats that frame up to the end of a sector, and each connection can have its own setting.
+ * (`psow=0`), SQLite repeats that frame up to the end of a sector, and each connection can have its own
+ * setting.
  *
- * The count may be too low, which costs a full comparison. It is never too high, because a surplus could offset a
- * transaction that the tracker has missed.
+ * The count may be too low, which costs a full comparison. It is never too high, because a surplus could
+ * offset a transaction that the tracker has missed.
  */
 import type { Work } from '../common/work.js';
 import { readAt } from '../fs/paths.js';
 import { FRAME, FRAME_HEADER_BYTES, frameOffset } from '../sqlite/wal-frames.js';
 
 /**
- * `commit_frames` are the ascending numbers of commit frames. The caller must check afterwards that no reset has
- * overwritten or truncated them.
+ * `commit_frames` are the ascending numbers of commit frames. The caller must check afterwards that no reset
+ * has overwritten or truncated them.
  */
 export function* countCommits(fd: number, page_size: number, commit_frames: readonly number[]): Work<number> {
   let commits = 0;

@@ -1,9 +1,9 @@
 /**
- * Records which of the primary's files equal a version in the store (`LocalFile.content`). When the epoch ends, the
- * directory is rolled back to the store, and these files can be reused without a comparison (D8).
+ * Records which of the primary's files equal a version in the store (`LocalFile.content`). When the epoch
+ * ends, the directory is rolled back to the store, and these files can be reused without a comparison (D8).
  *
- * A wrong record would let an unreplicated write survive into a later epoch. A file therefore gets a version only after
- * it was compared in full, its cut was committed, and the store has applied that cut.
+ * A wrong record would let an unreplicated write survive into a later epoch. A file therefore gets a version
+ * only after it was compared in full, its cut was committed, and the store has applied that cut.
  */
 import type { Store } from '../store/store.js';
 import { contentOf, MIXED } from '../fs/compare.js';
@@ -41,7 +41,9 @@ export class ContentProofs {
     this.#exact.add(file);
   }
 
-  /** The cut is on its way to the log. The versions of its files are unknown until the store has applied it. */
+  /**
+   * The cut is on its way to the log. The versions of its files are unknown until the store has applied it.
+   */
   committed(): void {
     this.#committed = this.#exact;
     this.#exact = new Set();
@@ -57,8 +59,8 @@ export class ContentProofs {
   }
 
   /**
-   * The program has exited, and a later cut has found no change. The log therefore has every write, even to files that
-   * were compared only in part, and after a switchover no file needs to be retained.
+   * The program has exited, and a later cut has found no change. The log therefore has every write, even to
+   * files that were compared only in part, and after a switchover no file needs to be retained.
    */
   proveAll(): void {
     this.#is_final = true;

@@ -1,10 +1,10 @@
 /**
  * Chooses the remedy that `keep-costly` offers for a file that is compared in full.
  *
- * Ignoring the file always removes the delay, but loses the file at the next failover. Its name does not show whether
- * that is acceptable: Redis's append-only file, PostgreSQL's WAL and LevelDB's `000003.log` are all logs, and hold the
- * only copy of acknowledged writes. `--keep-ignore` is therefore suggested only if the contents or the use of a file
- * show that it is diagnostic output, and every remedy states the loss.
+ * Ignoring the file always removes the delay, but loses the file at the next failover. Its name does not show
+ * whether that is acceptable: Redis's append-only file, PostgreSQL's WAL and LevelDB's `000003.log` are all
+ * logs, and hold the only copy of acknowledged writes. `--keep-ignore` is therefore suggested only if the
+ * contents or the use of a file show that it is diagnostic output, and every remedy states the loss.
  */
 import { linkTarget } from '../../process/processes.js';
 import { IGNORED_IS_LOST } from '../common/errors.js';
@@ -26,7 +26,10 @@ export const SILENT_FILE_ADVICE = `Change that if possible. ${DO_NOT_IGNORE}`;
 
 const DATA_FILE_ADVICE = `If the program has a setting that compacts or splits the file, use it. ${DO_NOT_IGNORE}`;
 
-/** `path` is a byte path. `processes` lists the processes of the program. `cause` comes from the journal tracker. */
+/**
+ * `path` is a byte path. `processes` lists the processes of the program. `cause` comes from the journal
+ * tracker.
+ */
 export function adviceFor(path: string, processes: () => readonly number[], cause?: FullCause): string {
   try {
     const database = path.replace(/-(wal|journal)$/, '');
@@ -35,7 +38,8 @@ export function adviceFor(path: string, processes: () => readonly number[], caus
     if (evidence === undefined) return DATA_FILE_ADVICE;
     return `${evidence}. If you can do without it, add it to --keep-ignore: ${IGNORED_IS_LOST}`;
   } catch {
-    // A file or process that cannot be examined gives no evidence, and a warning is not worth the end of an epoch.
+    // A file or process that cannot be examined gives no evidence, and a warning is not worth the end of an
+    // epoch.
     return DATA_FILE_ADVICE;
   }
 }

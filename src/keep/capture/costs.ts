@@ -1,7 +1,8 @@
 /**
- * Reports the causes of slow responses on the primary, each with a remedy: files that are repeatedly compared in full,
- * many files that may be open for writing, and a file system without leases or reliable timestamps. It also measures
- * repeated comparisons, by which uploads are paced. No result here affects which changes a cut contains.
+ * Reports the causes of slow responses on the primary, each with a remedy: files that are repeatedly compared
+ * in full, many files that may be open for writing, and a file system without leases or reliable timestamps.
+ * It also measures repeated comparisons, by which uploads are paced. No result here affects which changes a
+ * cut contains.
  */
 import type { Log } from '../../common/logging.js';
 import type { Abilities } from '../fs/file-system.js';
@@ -22,7 +23,10 @@ const MIN_GROWTH = 1 / 256;
 /** An open set of this size is reported. */
 const MIN_COSTLY_FILES = 1_000;
 
-/** Opened files are reported after this many checks of `MIN_COSTLY_FILES`, until none has followed for that long. */
+/**
+ * Opened files are reported after this many checks of `MIN_COSTLY_FILES`, until none has followed for that
+ * long.
+ */
 const OPENED = { checks: 5, expiry_ms: 600_000 };
 
 const MAX_TRACKED = 100;
@@ -66,7 +70,9 @@ export class Costs {
       .slice(0, MAX_REPORTED);
   }
 
-  /** How much recent cuts have compared in files that are still open, and are likely to compare again (D6). */
+  /**
+   * How much recent cuts have compared in files that are still open, and are likely to compare again (D6).
+   */
   get recompared_bytes(): number {
     return performance.now() - this.#recent.at_ms < RECENT_MS ? this.#recent.bytes : 0;
   }
@@ -93,7 +99,10 @@ export class Costs {
     if (is_new) this.#log('warn', 'keep-costly', file.text);
   }
 
-  /** The journal tracker has narrowed a comparison. One that succeeds only sometimes must not repeat the warning. */
+  /**
+   * The journal tracker has narrowed a comparison. One that succeeds only sometimes must not repeat the
+   * warning.
+   */
   noteNarrowed(path: string, bytes: number): void {
     const file = this.#files.get(path);
     // A close without a write compares nothing, even if every write costs a full comparison.

@@ -1,10 +1,11 @@
 /**
  * Asserts that a cut contains every difference that its comparisons have found.
  *
- * On its way to the log, a difference is reduced to byte ranges, joined with others, perhaps staged, and perhaps
- * rewritten as a delta. This class shares none of that code. It notes the CRC of each block that differs from the
- * store. Before records leave the capture, it applies them to the store's blocks as a replica will, and requires
- * those CRCs. A false assertion rejects the cut, which withholds the response and ends the epoch.
+ * On its way to the log, a difference is reduced to byte ranges, joined with others, perhaps staged, and
+ * perhaps rewritten as a delta. This class shares none of that code. It notes the CRC of each block that
+ * differs from the store. Before records leave the capture, it applies them to the store's blocks as a
+ * replica will, and requires those CRCs. A false assertion rejects the cut, which withholds the response and
+ * ends the epoch.
  */
 import { crc32 } from 'node:zlib';
 import { BLOCK_BYTES } from '../../common/block-checksum.js';
@@ -19,7 +20,9 @@ interface Findings {
   size: number;
   /** The blocks that the next records must produce, by offset. */
   readonly expected: Map<number, { readonly length: number; readonly crc: number }>;
-  /** The offsets of the overwritten blocks that were staged. The store shows their old bytes until the commit. */
+  /**
+   * The offsets of the overwritten blocks that were staged. The store shows their old bytes until the commit.
+   */
   readonly spooled: Set<number>;
 }
 
@@ -43,7 +46,10 @@ export class CutCheck {
     else file.size = size;
   }
 
-  /** The file has `local` at `offset`, where the store has `stored`. This replaces earlier findings for that range. */
+  /**
+   * The file has `local` at `offset`, where the store has `stored`. This replaces earlier findings for that
+   * range.
+   */
   notePiece(id: number, offset: number, local: Buffer, stored: Buffer, is_equal: boolean): void {
     const file = this.#files.get(id);
     assertInvariant(file !== undefined, 'a piece belongs to a file that is being compared');

@@ -1,7 +1,7 @@
 /**
- * Turns the findings of a valid cut into records for the log. Applied to the store, the records must give it the names,
- * attributes and contents that the cut has read. A name or attribute that has returned to its stored value needs no
- * record.
+ * Turns the findings of a valid cut into records for the log. Applied to the store, the records must give it
+ * the names, attributes and contents that the cut has read. A name or attribute that has returned to its
+ * stored value needs no record.
  */
 import type { Attributes, ChangeRecord, DataRecord } from '../store/records.js';
 import type { Store } from '../store/store.js';

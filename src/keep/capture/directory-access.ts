@@ -1,9 +1,9 @@
 /**
- * Lets a cut enter a directory that the node's user owns, but whose mode denies access, as after `chmod 000`. A grant
- * temporarily adds the owner's read and search permissions.
+ * Lets a cut enter a directory that the node's user owns, but whose mode denies access, as after `chmod 000`.
+ * A grant temporarily adds the owner's read and search permissions.
  *
- * Neither the program nor the replicas should see that mode. The caller therefore grants only while the program is
- * stopped, and `revoke` restores the mode both on disk and in the attributes that will be logged.
+ * Neither the program nor the replicas should see that mode. The caller therefore grants only while the
+ * program is stopped, and `revoke` restores the mode both on disk and in the attributes that will be logged.
  */
 import { chmodSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
@@ -30,7 +30,9 @@ export class DirectoryAccess {
     this.#tree = tree;
   }
 
-  /** Returns the first directory on the way to `target`, or `target` itself, that needs and can get a grant. */
+  /**
+   * Returns the first directory on the way to `target`, or `target` itself, that needs and can get a grant.
+   */
   missingGrant(target: string): Grant | undefined {
     let path = this.#tree.path;
     for (const name of [...target.slice(path.length + 1).split('/'), '']) {
@@ -50,7 +52,10 @@ export class DirectoryAccess {
     this.#grants.push(grant);
   }
 
-  /** Restores the modes, in the directory and in the `attributes` that a scan has collected. Returns the files. */
+  /**
+   * Restores the modes, in the directory and in the `attributes` that a scan has collected. Returns the
+   * files.
+   */
   revoke(attributes: Map<LocalFile, Attributes>): LocalFile[] {
     const files: LocalFile[] = [];
     while (this.#grants.length > 0) {

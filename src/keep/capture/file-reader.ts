@@ -1,9 +1,10 @@
 /**
- * Compares local files with the store, piece by piece, and passes the differences to `Patches` and `CutCheck`.
+ * Compares local files with the store, piece by piece, and passes the differences to `Patches` and
+ * `CutCheck`.
  *
- * Within the compared range, `Patches` receives every block that differs from the store. It also receives every block
- * with a pending result of an earlier comparison, because the program may have restored the old bytes. A hole is
- * skipped only where the file, the store and the pending blocks all have no data.
+ * Within the compared range, `Patches` receives every block that differs from the store. It also receives
+ * every block with a pending result of an earlier comparison, because the program may have restored the old
+ * bytes. A hole is skipped only where the file, the store and the pending blocks all have no data.
  */
 import { fstatSync, type BigIntStats } from 'node:fs';
 import { BLOCK_BYTES } from '../../common/block-checksum.js';
@@ -106,15 +107,18 @@ export class FileReader {
 }
 
 /**
- * `malloc` puts a large buffer 16 bytes after the start of a page. On AMD EPYC, the kernel copies to such an address
- * three times more slowly, so the piece starts at the next page.
+ * `malloc` puts a large buffer 16 bytes after the start of a page. On AMD EPYC, the kernel copies to such an
+ * address three times more slowly, so the piece starts at the next page.
  */
 function newPiece(): Buffer {
   const padding_bytes = BLOCK_BYTES - MALLOC_HEADER_BYTES;
   return Buffer.allocUnsafeSlow(padding_bytes + PIECE_BYTES).subarray(padding_bytes);
 }
 
-/** Joins each range with the previous one if it continues it. A large transaction lists thousands of adjacent pages. */
+/**
+ * Joins each range with the previous one if it continues it. A large transaction lists thousands of adjacent
+ * pages.
+ */
 function joined(ranges: readonly Range[]): Range[] {
   const result: [start: number, end: number][] = [];
   for (const [start, end] of ranges) {

@@ -1,7 +1,7 @@
 /**
- * Chooses the store's inode for each file that the scanner finds for the first time. Normally that is a new number. If
- * the store already has a version of the file, its inode is reused, so that only the differences are sent. No two files
- * of the tree ever get the same inode.
+ * Chooses the store's inode for each file that the scanner finds for the first time. Normally that is a new
+ * number. If the store already has a version of the file, its inode is reused, so that only the differences
+ * are sent. No two files of the tree ever get the same inode.
  */
 import { inodeOfDatabase, SUFFIXES } from '../store/database-layout.js';
 import type { FileType } from '../store/records.js';
@@ -29,7 +29,9 @@ export class InodeAllocator {
     return id;
   }
 
-  /** `is_replacing`: whether the local files replace the store's, instead of having been checked out from it. */
+  /**
+   * `is_replacing`: whether the local files replace the store's, instead of having been checked out from it.
+   */
   idFor(link: Link, path: string, type: FileType, is_replacing: boolean): number {
     const replaced = is_replacing ? this.#replacedAt(link, type) : undefined;
     if (replaced !== undefined) return replaced;

@@ -1,19 +1,23 @@
 /**
  * Decides when a large file is compared with the program paused, so that a cut reads it only once.
  *
- * An attempt is optimistic: if the program writes to a file during its comparison, the file is compared again. That is
- * cheap for a small file. A large file takes so long that a busy program would invalidate nearly every comparison.
+ * An attempt is optimistic: if the program writes to a file during its comparison, the file is compared
+ * again. That is cheap for a small file. A large file takes so long that a busy program would invalidate
+ * nearly every comparison.
  *
- * A large file is therefore compared beside the running program only while that succeeds. Once a cut needs a second
- * comparison, that one waits for a pause, and so does the next cut. If the cut after it fails too, four cuts pause, and
- * so on. A pause has its own cost, so a rare background write, as by PostgreSQL's WAL writer, must not cause many.
+ * A large file is therefore compared beside the running program only while that succeeds. Once a cut needs a
+ * second comparison, that one waits for a pause, and so does the next cut. If the cut after it fails too,
+ * four cuts pause, and so on. A pause has its own cost, so a rare background write, as by PostgreSQL's WAL
+ * writer, must not cause many.
  *
  * These decisions affect only speed. An attempt is validated in the same way with or without a pause.
  */
 import { sizeOfStamp } from '../fs/paths.js';
 import type { LocalFile } from '../fs/tree.js';
 
-/** Comparing this much takes a few milliseconds, which is the cost of a pause or of waiting for a clock tick. */
+/**
+ * Comparing this much takes a few milliseconds, which is the cost of a pause or of waiting for a clock tick.
+ */
 const LARGE_FILE_BYTES = 8 * 2 ** 20;
 
 /** The backoff is multiplied by this after a wasted comparison, and divided by it after a successful one. */
@@ -29,7 +33,10 @@ interface Contention {
   backoff: number;
 }
 
-/** The attempt would probably be wasted. Unlike after `PauseNeeded`, the next one runs even if the pause fails. */
+/**
+ * The attempt would probably be wasted. Unlike after `PauseNeeded`, the next one runs even if the pause
+ * fails.
+ */
 export class PauseAdvised extends Error {}
 
 export function isLarge({ stamp }: LocalFile): boolean {
@@ -44,8 +51,8 @@ export class LargeFiles {
   may_pause = false;
 
   /**
-   * Call before a full comparison. Throws `PauseAdvised` if it should wait for a pause. A file that `is_racy` would
-   * have to be compared twice beside the running program.
+   * Call before a full comparison. Throws `PauseAdvised` if it should wait for a pause. A file that `is_racy`
+   * would have to be compared twice beside the running program.
    */
   beginComparison(file: LocalFile, is_racy: boolean): void {
     if (!isLarge(file)) return;

@@ -1,9 +1,9 @@
 /**
  * Checks at each cut that the program's paths still lead to the watched files (D14).
  *
- * A watch follows its inode. If the directory is replaced, or a file system is mounted inside it, the program writes to
- * other inodes, and no event reports that. The capture would find no change and release responses for unreplicated
- * writes, so `verify` must throw for as long as either is the case.
+ * A watch follows its inode. If the directory is replaced, or a file system is mounted inside it, the program
+ * writes to other inodes, and no event reports that. The capture would find no change and release responses
+ * for unreplicated writes, so `verify` must throw for as long as either is the case.
  */
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
 import { libc } from '../../common/linux.js';

@@ -1,8 +1,8 @@
 /**
- * The checksums of the blocks that this primary has logged. Sending only the bytes that differ from the primary's
- * store assumes that the replicas have the same block. If the disk had zeroed that block, the zeros that the program
- * writes would be omitted, and every replica would keep its old bytes there. A block is therefore sent whole unless
- * the store still has it as it was logged.
+ * The checksums of the blocks that this primary has logged. Sending only the bytes that differ from the
+ * primary's store assumes that the replicas have the same block. If the disk had zeroed that block, the zeros
+ * that the program writes would be omitted, and every replica would keep its old bytes there. A block is
+ * therefore sent whole unless the store still has it as it was logged.
  */
 import { crc32 } from 'node:zlib';
 import { BLOCK_BYTES } from '../../common/block-checksum.js';

@@ -1,28 +1,29 @@
 /**
  * The open set: every file that may be open for writing (D11).
  *
- * A write through a memory mapping or asynchronous I/O may cause no inotify event, and checking every file before each
- * response would be too slow. But such a writer must first open the file, which does cause an event. Each attempt
- * therefore takes the stamps (size, mtime and ctime) of only the files that were opened.
+ * A write through a memory mapping or asynchronous I/O may cause no inotify event, and checking every file
+ * before each response would be too slow. But such a writer must first open the file, which does cause an
+ * event. Each attempt therefore takes the stamps (size, mtime and ctime) of only the files that were opened.
  *
- * For example, the program opens a file, maps it, writes, unmaps it and closes it. The open adds the file to the set.
- * `check` finds a new stamp and marks the file as changed. It also probes the file: it requests a read lease, which
- * Linux grants only if there is no writer. The lease is granted, so the file leaves the set after its comparison.
+ * For example, the program opens a file, maps it, writes, unmaps it and closes it. The open adds the file to
+ * the set. `check` finds a new stamp and marks the file as changed. It also probes the file: it requests a
+ * read lease, which Linux grants only if there is no writer. The lease is granted, so the file leaves the set
+ * after its comparison.
  *
  * A file in the set has one of these states:
  *
  * - `unknown`: a probe is due, for example because the file is new in the set or a writer has closed it.
  * - `open`: the probe failed or was not possible. The file stays in the set.
- * - `leased`: it has no writable descriptor, but leases on this file system (overlayfs) miss mappings. It stays until
- *   the mappings of the stopped program are known not to include it.
+ * - `leased`: it has no writable descriptor, but leases on this file system (overlayfs) miss mappings. It
+ *   stays until the mappings of the stopped program are known not to include it.
  * - `closed`: it has no writer, and leaves as soon as it has no unread change.
  *
  * Invariants:
  *
- * - A file outside the set can change only after an event. It therefore leaves only if it has a watch that is older
- *   than its lease.
- * - A probe drains the events, takes the stamp and requests the lease, in that order. A write after the stamp then
- *   comes from a writer that prevents the lease, or whose open is still in the event queue.
+ * - A file outside the set can change only after an event. It therefore leaves only if it has a watch that is
+ *   older than its lease.
+ * - A probe drains the events, takes the stamp and requests the lease, in that order. A write after the stamp
+ *   then comes from a writer that prevents the lease, or whose open is still in the event queue.
  * - A file that had a writer during its last comparison is compared again before it leaves.
  * - If `read` throws or is abandoned, the file is marked again.
  */
@@ -132,11 +133,12 @@ export class OpenFiles {
   }
 
   /**
-   * Waits for a clock tick, after which a write changes the racy stamps of these files. Call before their comparison,
-   * which sees the earlier writes. This equals taking the stamps again, because `findChanged` requires the same ones.
+   * Waits for a clock tick, after which a write changes the racy stamps of these files. Call before their
+   * comparison, which sees the earlier writes. This equals taking the stamps again, because `findChanged`
+   * requires the same ones.
    *
-   * A file that was closed at its probe is left out, because the attempt does not look for its mappings, and one may
-   * have begun before the tick. If it is still closed, `read` takes its stamp again.
+   * A file that was closed at its probe is left out, because the attempt does not look for its mappings, and
+   * one may have begun before the tick. If it is still closed, `read` takes its stamp again.
    */
   settleStamps(files: readonly LocalFile[]): void {
     awaitTick();
@@ -147,7 +149,9 @@ export class OpenFiles {
     }
   }
 
-  /** Whether the file is part of a database that is open in WAL mode, so that each write causes an event (D7). */
+  /**
+   * Whether the file is part of a database that is open in WAL mode, so that each write causes an event (D7).
+   */
   isTracked(file: LocalFile): boolean {
     const database = this.#databases.of(file);
     if (database?.tracker.is_current !== true) return false;
@@ -181,8 +185,9 @@ export class OpenFiles {
   }
 
   /**
-   * An event does not show whether a file was opened for writing, so a request that reads 1,000 files adds them all to
-   * the set. This removes those that `#check` would remove, with half of its system calls, and leaves the rest to it.
+   * An event does not show whether a file was opened for writing, so a request that reads 1,000 files adds
+   * them all to the set. This removes those that `#check` would remove, with half of its system calls, and
+   * leaves the rest to it.
    */
   *#dismissUnchanged(): Work {
     if (this.#files.size < PROBE_BATCH_FILES || this.#abilities.leases !== 'all') return;
@@ -248,8 +253,9 @@ export class OpenFiles {
   }
 
   /**
-   * A file that cannot get a watch cannot leave the set, so a probe would be useless. The WAL of a tracked database is
-   * not probed either: connections open and close it often, and an open would have to wait for the lease.
+   * A file that cannot get a watch cannot leave the set, so a probe would be useless. The WAL of a tracked
+   * database is not probed either: connections open and close it often, and an open would have to wait for
+   * the lease.
    */
   #mayProbe(file: LocalFile): boolean {
     const database = this.#databases.of(file);
@@ -259,7 +265,8 @@ export class OpenFiles {
 
   /**
    * Watches an open file and tests it for writers. Returns undefined if `fd` is another file. The status is
-   * taken between the last events and the test, so any writer that it misses is still open or causes an event.
+   * taken between the last events and the test, so any writer that it misses is still open or causes an
+   * event.
    */
   #probe(file: LocalFile, entry: OpenFile, fd: number): BigIntStats | undefined {
     if (identityOf(fstatSync(fd, { bigint: true })) !== file.identity) return undefined;
@@ -291,8 +298,8 @@ export class OpenFiles {
   }
 
   /**
-   * The file has no writer now. If it had one at its last comparison, it is compared once more: that writer may have
-   * been a process outside the program, whose mappings the capture does not read.
+   * The file has no writer now. If it had one at its last comparison, it is compared once more: that writer
+   * may have been a process outside the program, whose mappings the capture does not read.
    */
   #close(file: LocalFile, entry: OpenFile): void {
     entry.state = 'closed';
@@ -380,13 +387,15 @@ export class OpenFiles {
     // The stopped program cannot have mapped the file since `closeUnmapped`.
     if (was_closed && is_stopped && entry.state === 'leased') entry.state = 'closed';
     if (stats === undefined || identityOf(stats) !== file.identity) return false;
-    // While a writer can run, the stamp from `check` stays. A newer one would hide the first write through a mapping
-    // that began after the attempt read the mappings.
+    // While a writer can run, the stamp from `check` stays. A newer one would hide the first write through a
+    // mapping that began after the attempt read the mappings.
     if (entry.state === 'closed' || is_stopped) this.#setStamp(file, entry, stats, now_ns);
     return true;
   }
 
-  /** Opens a file of the node's user although its mode denies that. The stopped program cannot see the change. */
+  /**
+   * Opens a file of the node's user although its mode denies that. The stopped program cannot see the change.
+   */
   #openDenied(file: LocalFile, path: string, mode: number): number | undefined {
     chmodSync(raw(path), mode | OWNER_READ);
     try {
@@ -411,7 +420,9 @@ export class OpenFiles {
     return undefined;
   }
 
-  /** The event of a close precedes the end of the write access, so a failed probe is repeated now and then. */
+  /**
+   * The event of a close precedes the end of the write access, so a failed probe is repeated now and then.
+   */
   probeAgain(): void {
     for (const entry of this.#files.values()) if (entry.state === 'open') entry.state = 'unknown';
   }
@@ -421,7 +432,9 @@ export class OpenFiles {
   }
 }
 
-/** After any error the file stays in the set, so `OpenFiles.check` opens it again and reports a lasting cause. */
+/**
+ * After any error the file stays in the set, so `OpenFiles.check` opens it again and reports a lasting cause.
+ */
 function tryOpen(path: string | undefined): number | undefined {
   try {
     return path === undefined ? undefined : openFile(path);

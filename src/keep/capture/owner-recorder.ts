@@ -1,12 +1,14 @@
 /**
  * Decides which owner, and which setgid and sticky bits, the primary logs for each inode (D20).
  *
- * Normally the node is root, and logs what it finds. A node that cannot apply owners has its own user on every file,
- * whatever the program needs. It retains the recorded owners, and gives a new file that of its directory.
+ * Normally the node is root, and logs what it finds. A node that cannot apply owners has its own user on
+ * every file, whatever the program needs. It retains the recorded owners, and gives a new file that of its
+ * directory.
  *
- * A store from an earlier format has no owners. One cut then records those of all files, without their contents. That
- * waits until the program serves: this node's copy may have lost its owners while it was a replica, and a program that
- * cannot start with them must not pass them on to the nodes that still have the right ones.
+ * A store from an earlier format has no owners. One cut then records those of all files, without their
+ * contents. That waits until the program serves: this node's copy may have lost its owners while it was a
+ * replica, and a program that cannot start with them must not pass them on to the nodes that still have the
+ * right ones.
  */
 import { OWNERS_FORMAT } from '../../core/types/configuration.js';
 import type { Owners } from '../fs/owners.js';

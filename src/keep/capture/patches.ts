@@ -1,25 +1,27 @@
 /**
  * Holds the differences between the local files and the store that are not committed yet, in blocks of 4 KiB.
  *
- * A file may be compared several times before its cut is valid, and a large cut sends data ahead of its commit. The
- * replicas must still end with exactly the bytes of the last comparison.
+ * A file may be compared several times before its cut is valid, and a large cut sends data ahead of its
+ * commit. The replicas must still end with exactly the bytes of the last comparison.
  *
- * Normally `compare` receives a changed block once, `take` returns it as a record, and `committed` follows. But suppose
- * that a block changes from A to B, B is sent ahead, and the program restores A. The store shows A until the commit, so
- * the block seems unchanged. Unless A is sent too, the commit writes B. A block therefore has these states:
+ * Normally `compare` receives a changed block once, `take` returns it as a record, and `committed` follows.
+ * But suppose that a block changes from A to B, B is sent ahead, and the program restores A. The store shows
+ * A until the commit, so the block seems unchanged. Unless A is sent too, the commit writes B. A block
+ * therefore has these states:
  *
  * - Not pending: it equals the store's block, or was not compared.
  * - Unsent: a copy from its last comparison waits for `take`.
  * - Spooled: it was sent, and overwrites committed bytes, so the store applies it only at the commit. Another
- *   comparison makes it unsent as well. A block beyond the committed size is not spooled: the store writes it on
- *   arrival.
+ *   comparison makes it unsent as well. A block beyond the committed size is not spooled: the store writes it
+ *   on arrival.
  *
  * Invariants:
  *
- * - Each comparison of a block replaces the previous result. The caller must therefore pass a pending block to
- *   `compare` even if it equals the store's.
+ * - Each comparison of a block replaces the previous result. The caller must therefore pass a pending block
+ *   to `compare` even if it equals the store's.
  * - A spooled block that is compared again is sent whole, because the store's bytes are not its base.
- * - Any other block is reduced to its changed ranges only if the store has it as it was logged (logged-blocks.ts).
+ * - Any other block is reduced to its changed ranges only if the store has it as it was logged
+ *   (logged-blocks.ts).
  * - No block is unsent after a commit.
  */
 import { BLOCK_BYTES } from '../../common/block-checksum.js';
@@ -37,7 +39,9 @@ interface Patch {
 const MIN_GAP_BYTES = 32;
 const WORD_BYTES = 4;
 
-/** A file that gains this many blocks at once is probably an upload, whose blocks are not worth remembering. */
+/**
+ * A file that gains this many blocks at once is probably an upload, whose blocks are not worth remembering.
+ */
 const BULK_BLOCKS = 128;
 
 export class Patches {
@@ -71,7 +75,10 @@ export class Patches {
     return next;
   }
 
-  /** Records how the block at `offset` differs from the store's, which is `stored` and undefined beyond its end. */
+  /**
+   * Records how the block at `offset` differs from the store's, which is `stored` and undefined beyond its
+   * end.
+   */
   compare(id: number, offset: number, block: Buffer, stored: Buffer | undefined): void {
     const patches = this.#unsent.get(id) ?? new Map<number, Patch>();
     const previous = patches.get(offset);

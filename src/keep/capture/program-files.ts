@@ -1,9 +1,10 @@
 /**
- * Reads from `/proc` whether the program is stopped, and how its processes can change files without inotify events:
- * through shared mappings, Linux AIO or io_uring (D12). Paths are byte paths.
+ * Reads from `/proc` whether the program is stopped, and how its processes can change files without inotify
+ * events: through shared mappings, Linux AIO or io_uring (D12). Paths are byte paths.
  *
- * A process may exit at any point, and then changes no file. A process that is unreadable or may be hidden never counts
- * as having no mappings: the result is then incomplete, and any file with a writer may change unseen.
+ * A process may exit at any point, and then changes no file. A process that is unreadable or may be hidden
+ * never counts as having no mappings: the result is then incomplete, and any file with a writer may change
+ * unseen.
  */
 import { constants, readdirSync, readFileSync, statSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
@@ -12,7 +13,9 @@ import { asOwnerIfDenied } from '../fs/file-system.js';
 import { isGone } from '../fs/paths.js';
 
 export interface Mappings {
-  /** Whether each shared mapping is writable, by inode number and by path. Either can be wrong on overlayfs. */
+  /**
+   * Whether each shared mapping is writable, by inode number and by path. Either can be wrong on overlayfs.
+   */
   readonly shared: Map<string, boolean>;
   /** Why any file that is open for writing may change without an event; undefined if only mapped ones may. */
   unseen_writes: string | undefined;
@@ -99,7 +102,8 @@ function mayWriteDirectly(directory: string): boolean {
 /**
  * Returns undefined if a thread of the processes, which were sent SIGSTOP, can still execute. Otherwise the
  * result stays the same for as long as none runs, because each stop is a context switch. A thread in an
- * uninterruptible system call stops when that returns, if its process has begun to stop or has no other thread.
+ * uninterruptible system call stops when that returns, if its process has begun to stop or has no other
+ * thread.
  */
 export function stopStamp(pids: readonly number[]): string | undefined {
   let stamp = '';

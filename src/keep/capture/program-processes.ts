@@ -1,7 +1,7 @@
 /**
- * Finds the processes of the program from the replica process, so that a cut can read their memory mappings (D12). The
- * node reports its list only once a second, but a child that was just forked can already write through a mapping.
- * `list` therefore searches again at each call, and adds the result to the node's list.
+ * Finds the processes of the program from the replica process, so that a cut can read their memory mappings
+ * (D12). The node reports its list only once a second, but a child that was just forked can already write
+ * through a mapping. `list` therefore searches again at each call, and adds the result to the node's list.
  */
 import { tagOf } from '../../process/process-tags.js';
 import { ProcessTree } from '../../process/process-tree.js';

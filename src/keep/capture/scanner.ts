@@ -1,17 +1,20 @@
 /**
  * Updates the primary's tree from the names that have changed, and collects those changes for the log.
  *
- * An inotify event may be outdated when it is read, and events can be lost. The scanner therefore does not replay them.
- * An event only marks a name, and the scanner looks up the file that has this name now. It recognizes files by their
- * identity (inode number and birth time), so a rename or a hard link sends no contents (D3).
+ * An inotify event may be outdated when it is read, and events can be lost. The scanner therefore does not
+ * replay them. An event only marks a name, and the scanner looks up the file that has this name now. It
+ * recognizes files by their identity (inode number and birth time), so a rename or a hard link sends no
+ * contents (D3).
  *
- * For example, `mv a b` marks both names. `a` is gone, so its file loses that name and enters `unlinked`. `b` has a
- * known identity, so the same file gains that name. The commit logs two names, and retains the file because it is still
- * reachable. The scanner compares no contents; it marks files in `Tree.dirty_files` for the rest of the attempt.
+ * For example, `mv a b` marks both names. `a` is gone, so its file loses that name and enters `unlinked`. `b`
+ * has a known identity, so the same file gains that name. The commit logs two names, and retains the file
+ * because it is still reachable. The scanner compares no contents; it marks files in `Tree.dirty_files` for
+ * the rest of the attempt.
  *
  * A directory passes through these states:
  *
- * - In `Tree.unlisted`: it is new, or must be read again. It is watched and listed, which marks all its names.
+ * - In `Tree.unlisted`: it is new, or must be read again. It is watched and listed, which marks all its
+ *   names.
  * - In `Tree.dirty_names`: the marked names must be examined.
  * - In neither: its entries in the tree are current, up to the queued events.
  *
@@ -19,8 +22,8 @@
  *
  * - A directory is watched before it is listed, so each name is in the listing or causes an event.
  * - A mark is removed only after its name was examined, so a scan can fail or be abandoned at any point.
- * - A file that was only moved never counts as deleted. Names are examined through the directory's descriptor, and
- *   `awaitRenames` follows the loss of a name.
+ * - A file that was only moved never counts as deleted. Names are examined through the directory's
+ *   descriptor, and `awaitRenames` follows the loss of a name.
  * - `names`, `attributes` and `unlinked` accumulate over all attempts of a cut. Only its commit clears them.
  */
 import { closeSync, constants, fstatSync, opendirSync, readlinkSync, type BigIntStats } from 'node:fs';
@@ -202,7 +205,10 @@ export class Scanner {
     else if (is_moved) this.#markLongPaths(file, path.length);
   }
 
-  /** A wal-index has no watch. If it outlives its WAL, it becomes an ordinary file that the program may overwrite. */
+  /**
+   * A wal-index has no watch. If it outlives its WAL, it becomes an ordinary file that the program may
+   * overwrite.
+   */
   #markLeftoverIndex({ directory, name }: Link, handle: string): void {
     const indexOf = (wal: string): string => `${wal.slice(0, -'-wal'.length)}-shm`;
     if (name.endsWith('-wal') && lstat(indexOf(handle)) !== undefined) {
@@ -263,7 +269,8 @@ export class Scanner {
 
 /**
  * A rename is visible before its events are queued, but holds the locks of both directories until they are.
- * Reading a directory takes its lock, so the attempt learns where a file has moved before it counts as deleted.
+ * Reading a directory takes its lock, so the attempt learns where a file has moved before it counts as
+ * deleted.
  */
 export function awaitRenames(fd: number): void {
   const entries = unlessGone(() => opendirSync(`/proc/self/fd/${fd}`, { bufferSize: 1 }));

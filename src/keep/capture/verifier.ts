@@ -1,15 +1,17 @@
 /**
  * Checks at run time that the narrowed comparisons of SQLite databases (D7, D16) have missed no write (D17).
  *
- * `verify` compares such a database in full, in the background. The program keeps writing, so a difference from the store
- * usually is a write that the next cut will replicate. It therefore only makes the block a suspect. Any comparison that
- * includes the block clears it. If none has by the end of a later cut, and the store still lacks the bytes that were
- * seen, the capture has missed a write. Neither the program nor the cuts have to pause for this.
+ * `verify` compares such a database in full, in the background. The program keeps writing, so a difference
+ * from the store usually is a write that the next cut will replicate. It therefore only makes the block a
+ * suspect. Any comparison that includes the block clears it. If none has by the end of a later cut, and the
+ * store still lacks the bytes that were seen, the capture has missed a write. Neither the program nor the
+ * cuts have to pause for this.
  *
  * Invariants:
  *
  * - Nothing here changes the differences of a cut. A false alarm therefore costs only speed.
- * - A database is unverified from a narrowed comparison until a full one, or a later pass that leaves no suspect.
+ * - A database is unverified from a narrowed comparison until a full one, or a later pass that leaves no
+ *   suspect.
  */
 import { closeSync, fstatSync } from 'node:fs';
 import { crc32 } from 'node:zlib';
@@ -21,7 +23,10 @@ import { PIECE_BYTES } from '../store/contents.js';
 import type { Store } from '../store/store.js';
 import type { Extent } from './wal-tracker.js';
 
-/** A write is visible before its event is queued. A cut must begin this much later to count as having missed it. */
+/**
+ * A write is visible before its event is queued. A cut must begin this much later to count as having missed
+ * it.
+ */
 const EVENT_DELAY_MS = 1_000;
 /** Limits the memory per database. A pass ends at this number, and is repeated. */
 const MAX_SUSPECTS = 4_096;
@@ -116,8 +121,8 @@ export class Verifier {
   }
 
   /**
-   * Returns the databases with a missed write. The store must have applied a complete cut that was requested at
-   * `cut_ms`, by `performance.now`.
+   * Returns the databases with a missed write. The store must have applied a complete cut that was requested
+   * at `cut_ms`, by `performance.now`.
    */
   findMissed(cut_ms: number): LocalFile[] {
     const missed = new Set<LocalFile>();
@@ -125,7 +130,8 @@ export class Verifier {
       for (const [offset, { length, crc, seen_ms }] of suspects) {
         if (seen_ms + EVENT_DELAY_MS > cut_ms) break;
         suspects.delete(offset);
-        // The block may have been compared or truncated before it was seen, by a cut that the store had yet to apply.
+        // The block may have been compared or truncated before it was seen, by a cut that the store had yet
+        // to apply.
         if (offset + length > this.#storedSize(file)) continue;
         if (crc32(this.#store.contents.read(file.id, Buffer.alloc(length), offset)) !== crc) missed.add(file);
       }

@@ -1,9 +1,9 @@
 /**
- * Pairs each file `NAME` with `NAME-wal`, and holds the `WalTracker` and `WalDelta` of the pair. Only the names are
- * examined here; the tracker finds out whether the files are a SQLite database in WAL mode.
+ * Pairs each file `NAME` with `NAME-wal`, and holds the `WalTracker` and `WalDelta` of the pair. Only the
+ * names are examined here; the tracker finds out whether the files are a SQLite database in WAL mode.
  *
- * A tracker's state is valid only for the two inodes that it has read. If either is replaced, the pair gets a new
- * tracker, which has seen no frames.
+ * A tracker's state is valid only for the two inodes that it has read. If either is replaced, the pair gets a
+ * new tracker, which has seen no frames.
  */
 import type { Abilities } from '../fs/file-system.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
@@ -26,7 +26,9 @@ export class WalDatabases {
   readonly #isPinned: (main: LocalFile) => boolean;
   /** By their WAL. */
   readonly #known = new Map<LocalFile, Database>();
-  /** The main files in which a narrowed comparison has missed a write. No tracker applies to them again (D17). */
+  /**
+   * The main files in which a narrowed comparison has missed a write. No tracker applies to them again (D17).
+   */
   readonly distrusted = new WeakSet<LocalFile>();
 
   constructor(tree: Tree, abilities: Abilities, isPinned: (main: LocalFile) => boolean) {

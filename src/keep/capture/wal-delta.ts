@@ -1,8 +1,8 @@
 /**
- * Encodes the new frames of one WAL as differences from the previous version of each page. The result is exact
- * whatever the file contains: a wrong assumption about its format only makes the delta longer. A page is copied
- * only if it still has the CRC with which it was logged, and the result is compared with the program's file, so damage
- * to the primary's store is never part of a delta.
+ * Encodes the new frames of one WAL as differences from the previous version of each page. The result is
+ * exact whatever the file contains: a wrong assumption about its format only makes the delta longer. A page
+ * is copied only if it still has the CRC with which it was logged, and the result is compared with the
+ * program's file, so damage to the primary's store is never part of a delta.
  *
  * SQLite writes a whole page to the WAL even if a few bytes have changed, so a delta is usually much smaller.
  */
@@ -46,8 +46,9 @@ export class WalDelta {
   #page_size = 0;
 
   /**
-   * `writes` are all changes to the WAL in a transaction without staged chunks, after which it has `size` bytes.
-   * Returns undefined if they must be sent as they are. `isInFile`: whether the program's WAL has these bytes.
+   * `writes` are all changes to the WAL in a transaction without staged chunks, after which it has `size`
+   * bytes. Returns undefined if they must be sent as they are. `isInFile`: whether the program's WAL has
+   * these bytes.
    */
   encode(
     base: DeltaBase,
@@ -132,7 +133,8 @@ export class WalDelta {
     if (is_in_wal && own >= 0 && own + page_size <= at) {
       return { source: { id: RESULT, offset: own }, page: bytes.subarray(own, own + page_size) };
     }
-    // After a reset the page is in the database, or still in the WAL if this transaction contains the checkpoint.
+    // After a reset the page is in the database, or still in the WAL if this transaction contains the
+    // checkpoint.
     const sources = [
       { id: database, offset: (number - 1) * page_size },
       { id, offset: version.offset },

@@ -1,33 +1,35 @@
 /**
- * Narrows the comparison of a SQLite database in WAL mode, whose two files are replicated like any others (D7).
- * Otherwise each commit would cost a comparison of the whole WAL, and each checkpoint one of the whole database.
+ * Narrows the comparison of a SQLite database in WAL mode, whose two files are replicated like any others
+ * (D7). Otherwise each commit would cost a comparison of the whole WAL, and each checkpoint one of the whole
+ * database.
  *
- * SQLite appends each changed page to the WAL as a frame, and publishes commits in the wal-index (the `-shm` file). A
- * checkpoint copies the pages to the database. A reset then starts the WAL again with new salts; the frames between two
- * resets are a generation. Committed frames do not change within a generation, and a checkpoint writes only pages that
- * have frames. For example, if a commit adds frames 11 and 12, `scan` compares only those and notes their pages. After
- * a checkpoint, `checkpointed` returns the pages of frames 1 to 12.
+ * SQLite appends each changed page to the WAL as a frame, and publishes commits in the wal-index (the `-shm`
+ * file). A checkpoint copies the pages to the database. A reset then starts the WAL again with new salts; the
+ * frames between two resets are a generation. Committed frames do not change within a generation, and a
+ * checkpoint writes only pages that have frames. For example, if a commit adds frames 11 and 12, `scan`
+ * compares only those and notes their pages. After a checkpoint, `checkpointed` returns the pages of frames 1
+ * to 12.
  *
  * The tracker takes no lock, so it can miss frames. It has three states:
  *
  * - Not `is_current`: no scan has succeeded, or the last has failed. Both files are compared in full.
- * - Current, but not `#is_complete`: frames may have been missed. Until the next valid cut, a changed database is
- *   compared in full.
+ * - Current, but not `#is_complete`: frames may have been missed. Until the next valid cut, a changed
+ *   database is compared in full.
  * - Current and complete: both comparisons are narrowed.
  *
  * Invariants:
  *
- * - A scan reads the wal-index, the size, the frames and then the header again. It succeeds only if the salts match,
- *   and the checksums over the bytes that go to the store end in the checksum of the wal-index.
+ * - A scan reads the wal-index, the size, the frames and then the header again. It succeeds only if the salts
+ *   match, and the checksums over the bytes that go to the store end in the checksum of the wal-index.
  * - `checkpointed` returns pages only if every frame since the last valid cut was seen.
  *
- * A reset may truncate frames that the tracker has not seen. To rule that out, it compares the commits that it
- * has found with the increase of SQLite's commit counter. The counter restarts at 0 when SQLite rebuilds the wal-index,
- * so it is evidence only if neither cause of a rebuild lies between the two samples:
+ * A reset may truncate frames that the tracker has not seen. To rule that out, it compares the commits that
+ * it has found with the increase of SQLite's commit counter. The counter restarts at 0 when SQLite rebuilds
+ * the wal-index, so it is evidence only if neither cause of a rebuild lies between the two samples:
  *
  * - A first connection has opened the database. It truncates the wal-index, which changes that file's stamp.
- * - A writer was killed while it updated the header. Then the first sample has a torn header, or the tracker receives
- *   `noteClose` after it.
+ * - A writer was killed while it updated the header. Then the first sample has a torn header, or the tracker
+ *   receives `noteClose` after it.
  */
 import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import type { Work } from '../common/work.js';
@@ -84,7 +86,10 @@ interface Sample {
   readonly stamp_after: string;
   /** How often a writer had closed the database. */
   readonly closes: number;
-  /** Whether the database had a connection between the two stamps, and whether paxosd holds one for the whole epoch. */
+  /**
+   * Whether the database had a connection between the two stamps, and whether paxosd holds one for the whole
+   * epoch.
+   */
   readonly has_connection: boolean;
   readonly is_pinned: boolean;
 }
@@ -98,7 +103,9 @@ interface Tail {
   readonly next_salts?: bigint;
 }
 
-/** The pages that checkpoints of some frames write, and the smallest size to which they truncate the database. */
+/**
+ * The pages that checkpoints of some frames write, and the smallest size to which they truncate the database.
+ */
 class Pages {
   readonly numbers = new Set<number>();
   smallest = Infinity;
@@ -126,12 +133,14 @@ export class WalTracker {
   #earlier: Pages[] = [];
   /** Whether every frame since the last valid cut was seen. */
   #is_complete = false;
-  /** The calls of `noteClose`, and their number at the sample before the first reset since the last valid cut. */
+  /**
+   * The calls of `noteClose`, and their number at the sample before the first reset since the last valid cut.
+   */
   #closes = 0;
   #closes_before_reset: number | undefined;
   /**
-   * Whether the last reading of the WAL was a successful scan. The reader clears this otherwise. An abandoned scan
-   * does not count: the WAL stays marked, so another reading precedes the next cut.
+   * Whether the last reading of the WAL was a successful scan. The reader clears this otherwise. An abandoned
+   * scan does not count: the WAL stays marked, so another reading precedes the next cut.
    */
   is_current = false;
 
@@ -177,7 +186,9 @@ export class WalTracker {
     }
   }
 
-  /** Compares the frames that were added since `before`, or all frames if `sample` is of another generation. */
+  /**
+   * Compares the frames that were added since `before`, or all frames if `sample` is of another generation.
+   */
   *#scanBetween(
     before: Sample | undefined,
     sample: Sample,
@@ -196,7 +207,8 @@ export class WalTracker {
     this.#page_size = page_size;
     const pages = is_same ? this.#pages : new Pages();
     const commit_frames: number[] = [];
-    // A full comparison may have replaced the verified frames in the store, as while the WAL was being restored.
+    // A full comparison may have replaced the verified frames in the store, as while the WAL was being
+    // restored.
     const is_continued = is_same && this.is_current;
     const chain = new FrameChain({
       ...(is_continued ? { first: before.frames, sums: before.sums } : { first: 0, sums: [0, 0] }),
@@ -208,8 +220,8 @@ export class WalTracker {
         if (database_size !== 0) commit_frames.push(frame);
       },
     });
-    // Publishing a commit in the wal-index causes no event, so no further scan may follow. The frames after the last
-    // published commit are therefore replicated too.
+    // Publishing a commit in the wal-index causes no event, so no further scan may follow. The frames after
+    // the last published commit are therefore replicated too.
     const { last } = yield* this.#readHeaders(fd, size, sample, pages);
     yield* compare([chain.start, frameOffset(last + 1, page_size)], size, (bytes, at) =>
       chain.add(bytes, at),
@@ -217,8 +229,8 @@ export class WalTracker {
     const is_gapless =
       old_commits !== undefined &&
       old_commits + (yield* countCommits(fd, page_size, commit_frames)) === commitsBetween(before, sample);
-    // A reset rewrites the header before any frame, so an unchanged header shows that none has overwritten these
-    // frames.
+    // A reset rewrites the header before any frame, so an unchanged header shows that none has overwritten
+    // these frames.
     if (this.#pageSizeIf(fd, sample) === undefined || !chain.endsIn(sample.sums)) {
       this.#verified = undefined;
       return undefined;
@@ -233,8 +245,8 @@ export class WalTracker {
   }
 
   /**
-   * Notes the pages of the frames that followed `before` until the reset. Returns the number of their commits, or
-   * undefined if a later generation may have overwritten or truncated some.
+   * Notes the pages of the frames that followed `before` until the reset. Returns the number of their
+   * commits, or undefined if a later generation may have overwritten or truncated some.
    */
   *#readRest(fd: number, size: number, before: Sample, after: Sample): Work<number | undefined> {
     const { last, commit_frames, next_salts } = yield* this.#readHeaders(fd, size, before, this.#pages);
@@ -245,9 +257,10 @@ export class WalTracker {
   }
 
   /**
-   * Whether the frames after those of a sample, up to `last`, have survived a reset until now. Their own salts do not
-   * show that, because a read during a write can return a new page number with the old salts. But a generation writes
-   * its frames in order, so it replaces the sample's last frame before it touches them.
+   * Whether the frames after those of a sample, up to `last`, have survived a reset until now. Their own
+   * salts do not show that, because a read during a write can return a new page number with the old salts.
+   * But a generation writes its frames in order, so it replaces the sample's last frame before it touches
+   * them.
    */
   #isRestIntact(fd: number, { salts, frames }: Sample, last: number): boolean {
     if (frames === 0 || fstatSync(fd).size < frameOffset(last + 1, this.#page_size)) return false;
@@ -351,7 +364,9 @@ export class WalTracker {
   }
 }
 
-/** Joins adjacent pages, because each cut during the checkpoint of a large transaction lists all of its pages. */
+/**
+ * Joins adjacent pages, because each cut during the checkpoint of a large transaction lists all of its pages.
+ */
 function rangesOf(generations: readonly Pages[], page_size: number): Range[] {
   const pages: number[] = [];
   for (const { numbers } of generations) for (const page of numbers) pages.push(page);
@@ -366,12 +381,14 @@ function rangesOf(generations: readonly Pages[], page_size: number): Range[] {
 }
 
 /**
- * Whether the database has had a connection at all times between two samples. After a crash any program may write it,
- * and the wal-index that the next connection rebuilds has the same salts, and looks as if a checkpoint had begun.
+ * Whether the database has had a connection at all times between two samples. After a crash any program may
+ * write it, and the wal-index that the next connection rebuilds has the same salts, and looks as if a
+ * checkpoint had begun.
  */
 function hasStayedOpen(before: Sample, after: Sample): boolean {
   if (!before.has_connection || !after.has_connection) return false;
-  // A gap would end with a truncation of the wal-index. Its start is invisible if the last connection was read-only.
+  // A gap would end with a truncation of the wal-index. Its start is invisible if the last connection was
+  // read-only.
   return before.is_pinned || before.stamp_before === after.stamp_after;
 }
 

@@ -1,34 +1,40 @@
 /**
- * Keeps a replica's directory (`--keep DIR`) equal to its store, so that the program can start there after a failover.
+ * Keeps a replica's directory (`--keep DIR`) equal to its store, so that the program can start there after a
+ * failover.
  *
- * The directory can be in any state: empty, a few commits behind, left by a former primary with unacknowledged writes,
- * or changed by a user. The checkout therefore does not replay commits. Commits and inotify events only mark names and
- * files in the `Tree`, and `update` makes each marked one equal to the store, whatever is on the disk.
+ * The directory can be in any state: empty, a few commits behind, left by a former primary with
+ * unacknowledged writes, or changed by a user. The checkout therefore does not replay commits. Commits and
+ * inotify events only mark names and files in the `Tree`, and `update` makes each marked one equal to the
+ * store, whatever is on the disk.
  *
  * A pass of `update` has three steps. Suppose that the primary has renamed `a` to `b` and appended to it:
  *
- * 1. Names (`#updateName`). The store no longer has the name `a` but still has its inode, so the file is *parked*,
- *    which means moved to a private work directory. It is then linked as `b`, so the rename copies nothing.
+ * 1. Names (`#updateName`). The store no longer has the name `a` but still has its inode, so the file is
+ *    *parked*, which means moved to a private work directory. It is then linked as `b`, so the rename copies
+ *    nothing.
  * 2. Parked entries (`#disposeParked`). The work directory is emptied.
  * 3. Contents (`#updateFile`). `FileWriter` copies the appended bytes.
  *
  * A file that must leave the directory is in one of three classes, which `#remove` distinguishes:
  *
- * - *Redundant*: it holds no data, or it is *proven* to have only replicated contents, because its stamp (size, mtime
- *   and ctime) is unchanged since it was written from the store or compared with it. It is deleted.
- * - *Foreign*: it or a directory above it changed outside the periods in which this node was watching before this
- *   checkout began, or it is ignored. It may be the user's only copy, so it is set aside in `before-N`, where paxosd
- *   never deletes it.
- * - Any other file changed in one of those periods, so the log has all of its acknowledged writes. It moves to
- *   `discarded`, which the next rollback replaces, or to `unreplicated` if the log may never have had it (displaced.ts).
+ * - *Redundant*: it holds no data, or it is *proven* to have only replicated contents, because its stamp
+ *   (size, mtime and ctime) is unchanged since it was written from the store or compared with it. It is
+ *   deleted.
+ * - *Foreign*: it or a directory above it changed outside the periods in which this node was watching before
+ *   this checkout began, or it is ignored. It may be the user's only copy, so it is set aside in `before-N`,
+ *   where paxosd never deletes it.
+ * - Any other file changed in one of those periods, so the log has all of its acknowledged writes. It moves
+ *   to `discarded`, which the next rollback replaces, or to `unreplicated` if the log may never have had it
+ *   (displaced.ts).
  *
  * Invariants:
  *
  * - Only a redundant file is deleted, and only a proven file is updated in place (D8).
- * - A file that another process has open is never changed, and leaves only through `FileUsers.remove` (D18, D19).
+ * - A file that another process has open is never changed, and leaves only through `FileUsers.remove` (D18,
+ *   D19).
  * - A name or file whose update fails stays marked, so the next pass retries it.
- * - Nothing outside the directory and the node's state directory is written. Paths consist of validated names below
- *   directories whose identity was just checked, and symbolic links are never followed (D9).
+ * - Nothing outside the directory and the node's state directory is written. Paths consist of validated names
+ *   below directories whose identity was just checked, and symbolic links are never followed (D9).
  */
 import {
   accessSync,
@@ -101,7 +107,9 @@ interface Entry extends Link {
 interface Origin {
   readonly relative: string;
   readonly is_foreign: boolean;
-  /** Whether it, or a removed directory above it, changed after the last cut that is known to be replicated. */
+  /**
+   * Whether it, or a removed directory above it, changed after the last cut that is known to be replicated.
+   */
   readonly is_unsettled?: boolean;
 }
 
@@ -119,14 +127,19 @@ export class Checkout {
   readonly #parked = new Map<string, Origin>();
   /** The directories that changed while the node was not watching. They may have come from elsewhere. */
   readonly #foreign = new WeakSet<LocalFile>();
-  /** The directories that may have been moved in after the last replicated cut. Their contents inherit that. */
+  /**
+   * The directories that may have been moved in after the last replicated cut. Their contents inherit that.
+   */
   readonly #moved_in = new WeakSet<LocalFile>();
   /** The directories for which `#foreign` is final. See `#isForeign`. */
   readonly #classified = new WeakSet<LocalFile>();
   readonly #parked_at = new Map<LocalFile, string>();
   /** The files that have lost a name in this pass. The tree forgets those that end up without one. */
   readonly #unlinked = new Set<LocalFile>();
-  /** The name of the next parked entry. It advances only when used, so a repeated failure has the same message. */
+  /**
+   * The name of the next parked entry. It advances only when used, so a repeated failure has the same
+   * message.
+   */
   #serial = Date.now() * 1_000;
   /** The first entry that this pass could not update. The pass continues with the others. */
   #failure: Error | undefined;
@@ -302,7 +315,10 @@ export class Checkout {
     tree.unlisted.delete(directory);
   }
 
-  /** Makes the entry at `path` the one that the store has under this name, or removes it if the store has none. */
+  /**
+   * Makes the entry at `path` the one that the store has under this name, or removes it if the store has
+   * none.
+   */
   #updateName(directory: LocalFile, name: string, path: string): void {
     const tree = this.#tree;
     const id = this.#store.table.child(directory.id, name) ?? 0;
@@ -324,7 +340,8 @@ export class Checkout {
     const is_special = typeOf(stats) === undefined;
     if (is_special && inode === undefined) return;
 
-    // The occupant can serve as the store's inode, so it stays. `#updateFile` checks the contents of a file later.
+    // The occupant can serve as the store's inode, so it stays. `#updateFile` checks the contents of a file
+    // later.
     const file = inode && this.#recognize(path, stats, id, inode);
     if (file !== undefined) {
       const needs_class = file.type === 'directory' && !this.#classified.has(file);
@@ -385,8 +402,9 @@ export class Checkout {
   }
 
   /**
-   * Evicts the occupant of the entry's path, which has `stats`. If that fails, it throws unless the store does not
-   * need the name and the occupant can safely stay. `before` is the file that the tree had under this name.
+   * Evicts the occupant of the entry's path, which has `stats`. If that fails, it throws unless the store
+   * does not need the name and the occupant can safely stay. `before` is the file that the tree had under
+   * this name.
    */
   #vacate(entry: Entry, stats: BigIntStats, before: LocalFile | undefined): void {
     const { directory, name, path, inode } = entry;
@@ -416,13 +434,17 @@ export class Checkout {
     return this.#tree.isIgnored(path, typeOf(stats));
   }
 
-  /** A change of a directory's entries sets its mtime together with its ctime, and a move sets only the ctime. */
+  /**
+   * A change of a directory's entries sets its mtime together with its ctime, and a move sets only the ctime.
+   */
   #mayBeMovedIn({ directory }: Entry, stats: BigIntStats): boolean {
     if (this.#moved_in.has(directory)) return true;
     return stats.ctimeNs !== stats.mtimeNs && this.#options.displaced.isUnsettled(stats);
   }
 
-  /** A program can create a name beyond PATH_MAX with a relative path. It is reached through its directory. */
+  /**
+   * A program can create a name beyond PATH_MAX with a relative path. It is reached through its directory.
+   */
   #updateLongName(directory: LocalFile, name: string, parent: string): void {
     const tree = this.#tree;
     const path = `${parent}/${name}`;
@@ -462,7 +484,8 @@ export class Checkout {
     if (typeOf(stats) !== inode.type || !hasTarget(path, inode)) return undefined;
     const present = tree.byStats(stats);
     if (present !== undefined) return present.id === id ? present : undefined;
-    // The tree does not know this file. It can take over the inode only if no other local file still has that.
+    // The tree does not know this file. It can take over the inode only if no other local file still has
+    // that.
     const other = tree.byId(id);
     if (other !== undefined && this.#whereIs(other) !== undefined) return undefined;
     if (other !== undefined) this.#scheduleReplacement(other);
@@ -507,8 +530,8 @@ export class Checkout {
   }
 
   /**
-   * Frees a path. A proven file whose inode the store still has is parked, so that `#reuse` can give it its new name.
-   * Every directory is parked too, because it may contain such files.
+   * Frees a path. A proven file whose inode the store still has is parked, so that `#reuse` can give it its
+   * new name. Every directory is parked too, because it may contain such files.
    */
   #evict(path: string, stats: BigIntStats, origin: Origin): void {
     const file = this.#tree.byStats(stats);
@@ -555,8 +578,9 @@ export class Checkout {
   }
 
   /**
-   * Runs `change`, which adds or removes a name of a file, or changes its owner. That advances the file's ctime and would look like a write,
-   * so a stamp that was current is renewed. `to` is the new path, if there is one.
+   * Runs `change`, which adds or removes a name of a file, or changes its owner. That advances the file's
+   * ctime and would look like a write, so a stamp that was current is renewed. `to` is the new path, if there
+   * is one.
    */
   #changeName(stats: BigIntStats, change: () => void, to?: string): void {
     const file = this.#tree.byStats(stats);
@@ -597,8 +621,8 @@ export class Checkout {
     if (type === 'directory') mkdirSync(raw(path), OWNER_ACCESS);
     else if (type === 'symlink') symlinkSync(raw(target), raw(path));
     else closeSync(openSync(raw(path), 'wx', 0o600));
-    // The owner is applied with the other attributes. Without one, a program that root starts may switch to the user
-    // who owns the directory.
+    // The owner is applied with the other attributes. Without one, a program that root starts may switch to
+    // the user who owns the directory.
     const top = this.#options.owners.is_root && !isKnownOwner(owner) ? lstat(this.#tree.path) : undefined;
     if (top !== undefined && top.uid + top.gid > 0n) lchownSync(raw(path), Number(top.uid), Number(top.gid));
     const stats = lstat(path);
@@ -697,8 +721,9 @@ export class Checkout {
   }
 
   /**
-   * Prepares the directory for a promotion: marks the unmovable entries for the capture, lets SQLite roll back
-   * interrupted transactions, and gives directories their replicated modes, without the added `OWNER_ACCESS`.
+   * Prepares the directory for a promotion: marks the unmovable entries for the capture, lets SQLite roll
+   * back interrupted transactions, and gives directories their replicated modes, without the added
+   * `OWNER_ACCESS`.
    */
   restrict(): void {
     this.#unmovable.markAll();

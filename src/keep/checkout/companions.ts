@@ -1,6 +1,7 @@
 /**
- * The files that SQLite and LMDB find by name next to a database: its journals and its shared memory. Connections
- * coordinate through them, so a connection must use either the same set of inodes as the program, or none of them.
+ * The files that SQLite and LMDB find by name next to a database: its journals and its shared memory.
+ * Connections coordinate through them, so a connection must use either the same set of inodes as the program,
+ * or none of them.
  */
 import type { BigIntStats } from 'node:fs';
 import { basename } from 'node:path';

@@ -1,9 +1,10 @@
 /**
  * Holds SQLite's own locks on a database that `--keep FILE` names, so that users can read it on a replica.
  *
- * During an update the lock is exclusive, so no connection sees the main file and the WAL in different states. Between
- * updates it is shared, so a reader is never the last connection and does not checkpoint when it closes. That would
- * look like a write, and cost a copy of the database. The data is safe without these locks (file-users.ts).
+ * During an update the lock is exclusive, so no connection sees the main file and the WAL in different
+ * states. Between updates it is shared, so a reader is never the last connection and does not checkpoint when
+ * it closes. That would look like a write, and cost a copy of the database. The data is safe without these
+ * locks (file-users.ts).
  *
  * A second descriptor would make every lease fail, so the checkout also writes through this one.
  */
@@ -34,7 +35,10 @@ export class DatabaseLock {
     if (fd !== undefined && tryLockRange(fd, SHARED, 'shared')) unlockRange(fd, BEFORE_SHARED);
   }
 
-  /** Returns a writable descriptor of the file that is at the path now, if possible. The caller must not close it. */
+  /**
+   * Returns a writable descriptor of the file that is at the path now, if possible. The caller must not close
+   * it.
+   */
   open(): number | undefined {
     const stats = this.#is_closed ? undefined : lstat(this.#path);
     if (this.#file?.identity !== (stats && identityOf(stats))) this.release();

@@ -1,6 +1,6 @@
 /**
- * Gives the directories of a replica their owners and modes. A setgid or sticky bit may be refused, as under systemd's
- * `RestrictSUIDSGID=`. The directory is then usable without it, so that causes only a note.
+ * Gives the directories of a replica their owners and modes. A setgid or sticky bit may be refused, as under
+ * systemd's `RestrictSUIDSGID=`. The directory is then usable without it, so that causes only a note.
  */
 import { chmodSync, lchownSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
@@ -31,7 +31,8 @@ export class DirectoryAttributes {
     const found = tree.locate(directory);
     if (found === undefined) return;
     const { path, stats } = found;
-    // An earlier format has no setgid and sticky bits, so the local ones stay. Setting refused ones would never end.
+    // An earlier format has no setgid and sticky bits, so the local ones stay. Setting refused ones would
+    // never end.
     const has_bits =
       store.table.get(directory.id)?.owner !== undefined && !owners.refused_bits.has(directory.id);
     const compared = has_bits ? DIRECTORY_BITS : PERMISSION_BITS;

@@ -1,29 +1,30 @@
 /**
  * Retains the files that the checkout must remove from a replica's directory but cannot prove redundant (D8).
  *
- * Such a file may have bytes that the log lacks. Deleting it could destroy a user's only copy, but retaining every one
- * for ever would fill the disk, because each failover can leave some. They therefore have three destinations in the
- * node's state directory:
+ * Such a file may have bytes that the log lacks. Deleting it could destroy a user's only copy, but retaining
+ * every one for ever would fill the disk, because each failover can leave some. They therefore have three
+ * destinations in the node's state directory:
  *
- * - `discarded` is for files that last changed while this node watched the directory, before the current checkout
- *   began. For example, a primary crashes after its program has written to `app.db`, but before that write is
- *   replicated. No client has seen the write, so the file is retained only as a precaution. Each `Displaced` replaces
- *   the previous `discarded` when it first needs one, and reclaim-space.ts may delete from it earlier.
- * - `unreplicated/N` is for those among them that changed after the last replicated cut, and whose path the cluster
- *   lacks. Most are uploads that no client has seen acknowledged, but a user may have moved one in just before or after
- *   the crash. Only the user deletes them.
+ * - `discarded` is for files that last changed while this node watched the directory, before the current
+ *   checkout began. For example, a primary crashes after its program has written to `app.db`, but before that
+ *   write is replicated. No client has seen the write, so the file is retained only as a precaution. Each
+ *   `Displaced` replaces the previous `discarded` when it first needs one, and reclaim-space.ts may delete
+ *   from it earlier.
+ * - `unreplicated/N` is for those among them that changed after the last replicated cut, and whose path the
+ *   cluster lacks. Most are uploads that no client has seen acknowledged, but a user may have moved one in
+ *   just before or after the crash. Only the user deletes them.
  * - `before-N` is for all other files, which are *set aside*. For example, a user copies `notes.txt` into the
  *   directory while the node is stopped. A warning names the place, and only the user deletes it.
  *
- * `wasWatched` and `isUnsettled` distinguish them by the file's ctime. The marker (fs/state-directory.ts) lists the periods in
- * which the node watched the directory. They count only under the same ignore patterns, because a file that was
- * ignored at the time was never replicated.
+ * `wasWatched` and `isUnsettled` distinguish them by the file's ctime. The marker (fs/state-directory.ts)
+ * lists the periods in which the node watched the directory. They count only under the same ignore patterns,
+ * because a file that was ignored at the time was never replicated.
  *
  * Invariants:
  *
  * - In doubt, as without a marker, a file is set aside and not discarded.
- * - A move never overwrites a file and never follows a symbolic link. If the name is taken in `discarded`, the file is
- *   set aside; if it is taken in `before-N`, another such directory is started.
+ * - A move never overwrites a file and never follows a symbolic link. If the name is taken in `discarded`,
+ *   the file is set aside; if it is taken in `before-N`, another such directory is started.
  * - Nothing in `before-N` or `unreplicated` is ever deleted.
  */
 import { mkdirSync, readdirSync, renameSync, rmdirSync, type BigIntStats } from 'node:fs';
@@ -36,7 +37,9 @@ import { identityOf, list, lstat, raw, shown, toBytePath } from '../fs/paths.js'
 import type { DirectoryMarker } from '../fs/state-directory.js';
 import type { Tree } from '../fs/tree.js';
 
-/** Further directories are created inside the last one, so that the status lists few. None is ever deleted. */
+/**
+ * Further directories are created inside the last one, so that the status lists few. None is ever deleted.
+ */
 export const MAX_SET_ASIDE_DIRECTORIES = 10;
 
 /** See `Displaced.countSetAside`. */
@@ -70,7 +73,10 @@ export class Displaced {
   #discarded: string | undefined;
   #unreplicated: string | undefined;
   #set_aside: string | undefined;
-  /** The marker may end in the future, but no program writes from now on. Timestamps have fractions of milliseconds. */
+  /**
+   * The marker may end in the future, but no program writes from now on. Timestamps have fractions of
+   * milliseconds.
+   */
   readonly #began_ms = Date.now() + 1;
   /** How often files were set aside since this node became a replica. */
   #set_aside_count = 0;
@@ -102,9 +108,9 @@ export class Displaced {
   }
 
   /**
-   * Call before files are set aside in a new place, with the number of such places that exist. A process that keeps
-   * writing on a replica would fill the disk with copies, so after several this throws, and the checkout waits. A
-   * promotion is never refused.
+   * Call before files are set aside in a new place, with the number of such places that exist. A process that
+   * keeps writing on a replica would fill the disk with copies, so after several this throws, and the
+   * checkout waits. A promotion is never refused.
    */
   countSetAside(origin: string, present: number): void {
     this.#set_aside_count = Math.min(this.#set_aside_count, present);
@@ -115,7 +121,10 @@ export class Displaced {
     this.#set_aside_count++;
   }
 
-  /** Call before a name of a file changes. That advances its ctime, but must not change the result of `wasWatched`. */
+  /**
+   * Call before a name of a file changes. That advances its ctime, but must not change the result of
+   * `wasWatched`.
+   */
   noteRenamed(stats: BigIntStats): void {
     if (this.wasWatched(stats)) this.#renamed.add(identityOf(stats));
   }
@@ -208,7 +217,9 @@ function moveInto(directory: string, relative: string, path: string): boolean {
   return true;
 }
 
-/** Removes the directories that a failed move has created, because the status would list an empty `before-N`. */
+/**
+ * Removes the directories that a failed move has created, because the status would list an empty `before-N`.
+ */
 function removeEmpty(from: string, top: string): void {
   for (let path = from; path.length >= top.length && list(path).length === 0; path = dirname(path)) {
     rmdirSync(raw(path));

@@ -1,9 +1,9 @@
 /**
- * Writes the committed files of a store into an empty directory, once, as for a restore or the check of a backup.
- * Unlike the checkout, it has no existing files to consider and follows no later commits.
+ * Writes the committed files of a store into an empty directory, once, as for a restore or the check of a
+ * backup. Unlike the checkout, it has no existing files to consider and follows no later commits.
  *
- * Staged bytes are never extracted. A file is hard-linked instead of copied only if no store or snapshot that remains
- * shares it, so a later write to the result cannot damage either.
+ * Staged bytes are never extracted. A file is hard-linked instead of copied only if no store or snapshot that
+ * remains shares it, so a later write to the result cannot damage either.
  */
 import { closeSync, lchownSync, linkSync, mkdirSync, openSync, statSync, symlinkSync } from 'node:fs';
 import { pathExists } from '../../common/file-io.js';
@@ -132,7 +132,9 @@ export function* extractFile(
   }
 }
 
-/** A write to the extracted file must not change a snapshot that remains. Staged bytes make a file too long. */
+/**
+ * A write to the extracted file must not change a snapshot that remains. Staged bytes make a file too long.
+ */
 function mayLink({ contents, table }: Store, id: number, options: ExtractOptions): boolean {
   const size = contents.sizeOf(id);
   if (options.is_store_temporary !== true || size === 0 || size !== table.get(id)?.size) return false;

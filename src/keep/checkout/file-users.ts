@@ -1,21 +1,21 @@
 /**
- * Protects the replicated data from other processes that have a replica's files open, such as a forgotten `sqlite3`
- * shell, a backup or a cron job. The checkouts of `--keep DIR` and `--keep FILE` both use it.
+ * Protects the replicated data from other processes that have a replica's files open, such as a forgotten
+ * `sqlite3` shell, a backup or a cron job. The checkouts of `--keep DIR` and `--keep FILE` both use it.
  *
- * Such a process may have cached the file's contents, and may write at any time. Three rules keep it apart from the
- * checkout and from the next program:
+ * Such a process may have cached the file's contents, and may write at any time. Three rules keep it apart
+ * from the checkout and from the next program:
  *
- * 1. A file is changed in place only while no other process has it open (`guard`). An update that finds it open is
- *    postponed. If it stays open, it is *abandoned*: the checkout gives its name a new inode, and the process keeps the
- *    old one.
- * 2. A file that is *in use*, which means open for writing or locked, leaves the directory only together with its
- *    journals and shared memory, and stays locked afterwards (`remove`, retired-files.ts).
- * 3. A promotion abandons every file that is in use (`sweep`). To spare it a call for each file, only the files that
- *    were opened since they were last found unused are tested.
+ * 1. A file is changed in place only while no other process has it open (`guard`). An update that finds it
+ *    open is postponed. If it stays open, it is *abandoned*: the checkout gives its name a new inode, and the
+ *    process keeps the old one.
+ * 2. A file that is *in use*, which means open for writing or locked, leaves the directory only together with
+ *    its journals and shared memory, and stays locked afterwards (`remove`, retired-files.ts).
+ * 3. A promotion abandons every file that is in use (`sweep`). To spare it a call for each file, only the
+ *    files that were opened since they were last found unused are tested.
  *
- * For example, a shell reads `app.db` on a replica, and creates `app.db-shm`. The checkout removes that file, finds it
- * in use, and abandons `app.db` and `app.db-wal`. Its next pass writes both again. The shell can now neither write nor
- * checkpoint, and the node can be promoted.
+ * For example, a shell reads `app.db` on a replica, and creates `app.db-shm`. The checkout removes that file,
+ * finds it in use, and abandons `app.db` and `app.db-wal`. Its next pass writes both again. The shell can now
+ * neither write nor checkpoint, and the node can be promoted.
  */
 import { closeSync, constants, fstatSync, unlinkSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
@@ -58,7 +58,9 @@ const COPIED_BYTES_PER_MS = 100_000;
 /** A promotion, or a copy in progress, waits for a file about as long as its replacement would take. */
 const WAIT_MS = { min: 200, max: 2_000 } as const;
 
-/** Otherwise an update is postponed for this long, or longer if replacements would take a tenth of the time. */
+/**
+ * Otherwise an update is postponed for this long, or longer if replacements would take a tenth of the time.
+ */
 const MIN_POSTPONED_MS = 10_000;
 const POSTPONED_MS_PER_COPY_MS = 10;
 
@@ -158,7 +160,9 @@ export class FileUsers {
     return yield* this.waitFor(file, () => guard.tryEnter(may_share), is_copying);
   }
 
-  /** Repeats an attempt that needs a file to be free. Only a promotion and a copy in progress wait for that. */
+  /**
+   * Repeats an attempt that needs a file to be free. Only a promotion and a copy in progress wait for that.
+   */
   *waitFor(file: LocalFile, attempt: () => boolean, is_copying = false): Work<boolean> {
     const wait_ms = Math.min(Math.max(copyTimeOf(file), WAIT_MS.min), WAIT_MS.max);
     const end_ms = performance.now() + (is_copying || this.is_promoting ? wait_ms : 0);
@@ -170,7 +174,10 @@ export class FileUsers {
     return true;
   }
 
-  /** Call after `enter` or `waitFor` has failed. Returns false if the file has waited long enough, and is now abandoned. */
+  /**
+   * Call after `enter` or `waitFor` has failed. Returns false if the file has waited long enough, and is now
+   * abandoned.
+   */
   postpone(file: LocalFile, path: string): boolean {
     const now_ms = performance.now();
     const since_ms = this.#postponed_ms.get(file) ?? now_ms;
@@ -201,7 +208,10 @@ export class FileUsers {
 
   /* --- Rule 2: removals --- */
 
-  /** Runs `remove`, which deletes or moves the regular file at `path`. Throws a KeepError if the file must stay. */
+  /**
+   * Runs `remove`, which deletes or moves the regular file at `path`. Throws a KeepError if the file must
+   * stay.
+   */
   remove(path: string, remove: () => void): void {
     this.locks.get(path)?.release();
     // A connection that has a journal open is found through its database.
@@ -221,14 +231,20 @@ export class FileUsers {
     }
   }
 
-  /** Retires the databases that a user has removed while they were in use. Call once the tree has lost their names. */
+  /**
+   * Retires the databases that a user has removed while they were in use. Call once the tree has lost their
+   * names.
+   */
   retireVanished(): void {
     this.#vanished.poll((path, fd) => {
       if (this.#isInUse({ fd, is_held: false })) this.#retire(path, fd);
     });
   }
 
-  /** Locks the outdated databases that were left open before this session. Throws a KeepError if that must wait. */
+  /**
+   * Locks the outdated databases that were left open before this session. Throws a KeepError if that must
+   * wait.
+   */
   requireLocks(): void {
     this.retired.requireLocks();
     if (this.#has_searched) return;
@@ -270,7 +286,10 @@ export class FileUsers {
 
   /* --- Rule 3: promotions --- */
 
-  /** Tests the files that were opened. During a promotion, it abandons those in use. Ends each pass of a checkout. */
+  /**
+   * Tests the files that were opened. During a promotion, it abandons those in use. Ends each pass of a
+   * checkout.
+   */
   *sweep(): Work {
     const tree = this.#tree;
     this.retireVanished();
@@ -291,7 +310,8 @@ export class FileUsers {
     try {
       if (!file.is(fstatSync(opened.fd, { bigint: true }))) return true;
       this.#vanished.track(file.identity, path, opened.fd);
-      // This consumes the event of the call above. A later `open` causes a later event, and the test sees an earlier one.
+      // This consumes the event of the call above. A later `open` causes a later event, and the test sees an
+      // earlier one.
       this.#tree.watches.drain();
       // A process without a lock on a new file has seen no earlier state of it.
       if (this.#promotion?.created.has(file) === true) return !isLocked(opened.fd);

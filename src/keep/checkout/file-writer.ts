@@ -1,13 +1,13 @@
 /**
- * Brings the contents, owner, mode and modification time of a replica's files up to date with the store. The checkout that
- * calls it is responsible for their names.
+ * Brings the contents, owner, mode and modification time of a replica's files up to date with the store. The
+ * checkout that calls it is responsible for their names.
  *
- * Copying a whole database after each commit would be too slow, so files are patched in place. For example, a commit
- * overwrites one page and appends another. `changed` records both in the file's `Delta`, and the next `update` copies
- * only the piece around the first page, and the new end.
+ * Copying a whole database after each commit would be too slow, so files are patched in place. For example, a
+ * commit overwrites one page and appends another. `changed` records both in the file's `Delta`, and the next
+ * `update` copies only the piece around the first page, and the new end.
  *
- * A patch is correct only if the previous contents are known. `LocalFile.content` describes them, and is valid while
- * the file has the recorded stamp (size, mtime and ctime). A file is in one of these states:
+ * A patch is correct only if the previous contents are known. `LocalFile.content` describes them, and is
+ * valid while the file has the recorded stamp (size, mtime and ctime). A file is in one of these states:
  *
  *   State     `content`                    Delta   Action of `update`
  *   unknown   undefined, or stamp changed  any     compares it with the store; it is then current, or is replaced
@@ -21,9 +21,10 @@
  *
  * - An unknown file is never written to, because it may have data that the log lacks (D8).
  * - A file with more hard links than the tree has names for it is never written to (D9).
- * - A file is written only inside its `WriteGuard`, where its stamp is checked and renewed. A stamp therefore never
- *   includes the write of another process (D18).
- * - A copy yields, so commits can arrive during it. The file becomes current only if none has changed it meanwhile.
+ * - A file is written only inside its `WriteGuard`, where its stamp is checked and renewed. A stamp therefore
+ *   never includes the write of another process (D18).
+ * - A copy yields, so commits can arrive during it. The file becomes current only if none has changed it
+ *   meanwhile.
  */
 import {
   closeSync,
@@ -136,7 +137,9 @@ export class FileWriter {
     return inode !== undefined && !this.#deltas.has(file) && file.content === contentOf(file.id, inode);
   }
 
-  /** Returns false if the file must be replaced instead. A file that another process has open may stay marked. */
+  /**
+   * Returns false if the file must be replaced instead. A file that another process has open may stay marked.
+   */
   *update(file: LocalFile): Work<boolean> {
     const found = this.#tree.locate(file);
     const inode = this.#store.table.get(file.id);
@@ -162,7 +165,10 @@ export class FileWriter {
     return yield* this.#write(file, path, constants.O_RDONLY);
   }
 
-  /** A file with an unknown history may have unreplicated writes, so it is reused only if it compares equal (D8). */
+  /**
+   * A file with an unknown history may have unreplicated writes, so it is reused only if it compares equal
+   * (D8).
+   */
   *#compare(file: LocalFile, path: string, stats: BigIntStats, inode: Inode): Work<boolean> {
     if (Number(stats.size) !== inode.size) return false;
     let content: string | undefined;
@@ -276,8 +282,8 @@ export class FileWriter {
   }
 
   /**
-   * Compares a file with the store, whose contents the caller has just verified. This finds damage that changes no
-   * timestamp (D10). Returns true if the file must be replaced.
+   * Compares a file with the store, whose contents the caller has just verified. This finds damage that
+   * changes no timestamp (D10). Returns true if the file must be replaced.
    */
   *isDamaged(file: LocalFile): Work<boolean> {
     let next: ReturnType<typeof comparePiece> = 0;
@@ -293,7 +299,9 @@ export class FileWriter {
     return true;
   }
 
-  /** A scrub is slow, and an open descriptor would postpone the updates, so each piece opens the file again. */
+  /**
+   * A scrub is slow, and an open descriptor would postpone the updates, so each piece opens the file again.
+   */
   #auditPiece(file: LocalFile, offset: number): ReturnType<typeof comparePiece> {
     const path = this.#tree.pathOf(file);
     let fd: number | undefined;
@@ -338,8 +346,9 @@ export function* copyFromStore({ table, contents }: Store, id: number, fd: numbe
     yield;
   }
   ftruncateSync(fd, size);
-  // Damage in the store must not reach the directory (D10). The checksum covers the whole file with its staged
-  // bytes, so it applies only to a complete copy of a file that had none and has not changed meanwhile.
+  // Damage in the store must not reach the directory (D10). The checksum covers the whole file with its
+  // staged bytes, so it applies only to a complete copy of a file that had none and has not changed
+  // meanwhile.
   const is_checkable = from === 0 && before.size === size && contents.get(id)?.version === before.version;
   if (is_checkable && before.is_unverified !== true && checksum !== before.checksum) {
     throw contents.damaged(id, 'its checksum is wrong');

@@ -1,20 +1,22 @@
 /**
  * Keeps a process from harming the program through a database that has left the directory (D19).
  *
- * A SQLite connection opens its database once, but finds the journals by name. Suppose that the checkout has given
- * `app.db` a new inode while a `sqlite3` shell has the old one open. The shell sees none of the program's locks, so it
- * takes the program's `app.db-journal` for the remains of a crash, and deletes it. To do that, or to delete the WAL, it
- * must first lock its own database. This class holds those locks instead, until the last user has closed the file.
- * The shell then gets "database is locked".
+ * A SQLite connection opens its database once, but finds the journals by name. Suppose that the checkout has
+ * given `app.db` a new inode while a `sqlite3` shell has the old one open. The shell sees none of the
+ * program's locks, so it takes the program's `app.db-journal` for the remains of a crash, and deletes it. To
+ * do that, or to delete the WAL, it must first lock its own database. This class holds those locks instead,
+ * until the last user has closed the file. The shell then gets "database is locked".
  *
- * A lock ends with its process. Each such *retired* file therefore also gets a hard link in a directory `retired`, from
- * which the next session locks it again.
+ * A lock ends with its process. Each such *retired* file therefore also gets a hard link in a directory
+ * `retired`, from which the next session locks it again.
  *
  * Invariants:
  *
- * - A file that is in use is linked and locked before it loses its name, and `requireLocks` precedes each promotion.
- * - A link is deleted only once the file has no user. If the file has changed since it was linked, it may have the only
- *   copy of a write, and moves to `unreplicated` instead. The name of the link records its size and mtime for that.
+ * - A file that is in use is linked and locked before it loses its name, and `requireLocks` precedes each
+ *   promotion.
+ * - A link is deleted only once the file has no user. If the file has changed since it was linked, it may
+ *   have the only copy of a write, and moves to `unreplicated` instead. The name of the link records its size
+ *   and mtime for that.
  */
 import { closeSync, constants, fstatSync, linkSync, mkdirSync, openSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
@@ -109,7 +111,9 @@ export class RetiredFiles {
     return note;
   }
 
-  /** Locks the files that earlier sessions have retired. Throws a KeepError if one of them is being written. */
+  /**
+   * Locks the files that earlier sessions have retired. Throws a KeepError if one of them is being written.
+   */
   requireLocks(): void {
     if (this.#is_recovered) return;
     for (const directory of this.#directories) {
@@ -182,7 +186,9 @@ function isAt(path: string, fd: number): boolean {
   return stats !== undefined && `${stats.dev}/${stats.ino}` === keyOf(fd);
 }
 
-/** An exclusive lock needs a writable descriptor. Returns undefined for a file that no connection can write. */
+/**
+ * An exclusive lock needs a writable descriptor. Returns undefined for a file that no connection can write.
+ */
 function reopenForLock(path: string, reader: number): number | undefined {
   try {
     return openSync(`/proc/self/fd/${reader}`, constants.O_RDWR | constants.O_NONBLOCK);
@@ -195,7 +201,8 @@ function reopenForLock(path: string, reader: number): number | undefined {
 }
 
 function lock(path: string, fd: number): void {
-  // The lock on a wal-index only makes a later commit fail, instead of going to a WAL that is no longer replicated.
+  // The lock on a wal-index only makes a later commit fail, instead of going to a WAL that is no longer
+  // replicated.
   if (path.endsWith('-shm')) tryLockRange(fd, WAL_WRITE, 'exclusive');
   else if (!tryLockRange(fd, BEFORE_SHARED, 'exclusive') && !hasWholeFileReader(fd)) {
     throw inUse(path, 'that process has a write transaction or an exclusive lock');

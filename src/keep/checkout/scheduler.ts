@@ -1,11 +1,11 @@
 /**
- * Schedules the checkout of a replica. A commit or an inotify event starts a timer, which runs one pass of the
- * `Updater`. Passes repeat until the directory equals the store, and a failed one is retried after a second. A
- * promotion calls `settle` instead of waiting for the timer.
+ * Schedules the checkout of a replica. A commit or an inotify event starts a timer, which runs one pass of
+ * the `Updater`. Passes repeat until the directory equals the store, and a failed one is retried after a
+ * second. A promotion calls `settle` instead of waiting for the timer.
  *
- * At most one pass runs at a time. The directory marker (fs/state-directory.ts) allows a later checkout to discard
- * files. It is extended to the whole directory only after a pass has checked every name, because until then a file may
- * be the user's only copy.
+ * At most one pass runs at a time. The directory marker (fs/state-directory.ts) allows a later checkout to
+ * discard files. It is extended to the whole directory only after a pass has checked every name, because
+ * until then a file may be the user's only copy.
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { describeError, isOutOfSpace } from '../../common/errors.js';
@@ -93,8 +93,8 @@ export class CheckoutScheduler {
   }
 
   /**
-   * Resolves when the directory equals the store, which must not be changing, and no other process uses its files.
-   * Rejects if a pass fails.
+   * Resolves when the directory equals the store, which must not be changing, and no other process uses its
+   * files. Rejects if a pass fails.
    */
   async settle(): Promise<void> {
     const { users } = this.#options;
@@ -111,8 +111,8 @@ export class CheckoutScheduler {
   }
 
   /**
-   * Writes the commits that have arrived, before the node stops. Unlike `settle`, it replaces no file in use, because
-   * the time might not suffice to write it again.
+   * Writes the commits that have arrived, before the node stops. Unlike `settle`, it replaces no file in use,
+   * because the time might not suffice to write it again.
    */
   async finish(): Promise<void> {
     await this.#pass;
@@ -145,16 +145,16 @@ export class CheckoutScheduler {
       if (error instanceof DamagedReplicaError) onDamaged(error);
       // A KeepError may be caused by the ENOSPC with which inotify reports its limit.
       if (isOutOfSpace(error) && !(error instanceof KeepError)) this.#options.onFull();
-      // Another process may be writing to the files. If the marker covered this time, the next session would take
-      // those writes for unacknowledged ones, and discard them.
+      // Another process may be writing to the files. If the marker covered this time, the next session would
+      // take those writes for unacknowledged ones, and discard them.
       if (error instanceof KeepError && !this.is_stopped) marker.suspend(true);
       this.problem = describeError(error);
       this.is_conflict = error instanceof KeepError && error.code === 'in-use';
       throw error;
     }
     if (!this.checkout.has_all_names) return;
-    // After a failed write, the next pass succeeds by merely scheduling the file's replacement. The problem is
-    // therefore cleared only here, where no replacement is pending.
+    // After a failed write, the next pass succeeds by merely scheduling the file's replacement. The problem
+    // is therefore cleared only here, where no replacement is pending.
     this.problem = undefined;
     // The first pass causes an event for each file that it writes, so the next one examines them all again.
     // The replica is ready after that second pass, or as soon as nothing is marked.

@@ -1,9 +1,9 @@
 /**
  * During a commit to several attached databases, each rollback journal ends with the absolute path of a
  * super-journal. If SQLite does not find that file, it takes a partly written database for committed
- * (atomiccommit.html, "Multi-file Commit"). The path may not exist on another machine or after a restore, so it is
- * removed from the journals, and SQLite rolls the transaction back. The transaction was not acknowledged, because
- * its end resets the journals.
+ * (atomiccommit.html, "Multi-file Commit"). The path may not exist on another machine or after a restore, so
+ * it is removed from the journals, and SQLite rolls the transaction back. The transaction was not
+ * acknowledged, because its end resets the journals.
  */
 import { closeSync, fstatSync, fsyncSync, constants } from 'node:fs';
 import { readFullySync, writeFullySync } from '../../common/file-io.js';
@@ -36,8 +36,8 @@ export function interruptedJournals({ table, contents }: Store): Set<number> {
         SUPER_JOURNAL.exec(end.toString('latin1', 0, length - TRAILER_BYTES)) ?? [];
       // SQLite cannot roll back from a read-only journal.
       if (super_journal === undefined || (mode & constants.S_IWUSR) === 0) continue;
-      // SQLite commits by deleting the super-journal. Its absence proves that only if the main database, next to
-      // which it would be, is replicated.
+      // SQLite commits by deleting the super-journal. Its absence proves that only if the main database, next
+      // to which it would be, is replicated.
       const is_committed = !exists(super_journal) && exists(main as string);
       if (!is_committed) journals.add(id);
     }

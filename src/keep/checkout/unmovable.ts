@@ -1,11 +1,11 @@
 /**
- * Handles the entries of a replica's directory that the checkout can neither move aside nor delete, such as another
- * user's directory, an immutable file or a mount point. A directory is renamed in place to an ignored name, if
- * possible. Otherwise an entry whose name the store lacks may stay, with a warning. In all other cases an
- * `UnmovableError` fails the pass, and the node is ineligible until the entry is repaired.
+ * Handles the entries of a replica's directory that the checkout can neither move aside nor delete, such as
+ * another user's directory, an immutable file or a mount point. A directory is renamed in place to an ignored
+ * name, if possible. Otherwise an entry whose name the store lacks may stay, with a warning. In all other
+ * cases an `UnmovableError` fails the pass, and the node is ineligible until the entry is repaired.
  *
- * An entry that stays is replicated after a promotion. It must therefore be readable, and must not be a file that the
- * cluster has deleted or renamed.
+ * An entry that stays is replicated after a promotion. It must therefore be readable, and must not be a file
+ * that the cluster has deleted or renamed.
  */
 import { closeSync, renameSync, type BigIntStats } from 'node:fs';
 import { dirname } from 'node:path';
@@ -77,8 +77,8 @@ export class Unmovable {
   }
 
   /**
-   * Leaves an entry whose name the store lacks. After a promotion the program could write to it, so it must then
-   * be replicated. Throws if that would block the capture, or undo a change that the cluster has made.
+   * Leaves an entry whose name the store lacks. After a promotion the program could write to it, so it must
+   * then be replicated. Throws if that would block the capture, or undo a change that the cluster has made.
    */
   leave(link: Link, path: string, stats: BigIntStats, cause: Error): void {
     const identity = identityOf(stats);

@@ -1,12 +1,14 @@
 /**
  * Finds the SQLite databases that a user has deleted, moved or replaced while another process had them open.
  *
- * The checkout then creates the database again, and that process would use the new journals with the old file, just as
- * if the checkout had replaced it (retired-files.ts). But the old file no longer has a name by which to lock it. It is
- * reached in two ways:
+ * The checkout then creates the database again, and that process would use the new journals with the old
+ * file, just as if the checkout had replaced it (retired-files.ts). But the old file no longer has a name by
+ * which to lock it. It is reached in two ways:
  *
- * - A running replica holds an `O_PATH` descriptor of each database. Leases and SQLite ignore such a descriptor.
- * - A new session searches `/proc` for descriptors of deleted files, which covers the processes that it can see.
+ * - A running replica holds an `O_PATH` descriptor of each database. Leases and SQLite ignore such a
+ *   descriptor.
+ * - A new session searches `/proc` for descriptors of deleted files, which covers the processes that it can
+ *   see.
  */
 import { closeSync, constants, fstatSync, openSync, readdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -63,7 +65,10 @@ export class VanishedDatabases {
   }
 }
 
-/** Reports the deleted databases that other visible processes have open, if `isReplicated` accepts their byte path. */
+/**
+ * Reports the deleted databases that other visible processes have open, if `isReplicated` accepts their byte
+ * path.
+ */
 export function findDeletedDatabases(isReplicated: (path: string) => boolean, onVanished: OnVanished): void {
   for (const pid of allProcesses().filter((one) => one !== process.pid)) {
     for (const name of unlessInaccessible(() => readdirSync(`/proc/${pid}/fd`), [])) {

@@ -1,12 +1,12 @@
 /**
  * Keeps other processes out of one file while the checkout writes to it (D18).
  *
- * The checkout checks a file's stamp, writes, and takes a new stamp. A foreign write in between would be part of the
- * new stamp, and would pass for replicated data. Each such step therefore runs between `tryEnter` and `leave`, under a
- * write lease.
+ * The checkout checks a file's stamp, writes, and takes a new stamp. A foreign write in between would be part
+ * of the new stamp, and would pass for replicated data. Each such step therefore runs between `tryEnter` and
+ * `leave`, under a write lease.
  *
- * Where there is no lease, the guard locks the file instead, or the database to which it belongs, until `close`. That
- * excludes SQLite and other programs that use locks, but no others.
+ * Where there is no lease, the guard locks the file instead, or the database to which it belongs, until
+ * `close`. That excludes SQLite and other programs that use locks, but no others.
  */
 import { closeSync, constants } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
@@ -28,14 +28,18 @@ export class WriteGuard {
   readonly #options: WriteGuardOptions;
   #state: 'outside' | 'leased' | 'locked' = 'outside';
   #lock_fd: number | undefined;
-  /** Whether another process may have written to the file unnoticed, so that it must be compared afterwards. */
+  /**
+   * Whether another process may have written to the file unnoticed, so that it must be compared afterwards.
+   */
   needs_comparison = false;
 
   constructor(options: WriteGuardOptions) {
     this.#options = options;
   }
 
-  /** Returns false if another process uses the file. If `may_share`, only a process with a lock on it counts. */
+  /**
+   * Returns false if another process uses the file. If `may_share`, only a process with a lock on it counts.
+   */
   tryEnter(may_share: boolean): boolean {
     if (this.#state === 'locked') return true;
     const lease = this.#options.tryLease(this.#options.fd);

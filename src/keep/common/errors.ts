@@ -1,6 +1,6 @@
 /**
- * The errors of replication that callers must distinguish. They decide on the class and on `code`, never on the
- * message, which is written for the operator.
+ * The errors of replication that callers must distinguish. They decide on the class and on `code`, never on
+ * the message, which is written for the operator.
  */
 
 /**

@@ -1,7 +1,7 @@
 /**
- * Reads and writes files of lines in pieces, so that memory use does not grow with the file. Only ENOENT means that
- * a file has no lines, and any other error is thrown. A last line without a line break is incomplete, and is
- * omitted.
+ * Reads and writes files of lines in pieces, so that memory use does not grow with the file. Only ENOENT
+ * means that a file has no lines, and any other error is thrown. A last line without a line break is
+ * incomplete, and is omitted.
  */
 import { closeSync, openSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';

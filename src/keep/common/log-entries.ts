@@ -1,8 +1,8 @@
 /**
  * The entries of the replication log, and the rules by which every replica accepts or rejects them.
  *
- * Paxos orders the entries but does not interpret them. This file ensures that only one node at a time can change the
- * replicated files. That node is the primary, and its period is an epoch:
+ * Paxos orders the entries but does not interpret them. This file ensures that only one node at a time can
+ * change the replicated files. That node is the primary, and its period is an epoch:
  *
  *     entry                                          response
  *     {"hold":2,"node":3,"session":7,"format":2}     {"counts":2}          a promotion begins epoch 2 on node 3
@@ -10,21 +10,22 @@
  *     {"hold":2,"no":2,"pages":"…"}                  {"counts":2}          the last chunk commits both
  *     {"hold":1,"no":9,"pages":"…"}                  {"over":2,"node":3}   a former primary is rejected
  *
- * The replica calls `applyEntry` for each entry, executes the `action` and returns the `answer`. A primary without
- * changes sends the read-only request `{"holds":2}` instead, to check that its epoch is still the current one.
+ * The replica calls `applyEntry` for each entry, executes the `action` and returns the `answer`. A primary
+ * without changes sends the read-only request `{"holds":2}` instead, to check that its epoch is still the
+ * current one.
  *
  * Invariants:
  *
  * - Epochs are numbered without gaps, and each has one primary (R1).
  * - A chunk is accepted only in its own epoch, from the primary's session, in sequence, and once (R2).
- * - The functions are pure, and every text has a response. All nodes and all releases must respond identically, so
- *   the responses are part of the stored format.
+ * - The functions are pure, and every text has a response. All nodes and all releases must respond
+ *   identically, so the responses are part of the stored format.
  */
 import { isAttachmentName } from '../../snapshots/attachments.js';
 
 /**
- * The state that results from applying the log. The names of its fields are stored in snapshots. Outside `legacy`,
- * other files do not read its three flags, but use `contentsOf` and `entryFormatOf`.
+ * The state that results from applying the log. The names of its fields are stored in snapshots. Outside
+ * `legacy`, other files do not read its three flags, but use `contentsOf` and `entryFormatOf`.
  */
 export interface Epochs {
   /** 0 before the first promotion. */
@@ -44,7 +45,10 @@ export interface Epochs {
   readonly is_directory?: true;
   /** Whether a transaction in that format has completed. From then on, every epoch must have it. */
   readonly has_tree?: true;
-  /** The number of databases, if the tree has the layout of `--keep FILE`. `Replica.state` adds it from the store. */
+  /**
+   * The number of databases, if the tree has the layout of `--keep FILE`. `Replica.state` adds it from the
+   * store.
+   */
   readonly databases?: number | undefined;
 }
 
@@ -52,13 +56,16 @@ export interface Epochs {
  * The kind of data that the log has committed. It changes only in this order, and may skip steps.
  *
  * - `empty`: nothing. The first primary's local files will become the cluster's.
- * - `changesets`: the databases of `--keep FILE` in the legacy format, until an upgraded primary converts them.
+ * - `changesets`: the databases of `--keep FILE` in the legacy format, until an upgraded primary converts
+ *   them.
  * - `databases`: the databases of `--keep FILE`.
  * - `directory`: the directory of `--keep DIR`.
  */
 export type LogContents = 'empty' | 'changesets' | 'databases' | 'directory';
 
-/** `epochs` must come from `Replica.state` or `readReplicaState`, because the result depends on `databases`. */
+/**
+ * `epochs` must come from `Replica.state` or `readReplicaState`, because the result depends on `databases`.
+ */
 export function contentsOf({ has_files, has_tree, databases }: Epochs): LogContents {
   if (has_tree) return databases === undefined ? 'directory' : 'databases';
   return has_files ? 'changesets' : 'empty';
@@ -69,7 +76,9 @@ export function isTree(contents: LogContents): boolean {
   return contents === 'databases' || contents === 'directory';
 }
 
-/** The number of databases that every member must name with `--keep`; undefined if the log has not fixed it. */
+/**
+ * The number of databases that every member must name with `--keep`; undefined if the log has not fixed it.
+ */
 export function databasesIn(epochs: Epochs): number | undefined {
   switch (contentsOf(epochs)) {
     case 'empty':
@@ -87,7 +96,8 @@ export function databasesIn(epochs: Epochs): number | undefined {
 /**
  * The encoding of the chunks of one epoch, which its promotion fixes.
  *
- * - `tree`: changes to files and their names (`store/records.ts`). Both `--keep DIR` and `--keep FILE` write these.
+ * - `tree`: changes to files and their names (`store/records.ts`). Both `--keep DIR` and `--keep FILE` write
+ *   these.
  * - `changesets`: SQLite pages. They are still applied, but no longer written (`legacy/changeset.ts`).
  */
 export type EntryFormat = 'tree' | 'changesets';
@@ -195,7 +205,9 @@ export function formatChunk({ epoch, no, is_last, content, file = 0 }: Chunk): s
   return `{"hold":${epoch},"no":${no},${which}"${is_last ? 'pages' : 'part'}":"${content}"}`;
 }
 
-/** Formats a request that checks whether `epoch` is current. If it is not, the response names the one that is. */
+/**
+ * Formats a request that checks whether `epoch` is current. If it is not, the response names the one that is.
+ */
 export function formatEpochCheck(epoch: number): string {
   return `{"holds":${epoch}}`;
 }
@@ -255,9 +267,9 @@ export function respondToEpochCheck(epochs: Epochs, value: string): string {
 }
 
 /**
- * Epoch e + 1 starts only while the epoch is e, so of two competing promotions only the first succeeds (R1). Repeating
- * the entry of the current epoch succeeds without effect. A node with a different number of databases than the log
- * cannot be promoted.
+ * Epoch e + 1 starts only while the epoch is e, so of two competing promotions only the first succeeds (R1).
+ * Repeating the entry of the current epoch succeeds without effect. A node with a different number of
+ * databases than the log cannot be promoted.
  */
 function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
   const { epoch, node, session } = promotion;
@@ -282,7 +294,10 @@ function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
   return { epochs: started, answer: counts(started), action: { type: 'begin' } };
 }
 
-/** A former primary may not know of its successor, and a retry may arrive late. Neither may change the files (R2). */
+/**
+ * A former primary may not know of its successor, and a retry may arrive late. Neither may change the files
+ * (R2).
+ */
 function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
   const { epoch, no, is_last, content, file = 0 } = part;
   if (file >= (epochs.is_directory ? 1 : epochs.files)) return unchanged(epochs, over(epochs));

@@ -1,7 +1,7 @@
 /**
  * Polls frequently while something is happening and rarely otherwise, so that an idle node uses little CPU. A
- * started poller has exactly one timer. The next one is set before `poll` runs, so `poll` may call `stop`, and
- * `wake` never restarts a stopped poller.
+ * started poller has exactly one timer. The next one is set before `poll` runs, so `poll` may call `stop`,
+ * and `wake` never restarts a stopped poller.
  */
 
 /** After this long without activity, polling slows down. */

@@ -1,7 +1,7 @@
 /**
- * Long file work is written as a generator that makes synchronous system calls and yields often. That is several
- * times cheaper than one promise per call, and other events still run between slices. Work is interrupted only at a
- * `yield`: there, other code may change shared state, and the work may be cancelled.
+ * Long file work is written as a generator that makes synchronous system calls and yields often. That is
+ * several times cheaper than one promise per call, and other events still run between slices. Work is
+ * interrupted only at a `yield`: there, other code may change shared state, and the work may be cancelled.
  */
 import { setImmediate as turn } from 'node:timers/promises';
 

@@ -1,27 +1,30 @@
 /**
  * Keeps the databases of `--keep FILE` on a replica equal to its store.
  *
- * `Checkout` treats each name on its own. That is not enough here: a database consists of a main file and its journals
- * (`-wal` and `-journal`), and is useless or corrupt without them. The unit of this checkout is therefore the
- * database. It never touches unrelated files next to it.
+ * `Checkout` treats each name on its own. That is not enough here: a database consists of a main file and its
+ * journals (`-wal` and `-journal`), and is useless or corrupt without them. The unit of this checkout is
+ * therefore the database. It never touches unrelated files next to it.
  *
- * Normally a commit has only appended frames to the WAL, and `FileWriter` copies them. In general, `#updateDatabase`
- * takes these steps for a database that differs from the store:
+ * Normally a commit has only appended frames to the WAL, and `FileWriter` copies them. In general,
+ * `#updateDatabase` takes these steps for a database that differs from the store:
  *
  * 1. Take SQLite's exclusive lock. While a connection prevents that, the update is postponed.
- * 2. Compare the files whose history is unknown with the store. A file is *proven* if it is empty, or known to have
- *    only replicated contents.
+ * 2. Compare the files whose history is unknown with the store. A file is *proven* if it is empty, or known
+ *    to have only replicated contents.
  * 3. If a file is still unproven, remove the whole database from its path (`#displace`).
  * 4. Update, create or delete each file, and admit readers again.
  *
- * Step 3 has three outcomes. A database with the same commits as the store is deleted. One whose unproven files changed
- * while this node was watching, before this checkout began, has only unacknowledged commits beyond the log, and becomes
- * `DATABASE.discarded`. Any other may be the user's only copy, and becomes `DATABASE.before-N`.
+ * Step 3 has three outcomes. A database with the same commits as the store is deleted. One whose unproven
+ * files changed while this node was watching, before this checkout began, has only unacknowledged commits
+ * beyond the log, and becomes `DATABASE.discarded`. Any other may be the user's only copy, and becomes
+ * `DATABASE.before-N`.
  *
  * Invariants:
  *
- * - An unproven file is never written to, and leaves its path only together with the rest of its database (D8).
- * - A file that another process has open is never changed, and leaves only through `FileUsers.remove` (D18, D19).
+ * - An unproven file is never written to, and leaves its path only together with the rest of its database
+ *   (D8).
+ * - A file that another process has open is never changed, and leaves only through `FileUsers.remove` (D18,
+ *   D19).
  * - After a pass that fails or cannot finish a file, `is_current` is false, so another pass follows.
  */
 import { closeSync, lchownSync, openSync, rmSync, statSync, unlinkSync, type BigIntStats } from 'node:fs';
@@ -157,7 +160,10 @@ export class DatabaseCheckout implements Updater {
     if (main.local !== undefined && this.#isCurrent(main)) users.noteUpdated(main.local.file);
   }
 
-  /** Returns false if the update is postponed. It may proceed without the lock if the files are to be replaced. */
+  /**
+   * Returns false if the update is postponed. It may proceed without the lock if the files are to be
+   * replaced.
+   */
   *#excludeReaders(number: number, lock: DatabaseLock): Work<boolean> {
     const { users } = this.#options;
     const { path, local: main } = this.#examine(number, '');
@@ -176,7 +182,9 @@ export class DatabaseCheckout implements Updater {
     return SUFFIXES.map((suffix) => this.#examine(number, suffix));
   }
 
-  /** Brings the tree's `LocalFile` for a name in line with the file at its path, and with the store's inode. */
+  /**
+   * Brings the tree's `LocalFile` for a name in line with the file at its path, and with the store's inode.
+   */
   #examine(number: number, suffix: Suffix): DatabaseFile {
     const tree = this.#tree;
     const name = nameOf(number, suffix);
@@ -185,7 +193,8 @@ export class DatabaseCheckout implements Updater {
     const path = (tree.databases[number] ?? '') + suffix;
     const before = tree.root.entries?.get(name);
     const is_same = before?.is(stats) === true && stats !== undefined;
-    // When SQLite runs as root, even a reader calls `fchown` on the WAL. That advances its ctime, but is no write.
+    // When SQLite runs as root, even a reader calls `fchown` on the WAL. That advances its ctime, but is no
+    // write.
     if (is_same && suffix === '-wal' && equalsIgnoringCtime(stampOf(stats), before.stamp)) {
       before.stamp = stampOf(stats);
     }
@@ -200,7 +209,9 @@ export class DatabaseCheckout implements Updater {
     return { suffix, path, id, local: { file, stats } };
   }
 
-  /** Returns the contents that an earlier session has recorded for a file, if its stamp is unchanged since. */
+  /**
+   * Returns the contents that an earlier session has recorded for a file, if its stamp is unchanged since.
+   */
   #knownContent(stats: BigIntStats): string | undefined {
     const [stamp, content] = this.#options.known.get(identityOf(stats))?.split(' ') ?? [];
     if (stamp !== stampOf(stats)) return undefined;
@@ -220,7 +231,10 @@ export class DatabaseCheckout implements Updater {
     return local === undefined ? id === undefined : this.#writer.isCurrent(local.file);
   }
 
-  /** A file with an unknown history may have unreplicated writes, so it is reused only if it compares equal (D8). */
+  /**
+   * A file with an unknown history may have unreplicated writes, so it is reused only if it compares equal
+   * (D8).
+   */
   *#compare(examined: DatabaseFile): Work {
     const { id = 0, local } = examined;
     const inode = this.#store.table.get(id);
@@ -282,7 +296,8 @@ export class DatabaseCheckout implements Updater {
   }
 
   /**
-   * Updates one file in place if possible. Otherwise deletes it if it is proven, and creates it if the store has it.
+   * Updates one file in place if possible. Otherwise deletes it if it is proven, and creates it if the store
+   * has it.
    */
   *#write(number: number, suffix: Suffix, lock: DatabaseLock): Work {
     const { id, local } = this.#examine(number, suffix);

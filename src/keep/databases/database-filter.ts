@@ -1,9 +1,9 @@
 /**
- * The part of the primary's capture that is specific to `--keep FILE`. It restricts the scan to the databases and
- * their journals, and holds one `PinnedDatabase` for each.
+ * The part of the primary's capture that is specific to `--keep FILE`. It restricts the scan to the databases
+ * and their journals, and holds one `PinnedDatabase` for each.
  *
- * No cut is committed after a pinned database was replaced or overwritten, or has lost its WAL: `endCut` throws first,
- * which ends the epoch and leaves the replicas with the acknowledged commits.
+ * No cut is committed after a pinned database was replaced or overwritten, or has lost its WAL: `endCut`
+ * throws first, which ends the epoch and leaves the replicas with the acknowledged commits.
  */
 import { KeepError } from '../common/errors.js';
 import { resolveLinks } from '../sqlite/paths.js';
@@ -91,8 +91,8 @@ export class DatabaseFilter implements CaptureFilter {
   }
 
   /**
-   * Call when a cut is valid, before its commit. Throws a KeepError that ends the epoch if a pinned database was
-   * replaced or overwritten, because its WAL would then be applied to other contents.
+   * Call when a cut is valid, before its commit. Throws a KeepError that ends the epoch if a pinned database
+   * was replaced or overwritten, because its WAL would then be applied to other contents.
    */
   endCut(isChanged: (file: LocalFile) => boolean): void {
     for (const [number, pin] of this.pins.entries()) {
@@ -112,8 +112,8 @@ export class DatabaseFilter implements CaptureFilter {
 }
 
 /**
- * Checks that the configured paths still lead to the watched databases, and that none is a mount point. Otherwise the
- * program would write to files that the capture does not see (D14).
+ * Checks that the configured paths still lead to the watched databases, and that none is a mount point.
+ * Otherwise the program would write to files that the capture does not see (D14).
  */
 class DatabaseLocation extends Location {
   readonly #filter: DatabaseFilter;

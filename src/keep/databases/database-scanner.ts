@@ -1,6 +1,7 @@
 /**
- * The scanner of `--keep FILE`. It knows the possible names of the databases and their journals, and examines only
- * those, so no other file is replicated. A name stays in `dirty_names` until it has been examined without an error.
+ * The scanner of `--keep FILE`. It knows the possible names of the databases and their journals, and examines
+ * only those, so no other file is replicated. A name stays in `dirty_names` until it has been examined
+ * without an error.
  */
 import { closeSync, constants } from 'node:fs';
 import type { Work } from '../common/work.js';

@@ -1,10 +1,10 @@
 /**
- * Presents the databases of `--keep FILE`, which may be in different directories, as one flat `Tree`, so that the
- * capture and `FileWriter` can treat them like a replicated directory.
+ * Presents the databases of `--keep FILE`, which may be in different directories, as one flat `Tree`, so that
+ * the capture and `FileWriter` can treat them like a replicated directory.
  *
  * The root has only the names of store/database-layout.ts, and maps each to a local path: `0-wal` may be
- * `/srv/app.db-wal`. The state directory provides the root's identity, and the directories of the databases provide
- * its events. Events for other names in those directories are dropped.
+ * `/srv/app.db-wal`. The state directory provides the root's identity, and the directories of the databases
+ * provide its events. Events for other names in those directories are dropped.
  */
 import type { BigIntStats } from 'node:fs';
 import { basename, dirname } from 'node:path';
@@ -59,7 +59,9 @@ export class DatabaseTree extends Tree {
     }
   }
 
-  /** The state directory is next to the first database, and stays there if the path of another one changes. */
+  /**
+   * The state directory is next to the first database, and stays there if the path of another one changes.
+   */
   override get identity(): string {
     const places = this.databases
       .map(toBytePath)
@@ -77,7 +79,10 @@ export class DatabaseTree extends Tree {
     return undefined;
   }
 
-  /** Marks all names. The watches are added first, so that any change after the examination causes an event (D3). */
+  /**
+   * Marks all names. The watches are added first, so that any change after the examination causes an event
+   * (D3).
+   */
   list(): void {
     for (const [path, directory] of this.directories) this.watches.add(directory, path);
     for (const name of this.paths.keys()) this.markName(this.root, name);
@@ -103,7 +108,8 @@ export class DatabaseTree extends Tree {
   protected override note(file: LocalFile | undefined, mask: number, local_name: string): void {
     const names = file && this.#names.get(file);
     const name = names === undefined ? file?.links[0]?.name : names.get(local_name);
-    // Every connection in WAL mode opens the WAL for writing. `paxosd copy` does that only with the main file.
+    // Every connection in WAL mode opens the WAL for writing. `paxosd copy` does that only with the main
+    // file.
     const is_journal = name?.includes('-') === true;
     const use_events = is_journal ? USE_EVENTS : IN.modify;
     if (name !== undefined && (mask & use_events) !== 0) {

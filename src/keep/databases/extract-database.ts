@@ -1,9 +1,9 @@
 /**
- * Restores one database of `--keep FILE` from a store to a new file, with its WAL checkpointed. A rollback journal is
- * written next to it, for SQLite to apply.
+ * Restores one database of `--keep FILE` from a store to a new file, with its WAL checkpointed. A rollback
+ * journal is written next to it, for SQLite to apply.
  *
- * Both are written under temporary names. The database gets its name last, when it and its journal are durable, so a
- * crash cannot leave an incomplete one. An existing file is not replaced.
+ * Both are written under temporary names. The database gets its name last, when it and its journal are
+ * durable, so a crash cannot leave an incomplete one. An existing file is not replaced.
  */
 import { randomUUID } from 'node:crypto';
 import { closeSync, fsyncSync, lstatSync, openSync, renameSync, rmSync } from 'node:fs';
@@ -22,8 +22,8 @@ import { dropSuperJournal } from '../checkout/super-journals.js';
 import { verifiedChangesetDatabase } from '../legacy/changeset-inodes.js';
 
 /**
- * `scratch` is a directory for temporary files. `target` and its journal are added to `published` when they appear,
- * for the caller to remove after a failure.
+ * `scratch` is a directory for temporary files. `target` and its journal are added to `published` when they
+ * appear, for the caller to remove after a failure.
  */
 export function* extractDatabase(
   store: Store,

@@ -1,23 +1,24 @@
 /**
  * *Pins* a database of `--keep FILE` on the primary: keeps it in WAL mode, and open like an idle connection.
  *
- * The capture is cheap while a database has a WAL, because it then compares only new frames and checkpointed pages.
- * But SQLite's last connection checkpoints and deletes the WAL when it closes. With a program that reconnects for each
- * request, the whole file would be compared for each response. With the pin, no connection of the program is the last
- * one, so the WAL stays.
+ * The capture is cheap while a database has a WAL, because it then compares only new frames and checkpointed
+ * pages. But SQLite's last connection checkpoints and deletes the WAL when it closes. With a program that
+ * reconnects for each request, the whole file would be compared for each response. With the pin, no
+ * connection of the program is the last one, so the WAL stays.
  *
- * A database is unpinned until `attach` succeeds, and then pinned until `close`. Nothing is checked while it is
- * unpinned.
+ * A database is unpinned until `attach` succeeds, and then pinned until `close`. Nothing is checked while it
+ * is unpinned.
  *
- * The pin has a cost: a WAL with commits remains next to a database that the program has closed. If a script then runs
- * `cp backup.db app.db`, SQLite applies that WAL to unrelated contents. `--keep DIR` must replicate such changes, and
- * therefore pins nothing. Here, `endCut` requires these invariants before a cut is committed:
+ * The pin has a cost: a WAL with commits remains next to a database that the program has closed. If a script
+ * then runs `cp backup.db app.db`, SQLite applies that WAL to unrelated contents. `--keep DIR` must replicate
+ * such changes, and therefore pins nothing. Here, `endCut` requires these invariants before a cut is
+ * committed:
  *
  * - The main file is still the one that was pinned.
- * - The `-wal` and `-shm` files are still the open ones. If the WAL has commits, both have the same salts, which
- *   identify one generation of the WAL.
- * - The main file has changed only if a checkpoint has run since the previous cut began, because nothing else in
- *   SQLite writes to it in WAL mode.
+ * - The `-wal` and `-shm` files are still the open ones. If the WAL has commits, both have the same salts,
+ *   which identify one generation of the WAL.
+ * - The main file has changed only if a checkpoint has run since the previous cut began, because nothing else
+ *   in SQLite writes to it in WAL mode.
  *
  * A violation ends the epoch, so the change reaches no replica, and the buffered output reaches no client.
  */
@@ -76,7 +77,9 @@ export class PinnedDatabase {
     }
   }
 
-  /** Called every second. The pin prevents the checkpoint at a close, so only the program can limit the WAL. */
+  /**
+   * Called every second. The pin prevents the checkpoint at a close, so only the program can limit the WAL.
+   */
   checkGrowth(log: Log): void {
     const index = this.#files?.index;
     const before = this.#backlog_bytes;
@@ -129,8 +132,9 @@ export class PinnedDatabase {
   }
 
   /**
-   * Throws a KeepError that ends the epoch unless the files at the path have every commit. A cut would otherwise
-   * delete acknowledged commits from the replicas, and miss the later ones of connections that remain open.
+   * Throws a KeepError that ends the epoch unless the files at the path have every commit. A cut would
+   * otherwise delete acknowledged commits from the replicas, and miss the later ones of connections that
+   * remain open.
    */
   verifyWal(): void {
     if (this.#files === undefined || this.#hasIntactWal(this.#files)) return;
@@ -150,8 +154,8 @@ export class PinnedDatabase {
     // Without committed frames, the WAL has nothing to lose.
     if (salts === undefined) return true;
     if (wal !== undefined && saltsOf(wal) === salts) return true;
-    // The salts also differ if SQLite has just reset the WAL. A reset changes the wal-index first, so in that case
-    // a second reading shows new salts there too.
+    // The salts also differ if SQLite has just reset the WAL. A reset changes the wal-index first, so in that
+    // case a second reading shows new salts there too.
     return index.refresh() && index.salts !== salts;
   }
 

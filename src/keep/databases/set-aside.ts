@@ -1,9 +1,9 @@
 /**
  * Moves a database away from its `--keep` path, always together with its journals, which may hold commits.
  *
- * A database that may hold the user's data becomes `DATABASE.before-N`, which paxosd never overwrites or deletes. One
- * that has only unacknowledged commits beyond the log becomes `DATABASE.discarded`, and replaces the previous one.
- * database-checkout.ts chooses between them.
+ * A database that may hold the user's data becomes `DATABASE.before-N`, which paxosd never overwrites or
+ * deletes. One that has only unacknowledged commits beyond the log becomes `DATABASE.discarded`, and replaces
+ * the previous one. database-checkout.ts chooses between them.
  */
 import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -26,7 +26,9 @@ export function setAsidePaths(database: string): string[] {
   return [database, overflowPath(database)].flatMap(numberedCopiesOf);
 }
 
-/** A later `--keep DIR` ignores this directory, but only the first MAX_SET_ASIDE names next to the database. */
+/**
+ * A later `--keep DIR` ignores this directory, but only the first MAX_SET_ASIDE names next to the database.
+ */
 function overflowPath(database: string): string {
   return join(`${database}.paxosd`, basename(database));
 }

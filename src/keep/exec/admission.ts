@@ -1,8 +1,8 @@
 /**
  * Decides whether a command of `paxosd exec` may use the program's files now. Only the primary's writes are
- * replicated, so a command starts only there, once the files are in place, and neither during a switchover nor
- * alongside the pre-start command. The program itself need not work, because the command may be the schema
- * migration that it lacks.
+ * replicated, so a command starts only there, once the files are in place, and neither during a switchover
+ * nor alongside the pre-start command. The program itself need not work, because the command may be the
+ * schema migration that it lacks.
  */
 import { formatAddress } from '../../core/types/address.js';
 import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';

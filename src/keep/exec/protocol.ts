@@ -1,7 +1,7 @@
 /**
- * The protocol between `paxosd exec` and the node on the same machine: JSON lines on a Unix socket, with data in
- * base64. Each connection runs one command. Normally the client sends `run`, and receives `started`, the output and
- * `exit`. Only `exit` confirms that all writes of the command are replicated.
+ * The protocol between `paxosd exec` and the node on the same machine: JSON lines on a Unix socket, with data
+ * in base64. Each connection runs one command. Normally the client sends `run`, and receives `started`, the
+ * output and `exit`. Only `exit` confirms that all writes of the command are replicated.
  */
 import { closeSync, constants, openSync } from 'node:fs';
 import type { Socket } from 'node:net';

@@ -1,7 +1,8 @@
 /**
- * Accepts `paxosd exec` on a Unix socket in the data directory, with one `ExecSession` for each connection. This is
- * the only way in which a command reaches a running node: none is ever taken from the log or the network. The mode
- * of the socket's directory is the only access control, so it is set before the socket is created.
+ * Accepts `paxosd exec` on a Unix socket in the data directory, with one `ExecSession` for each connection.
+ * This is the only way in which a command reaches a running node: none is ever taken from the log or the
+ * network. The mode of the socket's directory is the only access control, so it is set before the socket is
+ * created.
  */
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
@@ -23,7 +24,9 @@ export class ExecServer {
     this.#host = host;
   }
 
-  /** The caller holds the lock on `data_dir`, so an existing socket is stale. A failure only disables `exec`. */
+  /**
+   * The caller holds the lock on `data_dir`, so an existing socket is stale. A failure only disables `exec`.
+   */
   async listen(data_dir: string): Promise<void> {
     const directory = socketDirectory(data_dir);
     try {

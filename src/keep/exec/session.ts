@@ -1,10 +1,10 @@
 /**
- * Runs the command of one `paxosd exec`: waits for its admission, starts it, and relays its standard streams. The
- * node itself starts the command, so that it can pause and kill it together with the program.
+ * Runs the command of one `paxosd exec`: waits for its admission, starts it, and relays its standard streams.
+ * The node itself starts the command, so that it can pause and kill it together with the program.
  *
- * The command's output and exit code pass through the output gate like a response of the program, so they reveal no
- * write that a failover could undo. If the epoch ends first, the command is killed and the client receives
- * `aborted`. If the client disconnects, the command is terminated.
+ * The command's output and exit code pass through the output gate like a response of the program, so they
+ * reveal no write that a failover could undo. If the epoch ends first, the command is killed and the client
+ * receives `aborted`. If the client disconnects, the command is terminated.
  */
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';

@@ -1,7 +1,7 @@
 /**
- * Tests whether a local file has the expected contents, for scrubbing, for the checkout and for WAL deltas. These
- * functions change nothing, and a missing or unreadable file never counts as equal. `differs` reads only up to the size
- * in the store, so a caller that needs equal sizes must compare them itself.
+ * Tests whether a local file has the expected contents, for scrubbing, for the checkout and for WAL deltas.
+ * These functions change nothing, and a missing or unreadable file never counts as equal. `differs` reads
+ * only up to the size in the store, so a caller that needs equal sizes must compare them itself.
  */
 import { closeSync } from 'node:fs';
 import { isDiskError } from '../../common/errors.js';
@@ -94,8 +94,9 @@ function* needsReplacement(...args: Parameters<typeof differs>): Work<boolean> {
 }
 
 /**
- * Returns the `LocalFile.content` of a file that has an unknown history and the size of inode `id`, or undefined if it
- * may have other bytes. A file that equals the store only in the page cache is MIXED, so it is redundant but not reused.
+ * Returns the `LocalFile.content` of a file that has an unknown history and the size of inode `id`, or
+ * undefined if it may have other bytes. A file that equals the store only in the page cache is MIXED, so it
+ * is redundant but not reused.
  */
 export function* identifyContent(path: string, store: Store, id: number): Work<string | undefined> {
   const inode = store.table.get(id);

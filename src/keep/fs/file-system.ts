@@ -1,10 +1,10 @@
 /**
- * Tests and wraps the kernel features with which the capture avoids comparisons: an unchanged ctime shows that a file
- * was not written, and a read lease shows that it has no writer.
+ * Tests and wraps the kernel features with which the capture avoids comparisons: an unchanged ctime shows
+ * that a file was not written, and a read lease shows that it has no writer.
  *
- * Neither holds everywhere. On tmpfs a write through a mapping can leave ctime unchanged, and on overlayfs a lease
- * misses mappings. Each promotion therefore runs `testFileSystem`, and an ability counts only if that test has observed
- * it (D13). A missing ability makes the capture slower, but loses no write.
+ * Neither holds everywhere. On tmpfs a write through a mapping can leave ctime unchanged, and on overlayfs a
+ * lease misses mappings. Each promotion therefore runs `testFileSystem`, and an ability counts only if that
+ * test has observed it (D13). A missing ability makes the capture slower, but loses no write.
  */
 import { closeSync, fdatasyncSync, fstatSync, futimesSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,11 +21,14 @@ export interface Abilities {
   readonly timestamps: 'exact' | 'coarse' | 'unreliable';
   /** The writers that make a lease fail. On overlayfs, a mapping whose descriptor is closed does not. */
   readonly leases: 'all' | 'descriptors' | 'none';
-  /** Whether `sync_file_range` write-protects mapped pages. It is cheaper than `fdatasync`; overlayfs ignores it. */
+  /**
+   * Whether `sync_file_range` write-protects mapped pages. It is cheaper than `fdatasync`; overlayfs ignores
+   * it.
+   */
   readonly has_range_sync?: boolean;
   /**
-   * Whether a file retained its ctime when it was deleted, as on ZFS. The journal tracker then compares in full more
-   * often (J9). This only selects the reason that it logs.
+   * Whether a file retained its ctime when it was deleted, as on ZFS. The journal tracker then compares in
+   * full more often (J9). This only selects the reason that it logs.
    */
   readonly lacks_deletion_times?: boolean;
 }
@@ -56,8 +59,9 @@ const PAGE_BYTES = 4_096;
 const SECOND_NS = 1_000_000_000n;
 
 /**
- * Fine-grained timestamps must be observed in this many rounds. One could succeed by chance: since Linux 6.13, a file
- * system with coarse timestamps, such as f2fs, uses the latest timestamp that any other file system has issued.
+ * Fine-grained timestamps must be observed in this many rounds. One could succeed by chance: since Linux
+ * 6.13, a file system with coarse timestamps, such as f2fs, uses the latest timestamp that any other file
+ * system has issued.
  */
 const EXACT_ROUNDS = 16;
 /** A round during which the clock ticks shows nothing. */
@@ -118,7 +122,10 @@ function withFile<T>(path: string, flags: string, act: (fd: number) => T): T {
   }
 }
 
-/** Reads a mapped page and then stores to it. The kernel sets ctime together with mtime, which can be set back. */
+/**
+ * Reads a mapped page and then stores to it. The kernel sets ctime together with mtime, which can be set
+ * back.
+ */
 function isStoreTimestamped(fd: number, address: number): boolean {
   libc.strnlen(address, 1);
   futimesSync(fd, 0, 0);
@@ -142,7 +149,10 @@ function hasExactTimestamps(fd: number): boolean {
   return exact_rounds === EXACT_ROUNDS;
 }
 
-/** Deletes the open file, and returns true if its ctime stays the same although any change would have advanced it. */
+/**
+ * Deletes the open file, and returns true if its ctime stays the same although any change would have advanced
+ * it.
+ */
 function deletesWithoutTimestamp(path: string, fd: number, timestamps: 'exact' | 'coarse'): boolean {
   const ctimeOf = (): bigint => fstatSync(fd, { bigint: true }).ctimeNs;
   const before_ns = ctimeOf();
@@ -171,7 +181,9 @@ export function sleepSync(ms: number): void {
   Atomics.wait(never_set, 0, 0, ms);
 }
 
-/** Whether every change after `now_ns` gives a file another ctime than `ctime_ns`, which it had at that time. */
+/**
+ * Whether every change after `now_ns` gives a file another ctime than `ctime_ns`, which it had at that time.
+ */
 export function isTrusted({ timestamps }: Abilities, ctime_ns: bigint, now_ns: bigint): boolean {
   if (timestamps !== 'coarse') return timestamps === 'exact';
   // A file system rounds to a power of ten, or to 2 s.

@@ -1,10 +1,11 @@
 /**
- * Translates the patterns of `--keep-ignore` into regular expressions for relative byte paths. No function here
- * accesses a file.
+ * Translates the patterns of `--keep-ignore` into regular expressions for relative byte paths. No function
+ * here accesses a file.
  *
- * Patterns follow `.gitignore`, without negation and character classes: `*` and `?` match within a name, `**` matches
- * across names, a pattern with an inner or leading slash starts at the top of the directory, and any other matches at
- * every depth. A pattern with a trailing slash matches only directories, which `IgnoreRules` checks.
+ * Patterns follow `.gitignore`, without negation and character classes: `*` and `?` match within a name, `**`
+ * matches across names, a pattern with an inner or leading slash starts at the top of the directory, and any
+ * other matches at every depth. A pattern with a trailing slash matches only directories, which `IgnoreRules`
+ * checks.
  */
 import { toBytePath } from './paths.js';
 
@@ -15,8 +16,8 @@ const SAMPLE_JOURNALS = ['-wal', '-journal', '-mj000000900'];
 export const ANY = '\x01';
 
 /**
- * Returns sample paths of files that `pattern` does not match, although it matches one of their journals. Such
- * a path matches the beginning of the pattern, and the suffix matches the rest.
+ * Returns sample paths of files that `pattern` does not match, although it matches one of their journals.
+ * Such a path matches the beginning of the pattern, and the suffix matches the rest.
  */
 export function splitDatabases(pattern: string): string[] {
   if (pattern.endsWith('/')) return [];

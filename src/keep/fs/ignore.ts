@@ -1,10 +1,11 @@
 /**
- * Decides which paths of a directory are not replicated: those that match `--keep-ignore` (ignore-patterns.ts has the
- * syntax), the node's private paths, and the shared memory of SQLite and LMDB. The primary logs its patterns, so that
- * every replica applies the same ones.
+ * Decides which paths of a directory are not replicated: those that match `--keep-ignore` (ignore-patterns.ts
+ * has the syntax), the node's private paths, and the shared memory of SQLite and LMDB. The primary logs its
+ * patterns, so that every replica applies the same ones.
  *
- * A SQLite database without its WAL or journal loses commits. A pattern that has passed through `loggedPattern`
- * therefore never separates them: `*.db-*` ignores `app.db-backup`, but `app.db-wal` only if `app.db` is ignored too.
+ * A SQLite database without its WAL or journal loses commits. A pattern that has passed through
+ * `loggedPattern` therefore never separates them: `*.db-*` ignores `app.db-backup`, but `app.db-wal` only if
+ * `app.db` is ignored too.
  */
 import { hasCode } from '../../common/errors.js';
 import { FILE_SYSTEM_ENTRIES } from '../../common/file-system-entries.js';
@@ -18,7 +19,9 @@ import { headOf, lstat } from './paths.js';
 export const UNMOVABLE_PREFIX = '.paxosd-unmovable-';
 const UNMOVABLE = new RegExp(`(?:^|/)\\${UNMOVABLE_PREFIX}\\d+$`);
 
-/** The suffixes of the files without which a SQLite database loses commits: WAL, journal and super-journal. */
+/**
+ * The suffixes of the files without which a SQLite database loses commits: WAL, journal and super-journal.
+ */
 const JOURNAL = /(?<=[^/])-(?:wal|journal|mj[\dA-F]{6}9[\dA-F]{2})$/;
 
 const LMDB_MAGIC = 0xbeefc0de;
@@ -51,8 +54,8 @@ export class IgnoreRules {
   }
 
   /**
-   * `path` is relative to the directory, and none of its ancestors is ignored. `isDirectory` is called only if
-   * the result depends on it.
+   * `path` is relative to the directory, and none of its ancestors is ignored. `isDirectory` is called only
+   * if the result depends on it.
    */
   matches(path: string, isDirectory: () => boolean): boolean {
     if (this.#private.has(path) || this.#expression?.test(path) === true) return true;
@@ -88,9 +91,9 @@ export function journalPatterns(patterns: readonly string[]): string[] {
 }
 
 /**
- * Whether a file is the shared memory of SQLite or LMDB, which they rebuild at start. A user's file may have such
- * a name too, so it must have their header, and the database must be next to it. A new one has no header yet, and is
- * replicated until it has: see `mayBecomeSharedMemory`.
+ * Whether a file is the shared memory of SQLite or LMDB, which they rebuild at start. A user's file may have
+ * such a name too, so it must have their header, and the database must be next to it. A new one has no header
+ * yet, and is replicated until it has: see `mayBecomeSharedMemory`.
  */
 export function isSharedMemory(path: string): boolean {
   if (isLmdbLock(path)) return lstat(path.replace(/lock\.mdb$/, 'data.mdb')) !== undefined;

@@ -1,9 +1,9 @@
 /**
  * An inotify queue. Unlike `fs.watch`, it reports opens, closes and overflows, and can be read at any time.
  *
- * The kernel queues an event before the system call returns. After `drain`, the caller has therefore received the
- * events of all completed system calls, or an overflow. This is how a cut finds the writes that preceded a response
- * (D1).
+ * The kernel queues an event before the system call returns. After `drain`, the caller has therefore received
+ * the events of all completed system calls, or an overflow. This is how a cut finds the writes that preceded
+ * a response (D1).
  */
 // oxlint-disable-next-line no-restricted-imports -- an inotify queue returns whole events
 import { closeSync, constants, readSync } from 'node:fs';
@@ -41,8 +41,8 @@ const queued = new Int32Array(1);
 /**
  * Puts an `IN.ignored` into a queue, from any thread, and returns its watch number.
  *
- * Throws EEXIST if the queue already watches the file `fd`. If two threads removed the same watch, one could return
- * before the other has queued the event. Before Linux 4.18, this always throws.
+ * Throws EEXIST if the queue already watches the file `fd`. If two threads removed the same watch, one could
+ * return before the other has queued the event. Before Linux 4.18, this always throws.
  */
 export function queueMarker(queue_fd: number, fd: number): number {
   const watch = libc.inotifyAddWatch(queue_fd, raw(`/proc/self/fd/${fd}\0`), IN_MOVE_SELF | IN_MASK_CREATE);
@@ -57,8 +57,8 @@ export class Inotify {
   #is_closed = false;
 
   /**
-   * `name` is empty if the event concerns the watched inode itself. `onEvent` must not call `drain`. The event loop
-   * drains a queue that `is_polled`.
+   * `name` is empty if the event concerns the watched inode itself. `onEvent` must not call `drain`. The
+   * event loop drains a queue that `is_polled`.
    */
   constructor(
     onEvent: (watch: number, mask: number, name: string) => void,
@@ -70,8 +70,8 @@ export class Inotify {
   }
 
   /**
-   * Watches the inode at a byte path or behind a descriptor. Each inode has one watch number. The mask of an existing
-   * watch is extended, because the kernel can drop events while it replaces one.
+   * Watches the inode at a byte path or behind a descriptor. Each inode has one watch number. The mask of an
+   * existing watch is extended, because the kernel can drop events while it replaces one.
    */
   add(target: string | number, mask: number): number {
     if (this.#is_closed) throw new Error('cannot add a watch: the inotify queue is closed');

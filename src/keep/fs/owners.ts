@@ -1,17 +1,18 @@
 /**
  * Translates between the owners in the store and those of the local files (D20).
  *
- * Owners are replicated as numbers, because the names of a container's users mean nothing on its host. But Debian gives
- * a service's user another number on each machine. The top directory shows that: if it belongs to user 998 in the store
- * and to user 997 here, the two numbers are *exchanged* in both directions, so the program finds its own files. Groups
- * are treated likewise. A directory may also belong to the person who has created it, so these are never exchanged:
+ * Owners are replicated as numbers, because the names of a container's users mean nothing on its host. But
+ * Debian gives a service's user another number on each machine. The top directory shows that: if it belongs
+ * to user 998 in the store and to user 997 here, the two numbers are *exchanged* in both directions, so the
+ * program finds its own files. Groups are treated likewise. A directory may also belong to the person who has
+ * created it, so these are never exchanged:
  *
  * - root;
  * - a system user and an ordinary one;
  * - any users in a container, where the image gives them the same numbers everywhere.
  *
- * Only root can give a file away. Where an owner cannot be applied, the local one shows nothing about the replicated
- * file, and the capture retains the recorded owner.
+ * Only root can give a file away. Where an owner cannot be applied, the local one shows nothing about the
+ * replicated file, and the capture retains the recorded owner.
  */
 import type { BigIntStats } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
@@ -21,7 +22,10 @@ import { ROOT, type InodeTable } from '../store/inode-table.js';
 import { isKnownOwner, ownerOf, type Owner } from '../store/owner.js';
 import { lstat, shown } from './paths.js';
 
-/** Root may lack CAP_CHOWN, the number may be outside its user namespace, or the file system may have no owners. */
+/**
+ * Root may lack CAP_CHOWN, the number may be outside its user namespace, or the file system may have no
+ * owners.
+ */
 const REFUSALS = ['EPERM', 'EINVAL', 'ENOTSUP', 'ENOSYS'];
 
 /** Distributions give the numbers from here on to people, and the lower ones to services. */
@@ -36,7 +40,10 @@ export class Owners {
   readonly #top_path: string | undefined;
   readonly #log: Log | undefined;
   readonly is_root = process.geteuid?.() === 0;
-  /** The owner of the top directory in the store and here. Fixed at the first use, so that a later `chown` is replicated. */
+  /**
+   * The owner of the top directory in the store and here. Fixed at the first use, so that a later `chown` is
+   * replicated.
+   */
   #tops: { readonly stored: Owner; readonly local: Owner } | 'no exchange' | undefined;
   /** The inodes whose owner root could not apply. */
   readonly #refused = new Set<number>();
@@ -52,12 +59,17 @@ export class Owners {
     this.#top_path = top_path;
   }
 
-  /** Whether the local file of an inode has the recorded owner, and any other one is a change by the program. */
+  /**
+   * Whether the local file of an inode has the recorded owner, and any other one is a change by the program.
+   */
   isApplied(id: number): boolean {
     return this.is_root && !this.#refused.has(id);
   }
 
-  /** Whether the program could miss its files here, because they have several owners that were not all applied. */
+  /**
+   * Whether the program could miss its files here, because they have several owners that were not all
+   * applied.
+   */
   get is_flattened(): boolean {
     return this.#seen.size > 1 && (!this.is_root || this.#refused.size > 0);
   }

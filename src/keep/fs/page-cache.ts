@@ -1,13 +1,13 @@
 /**
  * Removes a file from the page cache, so that the next reads return what the disk has.
  *
- * After a failed writeback, Linux retains the lost pages in its cache as clean ones, and may have reported the error to
- * an earlier process. A request for their eviction is only advice: dirty and mapped pages stay. The result is therefore
- * checked with `mincore`. Two cases need no eviction:
+ * After a failed writeback, Linux retains the lost pages in its cache as clean ones, and may have reported
+ * the error to an earlier process. A request for their eviction is only advice: dirty and mapped pages stay.
+ * The result is therefore checked with `mincore`. Two cases need no eviction:
  *
  * - On tmpfs, the cache is the only copy.
- * - Linux reveals nothing about a file that the caller neither owns nor may write. No write of the node or its program
- *   can have failed there, and the node may be unable to replace the file.
+ * - Linux reveals nothing about a file that the caller neither owns nor may write. No write of the node or
+ *   its program can have failed there, and the node may be unable to replace the file.
  */
 import { accessSync, closeSync, constants, fdatasyncSync, fstatSync, statfsSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
@@ -21,7 +21,9 @@ const MAP_SHARED = 1;
 const TMPFS_MAGIC = 0x0102_1994;
 const MIN_PAGE_BYTES = 4_096;
 
-/** An eviction also starts the writeback of dirty pages, which can block, so a large file takes several steps. */
+/**
+ * An eviction also starts the writeback of dirty pages, which can block, so a large file takes several steps.
+ */
 const STEP_BYTES = 32 * 2 ** 20;
 
 /** Returns false if the cache may still hide a failed writeback in the first `size` bytes of the file. */

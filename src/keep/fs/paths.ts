@@ -2,8 +2,9 @@
  * File system calls on byte paths. Linux allows any bytes in a name, so this layer holds paths as `latin1`
  * strings, which preserve them.
  *
- * A file counts as absent only after an error that `isGone` accepts. Any other error is thrown, because an unreadable
- * file must never be replicated as a deletion. This file also defines a file's identity and its stamp.
+ * A file counts as absent only after an error that `isGone` accepts. Any other error is thrown, because an
+ * unreadable file must never be replicated as a deletion. This file also defines a file's identity and its
+ * stamp.
  */
 import { closeSync, constants, lstatSync, openSync, readdirSync, type BigIntStats } from 'node:fs';
 import { errorCode, hasCode, isDiskError } from '../../common/errors.js';
@@ -134,8 +135,8 @@ export function typeOf(stats: BigIntStats): FileType | undefined {
 let has_birth_times: boolean | undefined;
 
 /**
- * Without `statx`, as before Linux 4.11 or under an old seccomp profile, Node.js reports ctime as the birth time.
- * `/proc` reveals that, because it has no birth times: with `statx`, they are 0 there.
+ * Without `statx`, as before Linux 4.11 or under an old seccomp profile, Node.js reports ctime as the birth
+ * time. `/proc` reveals that, because it has no birth times: with `statx`, they are 0 there.
  */
 export function testBirthTimes(): boolean {
   has_birth_times = lstatSync('/proc', { bigint: true }).birthtimeNs === 0n;
@@ -147,7 +148,9 @@ export function birthTimeOf({ birthtimeNs }: BigIntStats): bigint {
   return (has_birth_times ?? testBirthTimes()) ? birthtimeNs : 0n;
 }
 
-/** Identifies a file independently of its names (D3). The device is left out, because a reboot can change it. */
+/**
+ * Identifies a file independently of its names (D3). The device is left out, because a reboot can change it.
+ */
 export function identityOf(stats: BigIntStats): string {
   return [stats.ino, birthTimeOf(stats), stats.mode >> 12n].join('/');
 }

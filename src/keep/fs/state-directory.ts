@@ -1,29 +1,32 @@
 /**
  * The records that a node stores about its replicated directory `DIR`, in `DIR.paxosd` or `DIR/.paxosd`.
  *
- * After a restart or a demotion, the checkout rolls the directory back to the store (D8). It should not have to compare
- * every file, and it must not destroy a file that the user has put there. Two records make that possible:
+ * After a restart or a demotion, the checkout rolls the directory back to the store (D8). It should not have
+ * to compare every file, and it must not destroy a file that the user has put there. Two records make that
+ * possible:
  *
- * - `known` lists the files that were equal to replicated contents, each with its stamp (size, mtime and ctime). A file
- *   whose stamp and replicated version are unchanged is reused without a comparison.
- * - `marker` lists the periods in which the node maintained the directory. It covers the files whose ctime is in one.
+ * - `known` lists the files that were equal to replicated contents, each with its stamp (size, mtime and
+ *   ctime). A file whose stamp and replicated version are unchanged is reused without a comparison.
+ * - `marker` lists the periods in which the node maintained the directory. It covers the files whose ctime is
+ *   in one.
  *
- * For example, a primary crashes at 10:00, and the user copies a file into its directory at 10:05. At the restart, the
- * program's last, unacknowledged write is covered, so it is discarded. The user's file is not, so it is set aside
- * permanently (checkout/displaced.ts).
+ * For example, a primary crashes at 10:00, and the user copies a file into its directory at 10:05. At the
+ * restart, the program's last, unacknowledged write is covered, so it is discarded. The user's file is not,
+ * so it is set aside permanently (checkout/displaced.ts).
  *
- * While the directory changes, the marker's last period ends slightly in the future (`touch`). After an orderly stop it
- * ends at that time (`end`). While the directory may have the only copy of a file, the marker has no periods
- * (`suspend`). A paused program writes nothing, so a change during a pause is the user's. The last period then ends at
- * the pause, until that change is replicated (`noteChange`).
+ * While the directory changes, the marker's last period ends slightly in the future (`touch`). After an
+ * orderly stop it ends at that time (`end`). While the directory may have the only copy of a file, the marker
+ * has no periods (`suspend`). A paused program writes nothing, so a change during a pause is the user's. The
+ * last period then ends at the pause, until that change is replicated (`noteChange`).
  *
  * Invariants:
  *
- * - A missing record is safe: more files are compared or set aside. A record that claims too much is not, so a marker
- *   that must shrink is deleted if it cannot be written.
+ * - A missing record is safe: more files are compared or set aside. A record that claims too much is not, so
+ *   a marker that must shrink is deleted if it cannot be written.
  * - Each record is flushed under a temporary name and then renamed, so a crash leaves the old or the new one.
- * - A file is flushed before `known` lists it, and `known` is deleted durably before the program starts. After a power
- *   failure, a stamp could otherwise be on disk without its contents, or contents without their stamp.
+ * - A file is flushed before `known` lists it, and `known` is deleted durably before the program starts.
+ *   After a power failure, a stamp could otherwise be on disk without its contents, or contents without their
+ *   stamp.
  */
 import {
   accessSync,
@@ -51,8 +54,8 @@ export const INNER_STATE = '.paxosd';
 /** The file in the state directory that a node locks while it runs. */
 export const NODE_LOCK = 'node.lock';
 /**
- * See program/sharing-lock.ts. `NODE_LOCK` cannot serve for this, because its existence shows `freshnessOf` that a
- * replica may have used the files.
+ * See program/sharing-lock.ts. `NODE_LOCK` cannot serve for this, because its existence shows `freshnessOf`
+ * that a replica may have used the files.
  */
 export const SHARING_LOCK = 'sharing.lock';
 /** The file that the nodes of `--keep FILE` lock instead. */
@@ -80,7 +83,10 @@ export function statePathOf(directory: string): string {
   }
 }
 
-/** The replicated mode of the directory may deny access. The checkout repairs that from the outer state directory. */
+/**
+ * The replicated mode of the directory may deny access. The checkout repairs that from the outer state
+ * directory.
+ */
 function hasInnerState(inner: string): boolean {
   try {
     return pathExists(inner);
@@ -95,7 +101,9 @@ export interface DirectoryMarker {
   /** The name of the node's journal, and the number of entries that it knew to be chosen. */
   readonly journal: string;
   readonly entry: number;
-  /** See `Tree.identity`. The periods do not apply to another directory that has taken the place of this one. */
+  /**
+   * See `Tree.identity`. The periods do not apply to another directory that has taken the place of this one.
+   */
   readonly top: string;
   /** The ignore patterns at the time. Under others, the periods would cover files that were never watched. */
   readonly ignore: string;
@@ -110,8 +118,8 @@ export interface DirectoryMarker {
 }
 
 /**
- * Returns undefined if the marker is missing, torn or unreadable. No file is then reused without a comparison, or
- * discarded.
+ * Returns undefined if the marker is missing, torn or unreadable. No file is then reused without a
+ * comparison, or discarded.
  */
 export function readDirectoryMarker(state_path: string): DirectoryMarker | undefined {
   try {
@@ -172,7 +180,9 @@ const LEASE_MS = 2_000;
 export const TICK_MS = 20;
 const MAX_PERIODS = 8;
 
-/** Records in the marker that changes to the directory come from the checkout or from the primary's program. */
+/**
+ * Records in the marker that changes to the directory come from the checkout or from the primary's program.
+ */
 export class MarkerWriter {
   readonly #state_path: string;
   readonly #tree: Tree;
@@ -184,7 +194,10 @@ export class MarkerWriter {
   #is_suspended = false;
   /** Since when the program is paused. */
   #paused_ms: number | undefined;
-  /** Present from a change during a pause until it is replicated: the start of that pause, and the latest such change. */
+  /**
+   * Present from a change during a pause until it is replicated: the start of that pause, and the latest such
+   * change.
+   */
   #limit: { readonly end_ms: number; readonly changed_ms: number } | undefined;
   owner: Pick<DirectoryMarker, 'journal' | 'entry'>;
 
@@ -278,7 +291,9 @@ export class MarkerWriter {
   }
 }
 
-/** The files that were equal to replicated contents. Maps an identity to the stamp and `LocalFile.content`. */
+/**
+ * The files that were equal to replicated contents. Maps an identity to the stamp and `LocalFile.content`.
+ */
 export type KnownFiles = Map<string, string>;
 
 export function addKnownFiles(known: KnownFiles, tree: Tree, isProven: (file: LocalFile) => boolean): void {
@@ -303,8 +318,9 @@ export function loadKnownFiles(known: KnownFiles, state_path: string): void {
 }
 
 /**
- * Deletes the saved files durably, before the program starts. A write can reach the disk without its timestamps, as
- * with `fdatasync`, so after a power failure no stamp would prove that the program has left a file unchanged.
+ * Deletes the saved files durably, before the program starts. A write can reach the disk without its
+ * timestamps, as with `fdatasync`, so after a power failure no stamp would prove that the program has left a
+ * file unchanged.
  */
 export function revokeKnownFiles(state_path: string): void {
   for (const name of ['known.new', 'known']) rmSync(join(state_path, name), { force: true });

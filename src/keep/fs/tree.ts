@@ -1,13 +1,14 @@
 /**
  * The local directory as last seen, and the parts of it that inotify has reported changed since.
  *
- * Walking a large directory for each response or each commit would be too slow. The tree therefore holds a `LocalFile`
- * for each file, directory and symbolic link, which connects the local inode (`identity`) with the store's (`id`). The
- * checkout maintains the tree on a replica and hands it to the capture at promotion, so a failover reads no files.
+ * Walking a large directory for each response or each commit would be too slow. The tree therefore holds a
+ * `LocalFile` for each file, directory and symbolic link, which connects the local inode (`identity`) with
+ * the store's (`id`). The checkout maintains the tree on a replica and hands it to the capture at promotion,
+ * so a failover reads no files.
  *
- * An event never changes the names in the tree. It only adds a mark, which the checkout or the capture removes when it
- * examines the disk. For example, creating `uploads/a` marks the name `a` in `uploads`. The capture then finds the
- * file, and calls `add` and `setName`. The marks are:
+ * An event never changes the names in the tree. It only adds a mark, which the checkout or the capture
+ * removes when it examines the disk. For example, creating `uploads/a` marks the name `a` in `uploads`. The
+ * capture then finds the file, and calls `add` and `setName`. The marks are:
  *
  * - `dirty_names`: the name may refer to another file now, or to none.
  * - `dirty_files`: the contents or attributes of the file may have changed.
@@ -18,10 +19,10 @@
  *
  * - A local inode has one `LocalFile`, however many names it has.
  * - A directory's `entries` and its children's `links` agree, because `setName` changes both.
- * - A file can be unreachable, as between the two halves of a rename. It then has no path, but retains its `id` and its
- *   marks until `forget`.
- * - An event that may be a change to a replicated path leaves a mark. If the queue overflows, every directory is marked
- *   (D4). A superfluous mark costs only time, but a missing one can lose a write.
+ * - A file can be unreachable, as between the two halves of a rename. It then has no path, but retains its
+ *   `id` and its marks until `forget`.
+ * - An event that may be a change to a replicated path leaves a mark. If the queue overflows, every directory
+ *   is marked (D4). A superfluous mark costs only time, but a missing one can lose a write.
  */
 import type { BigIntStats } from 'node:fs';
 import { KeepError } from '../common/errors.js';
@@ -106,15 +107,20 @@ export class Tree {
    */
   opened: Map<LocalFile, boolean> | undefined;
   /**
-   * The identities of the files whose writeback may have failed. The kernel reports that once, and the page cache
-   * hides it from comparisons until it evicts the pages. The checkout therefore replaces these files.
+   * The identities of the files whose writeback may have failed. The kernel reports that once, and the page
+   * cache hides it from comparisons until it evicts the pages. The checkout therefore replaces these files.
    */
   unflushable = new Set<string>();
   /** Set when events were lost. */
   has_overflowed = false;
-  /** Called for each event that may be a change. `close`: a writer has closed the file, or its watch has ended. */
+  /**
+   * Called for each event that may be a change. `close`: a writer has closed the file, or its watch has
+   * ended.
+   */
   onEvent: (kind: 'change' | 'close' | 'ignored') => void = () => undefined;
-  /** Called instead while there is no capture, for each file that was opened or whose events may be missing. */
+  /**
+   * Called instead while there is no capture, for each file that was opened or whose events may be missing.
+   */
   onOpened: (file: LocalFile) => void = () => undefined;
 
   constructor(path: string, ignore: IgnoreRules) {
@@ -303,7 +309,9 @@ export class Tree {
     return 'change';
   }
 
-  /** Events were lost, so every directory is listed again, and every file is checked as if it was opened (D4). */
+  /**
+   * Events were lost, so every directory is listed again, and every file is checked as if it was opened (D4).
+   */
   #noteOverflow(): void {
     this.has_overflowed = true;
     this.markSubtree(this.root);

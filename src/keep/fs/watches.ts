@@ -1,10 +1,11 @@
 /**
- * The inotify watches of a tree. A directory's watch reports changed names. Each file has its own watch, which reports
- * opens and writes through any of its names, even one outside the directory (D3).
+ * The inotify watches of a tree. A directory's watch reports changed names. Each file has its own watch,
+ * which reports opens and writes through any of its names, even one outside the directory (D3).
  *
- * The kernel limits the number of watches. A directory must have one, so it takes that of a file, or `add` throws. A
- * file without one is only slower, because its timestamps must be checked instead. That requires that the loss of a
- * watch is never unnoticed: `watch` becomes 0, and an eviction is reported as `IN.ignored`.
+ * The kernel limits the number of watches. A directory must have one, so it takes that of a file, or `add`
+ * throws. A file without one is only slower, because its timestamps must be checked instead. That requires
+ * that the loss of a watch is never unnoticed: `watch` becomes 0, and an eviction is reported as
+ * `IN.ignored`.
  */
 import { readFileSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
@@ -15,7 +16,9 @@ import { isGone } from './paths.js';
 const DIRECTORY_EVENTS = IN.attrib | IN.moved_from | IN.moved_to | IN.create | IN.delete;
 const FILE_EVENTS = IN.attrib | IN.modify | IN.open | IN.close_write;
 
-/** Files get no watch beyond this share of the user's limit. The rest is for directories and other programs. */
+/**
+ * Files get no watch beyond this share of the user's limit. The rest is for directories and other programs.
+ */
 export const MAX_WATCH_SHARE = 0.8;
 
 export interface Watched {
@@ -46,7 +49,9 @@ export class Watches<File extends Watched> {
   /** Whether a file is unchanged and has no writer, so that it needs its watch least. */
   isIdle: (file: File) => boolean = () => true;
 
-  /** `file` is undefined after an overflow. Every watch that ends, except by `remove`, causes `IN.ignored`. */
+  /**
+   * `file` is undefined after an overflow. Every watch that ends, except by `remove`, causes `IN.ignored`.
+   */
   constructor(onEvent: (file: File | undefined, mask: number, name: string) => void) {
     this.#onEvent = onEvent;
     try {

@@ -1,9 +1,10 @@
 /**
  * Write leases, with which the checkout keeps other processes out of a file while it changes it.
  *
- * Linux grants a write lease only if the caller's descriptor is the only open one of the file. That covers every
- * process on the machine, including those that `/proc` does not show, as on a container's host. While the lease is
- * held, another `open` waits. The checkout therefore holds it for milliseconds, and never across a `yield`.
+ * Linux grants a write lease only if the caller's descriptor is the only open one of the file. That covers
+ * every process on the machine, including those that `/proc` does not show, as on a container's host. While
+ * the lease is held, another `open` waits. The checkout therefore holds it for milliseconds, and never across
+ * a `yield`.
  */
 import { closeSync, fstatSync, openSync, rmSync } from 'node:fs';
 import { release } from 'node:os';
@@ -36,8 +37,9 @@ export function tryWriteLease(fd: number): 'granted' | 'busy' | 'failed' {
 }
 
 /**
- * Ends a lease, and returns whether it still existed. The kernel revokes one that has kept another process waiting for
- * `fs.lease-break-time`, as while this process was stopped. That process may then have written to the file.
+ * Ends a lease, and returns whether it still existed. The kernel revokes one that has kept another process
+ * waiting for `fs.lease-break-time`, as while this process was stopped. That process may then have written to
+ * the file.
  */
 export function endLease(fd: number): boolean {
   try {
@@ -48,14 +50,18 @@ export function endLease(fd: number): boolean {
   }
 }
 
-/** Whether a refused lease on the file system of `directory` shows that the file is open. NFS refuses all of them. */
+/**
+ * Whether a refused lease on the file system of `directory` shows that the file is open. NFS refuses all of
+ * them.
+ */
 export function areRefusalsReliable(directory: string): boolean {
   if (release().localeCompare(MIN_KERNEL, 'en', { numeric: true }) < 0) return false;
   const path = join(directory, `lease-test-${process.pid}`);
   const fd = openSync(path, 'w', 0o600);
   try {
     rmSync(path);
-    // A `busy` test file would be taken for a lack of leases, so it has no name by which a process could open it.
+    // A `busy` test file would be taken for a lack of leases, so it has no name by which a process could open
+    // it.
     return tryWriteLease(fd) === 'granted';
   } finally {
     closeSync(fd);

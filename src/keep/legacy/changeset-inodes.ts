@@ -1,8 +1,9 @@
 /**
- * Releases up to 0.4.0 replicate `--keep FILE` as changesets, which have pages but no names or attributes. The store
- * converts such a database without receiving it again, in three stages:
+ * Releases up to 0.4.0 replicate `--keep FILE` as changesets, which have pages but no names or attributes.
+ * The store converts such a database without receiving it again, in three stages:
  *
- * 1. In an epoch of changesets, its contents are stored under a reserved inode number, and the table is empty.
+ * 1. In an epoch of changesets, its contents are stored under a reserved inode number, and the table is
+ *    empty.
  * 2. When an upgraded primary starts an epoch, the table gets an inode for it, without a name or a root.
  * 3. The first commit of that primary adds the root and the name. From then on it is an ordinary file.
  */
@@ -37,7 +38,9 @@ export function unconvertedInode(table: InodeTable, number: number, suffix: stri
   return suffix === '' && (table.get(id)?.size ?? 0) > 0 ? id : undefined;
 }
 
-/** Verifies a database in stage 1, and returns the path of its file. Returns undefined for any other database. */
+/**
+ * Verifies a database in stage 1, and returns the path of its file. Returns undefined for any other database.
+ */
 export function* verifiedChangesetDatabase(
   { table, contents }: StoreParts,
   number: number,

@@ -1,10 +1,10 @@
 /**
- * Applies the changesets with which releases up to 0.4.0 replicate `--keep FILE`. They occur in old logs and backups,
- * and while such a release is the primary during a rolling upgrade.
+ * Applies the changesets with which releases up to 0.4.0 replicate `--keep FILE`. They occur in old logs and
+ * backups, and while such a release is the primary during a rolling upgrade.
  *
- * The initial changeset has the entire databases, and is written as it arrives. Any later one is spooled, and is
- * written only after its last chunk was checked against all databases, so it changes all of them or none. A new epoch
- * drops an incomplete changeset of either kind.
+ * The initial changeset has the entire databases, and is written as it arrives. Any later one is spooled, and
+ * is written only after its last chunk was checked against all databases, so it changes all of them or none.
+ * A new epoch drops an incomplete changeset of either kind.
  */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +19,10 @@ import { InitialDatabaseWriter, writeChangeset, type Target } from './changeset.
 import { ChunkSpool } from './chunk-spool.js';
 import { loadSnapshot, saveSnapshot, type ReplicaFiles } from './snapshot.js';
 
-/** In a replica's directory: the epoch and sequence number of each changeset that failed its check, one per line. */
+/**
+ * In a replica's directory: the epoch and sequence number of each changeset that failed its check, one per
+ * line.
+ */
 export const REJECTED_FILE = 'unfit';
 /** The chunks of an incomplete changeset, one per line. */
 export const SPOOL_FILE = 'parts';

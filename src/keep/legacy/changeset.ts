@@ -1,10 +1,10 @@
 /**
- * Decodes the changesets of releases up to 0.4.0. Each has the changed byte ranges of a database's pages, in ascending
- * order of pages, and a checksum of the resulting pages.
+ * Decodes the changesets of releases up to 0.4.0. Each has the changed byte ranges of a database's pages, in
+ * ascending order of pages, and a checksum of the resulting pages.
  *
- * Ranges are meaningful only for the database from which they were captured. `ChangesetCheck` therefore computes the
- * result without writing, and `writeChangeset` runs only if the checksum matches. Only the initial changeset, which
- * has no earlier contents to destroy, is written before it is checked.
+ * Ranges are meaningful only for the database from which they were captured. `ChangesetCheck` therefore
+ * computes the result without writing, and `writeChangeset` runs only if the checksum matches. Only the
+ * initial changeset, which has no earlier contents to destroy, is written before it is checked.
  */
 import { fstatSync } from 'node:fs';
 import { crc32, inflateRawSync } from 'node:zlib';

@@ -1,9 +1,10 @@
 /**
- * Stores the chunks of an incomplete changeset (changeset.ts) on a replica. They can be as large as the database, so
- * they are spooled to a file, one per line. The content is prefixed with the database index unless that is 0.
+ * Stores the chunks of an incomplete changeset (changeset.ts) on a replica. They can be as large as the
+ * database, so they are spooled to a file, one per line. The content is prefixed with the database index
+ * unless that is 0.
  *
- * The checks in memory are only a cache of that file, and are rebuilt from it after a snapshot was loaded or a
- * changeset was rejected. Nothing here writes to a database.
+ * The checks in memory are only a cache of that file, and are rebuilt from it after a snapshot was loaded or
+ * a changeset was rejected. Nothing here writes to a database.
  */
 import { rmSync, writeFileSync } from 'node:fs';
 import { ChangesetCheck, type CheckedChangeset } from './changeset.js';

@@ -1,8 +1,8 @@
 /**
- * Release 0.3.0 has no proxy tunnels. While such a node is the primary, the other nodes forward each client over
- * its own TCP connection to the primary's `--front` port (the upstream type `there` in `proxy/router.ts`). The
- * primary's output gate still applies, but these connections are not encrypted, do not carry the client's endpoints,
- * and are not drained before a switchover.
+ * Release 0.3.0 has no proxy tunnels. While such a node is the primary, the other nodes forward each client
+ * over its own TCP connection to the primary's `--front` port (the upstream type `there` in
+ * `proxy/router.ts`). The primary's output gate still applies, but these connections are not encrypted, do
+ * not carry the client's endpoints, and are not drained before a switchover.
  */
 import type { Log } from '../../common/logging.js';
 import { formatAddress, type Address } from '../../core/types/address.js';

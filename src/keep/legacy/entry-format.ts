@@ -1,13 +1,16 @@
 /**
- * Releases up to 0.4.0 replicate `--keep FILE` with changesets. This release applies them, but writes only trees, and
- * after the first committed tree the log rejects every promotion for changesets. During a rolling upgrade, an epoch
- * therefore gets the format `tree` only when that is known to be right; otherwise its primary converts it.
+ * Releases up to 0.4.0 replicate `--keep FILE` with changesets. This release applies them, but writes only
+ * trees, and after the first committed tree the log rejects every promotion for changesets. During a rolling
+ * upgrade, an epoch therefore gets the format `tree` only when that is known to be right; otherwise its
+ * primary converts it.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
 import { contentsOf, entryFormatOf, type EntryFormat, type Epochs } from '../common/log-entries.js';
 
-/** The time that the leader may take to raise the format of the log. A leader of 0.4.0 must first be replaced. */
+/**
+ * The time that the leader may take to raise the format of the log. A leader of 0.4.0 must first be replaced.
+ */
 const CONVERT_MS = 10_000;
 const RETRY_MS = 10;
 
@@ -25,8 +28,8 @@ export function inheritedEntryFormat(epochs: Epochs): EntryFormat {
 }
 
 /**
- * Replaces this node's epoch for changesets with one for a tree, once the log excludes the releases that cannot read
- * trees. Resolves when `isWanted` returns false, which it does after the epoch has ended.
+ * Replaces this node's epoch for changesets with one for a tree, once the log excludes the releases that
+ * cannot read trees. Resolves when `isWanted` returns false, which it does after the epoch has ended.
  */
 export async function convertEpoch(
   peers: ReplicationPeers,
@@ -42,7 +45,9 @@ export async function convertEpoch(
   }
 }
 
-/** The number of databases that a new epoch takes over from changesets, so that they need not be sent again. */
+/**
+ * The number of databases that a new epoch takes over from changesets, so that they need not be sent again.
+ */
 export function convertedDatabases(epochs: Epochs): number {
   return entryFormatOf(epochs) === 'tree' && contentsOf(epochs) !== 'empty' ? epochs.files : 0;
 }

@@ -1,9 +1,10 @@
 /**
  * Keeps nodes of release 0.4.0 from becoming the primary of databases that the log has as a directory.
  *
- * Such a node reports itself ineligible by itself, unless its `--keep` path did not exist at its start. It then
- * takes the path for the directory. The fence is a chain of empty directories that is longer than `PATH_MAX`, so
- * that checkout fails on every file system, and a node starts its program only after a complete checkout.
+ * Such a node reports itself ineligible by itself, unless its `--keep` path did not exist at its start. It
+ * then takes the path for the directory. The fence is a chain of empty directories that is longer than
+ * `PATH_MAX`, so that checkout fails on every file system, and a node starts its program only after a
+ * complete checkout.
  */
 import { readdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';

@@ -13,9 +13,9 @@ export function isStatelessMarker(path: string): boolean {
 }
 
 /**
- * Returns the stored copy with which to compare a database whose marker names none, as after a shutdown of release
- * 0.4.0. Returns undefined if that release has left unreplicated commits in the WAL. Even a reader then changes the
- * main file, by checkpointing them, so a difference would not prove an edit.
+ * Returns the stored copy with which to compare a database whose marker names none, as after a shutdown of
+ * release 0.4.0. Returns undefined if that release has left unreplicated commits in the WAL. Even a reader
+ * then changes the main file, by checkpointing them, so a difference would not prove an edit.
  */
 export function legacyStoredCopy(
   { is_logged = true }: { readonly is_logged?: boolean },

@@ -1,10 +1,11 @@
 /**
  * Recovers the writes that release 0.4.0 failed to replicate (docs/upgrade-notes.md).
  *
- * That release could miss writes, so the directory of its last primary may have more than the store. If the user
- * starts that node with `--keep-adopt`, it is promoted first, and its files replace the store's instead of the
- * reverse. This is the only case in which local files override a replicated directory. It is therefore refused
- * unless the directory is shown to be as the program left it, and so to have every acknowledged write.
+ * That release could miss writes, so the directory of its last primary may have more than the store. If the
+ * user starts that node with `--keep-adopt`, it is promoted first, and its files replace the store's instead
+ * of the reverse. This is the only case in which local files override a replicated directory. It is therefore
+ * refused unless the directory is shown to be as the program left it, and so to have every acknowledged
+ * write.
  */
 import { uptime } from 'node:os';
 import { isRealDirectory, list, lstat, shown } from '../fs/paths.js';
@@ -14,10 +15,15 @@ import type { Epochs } from '../common/log-entries.js';
 import type { Log } from '../../common/logging.js';
 import type { ReplicationMember } from '../../cluster/members/program-status.js';
 
-/** A node records the end of its marker's period in advance, so after a crash that end is at most this much too late. */
+/**
+ * A node records the end of its marker's period in advance, so after a crash that end is at most this much
+ * too late.
+ */
 const MAX_LEASE_MS = 10_000;
 
-/** Whether release 0.4.0 wrote the marker. A file that differs from the store is then not proven redundant. */
+/**
+ * Whether release 0.4.0 wrote the marker. A file that differs from the store is then not proven redundant.
+ */
 export function isLegacyMarker(marker: DirectoryMarker | undefined): marker is DirectoryMarker {
   return marker !== undefined && marker.version === undefined;
 }
@@ -30,12 +36,16 @@ export class AdoptionOffer {
     this.#is_open = has_adopt_flag;
   }
 
-  /** `resolvePath` returns the directory, and may throw. The first checkout replaces the marker, which ends the offer. */
+  /**
+   * `resolvePath` returns the directory, and may throw. The first checkout replaces the marker, which ends
+   * the offer.
+   */
   isOpen(resolvePath: () => string): boolean {
     try {
       this.#is_open &&= isLegacyMarker(readDirectoryMarker(statePathOf(resolvePath())));
     } catch {
-      // An error proves nothing. The offer stays open, because the directory may have writes that no replica has.
+      // An error proves nothing. The offer stays open, because the directory may have writes that no replica
+      // has.
     }
     return this.#is_open;
   }

@@ -1,9 +1,10 @@
 /**
  * The choice of the primary while some members still run release 0.4.0 or an earlier one.
  *
- * Such a legacy member replicates `--keep FILE` with changesets, and cannot run the program once an upgraded primary
- * has logged the databases as a tree. Upgraded members therefore take over as late as possible, and from then on
- * no legacy member is promoted. None of this applies once the log has `ATTACHMENTS_FORMAT`, which excludes them.
+ * Such a legacy member replicates `--keep FILE` with changesets, and cannot run the program once an upgraded
+ * primary has logged the databases as a tree. Upgraded members therefore take over as late as possible, and
+ * from then on no legacy member is promoted. None of this applies once the log has `ATTACHMENTS_FORMAT`,
+ * which excludes them.
  */
 import type { ReplicationMember } from '../../cluster/members/program-status.js';
 import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
@@ -56,7 +57,10 @@ export class MixedCluster {
     return other && `it is the last choice at a failover until member ${other.node} is upgraded too`;
   }
 
-  /** Throws if the databases must not become a tree, because release 0.4.0 would take that for its `--keep DIR`. */
+  /**
+   * Throws if the databases must not become a tree, because release 0.4.0 would take that for its
+   * `--keep DIR`.
+   */
   requireConvertible(epochs: Epochs): void {
     if (isTree(contentsOf(epochs))) return;
     const other = this.#peers.members.find(

@@ -1,6 +1,6 @@
 /**
- * Reads and writes the database pages of a changeset (changeset.ts). Pages are numbered from 1. Writes retain their
- * order, but are complete only after `PageWriter.flush`.
+ * Reads and writes the database pages of a changeset (changeset.ts). Pages are numbered from 1. Writes retain
+ * their order, but are complete only after `PageWriter.flush`.
  */
 import { readFullySync } from '../../common/file-io.js';
 

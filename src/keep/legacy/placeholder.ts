@@ -1,6 +1,6 @@
 /**
- * Recognizes the text file that release 0.4.0 leaves at the path of a database. It contains no user data, so it may
- * be deleted, and must never be replicated or exported as a database.
+ * Recognizes the text file that release 0.4.0 leaves at the path of a database. It contains no user data, so
+ * it may be deleted, and must never be replicated or exported as a database.
  */
 import { readFileSync, rmSync, statSync } from 'node:fs';
 

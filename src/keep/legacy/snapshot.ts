@@ -1,6 +1,6 @@
 /**
- * Saves and loads a replica's snapshot in an epoch of changesets. Releases up to 0.4.0 read and write the same format,
- * so it must not change. Unlike a manifest, it is a single file, which consists of:
+ * Saves and loads a replica's snapshot in an epoch of changesets. Releases up to 0.4.0 read and write the
+ * same format, so it must not change. Unlike a manifest, it is a single file, which consists of:
  *
  * 1. The length of everything between this field and the databases.
  * 2. A line with the epoch state.

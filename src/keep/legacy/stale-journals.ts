@@ -1,7 +1,8 @@
 /**
- * A primary of release 0.4.0 can replicate a database but ignore its journals, as with `--keep-ignore '*-wal'`. The
- * checkout leaves ignored files alone, so a former primary still has its own journals. SQLite would apply them to the
- * newer contents of the database and corrupt it. They must therefore be set aside when those contents change.
+ * A primary of release 0.4.0 can replicate a database but ignore its journals, as with
+ * `--keep-ignore '*-wal'`. The checkout leaves ignored files alone, so a former primary still has its own
+ * journals. SQLite would apply them to the newer contents of the database and corrupt it. They must therefore
+ * be set aside when those contents change.
  */
 import type { BigIntStats } from 'node:fs';
 import { basename } from 'node:path';

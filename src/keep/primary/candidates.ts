@@ -1,12 +1,12 @@
 /**
  * Determines from the members' reports which of them can become the primary, and which one is.
  *
- * Once the log has data, any reachable voter that does not report a failure is eligible. A poor choice then costs
- * only time, because a promoted node always starts from the log.
+ * Once the log has data, any reachable voter that does not report a failure is eligible. A poor choice then
+ * costs only time, because a promoted node always starts from the log.
  *
- * The first start is different: the first primary's local files become the cluster's, and the other members set
- * theirs aside. No member is therefore eligible until every voter has reported its files, and the reports leave no
- * doubt about whose files to use (`first-primary.ts`).
+ * The first start is different: the first primary's local files become the cluster's, and the other members
+ * set theirs aside. No member is therefore eligible until every voter has reported its files, and the reports
+ * leave no doubt about whose files to use (`first-primary.ts`).
  *
  * This class also moves the Paxos leadership to the primary, which saves a round trip for every response.
  */
@@ -29,7 +29,8 @@ import { phaseOf } from '../../cluster/members/program-phase.js';
 
 /**
  * The minimum time between an election or a failed attempt and the transfer of leadership to the primary. A
- * primary that is being moved gives up the leadership, and its successor needs this time to commit the change.
+ * primary that is being moved gives up the leadership, and its successor needs this time to commit the
+ * change.
  */
 const TRANSFER_MS = 2_000;
 
@@ -64,7 +65,10 @@ export class Candidates {
     this.legacy = new MixedCluster(peers);
   }
 
-  /** `source` is the member whose directory a migration is copying. `PrimaryMonitor` decides when it has failed. */
+  /**
+   * `source` is the member whose directory a migration is copying. `PrimaryMonitor` decides when it has
+   * failed.
+   */
   #reachable(source?: number): ReplicationMember[] {
     const { members, leader_timeout_ms } = this.#peers;
     const { silence_ms } = timeoutsFor(leader_timeout_ms);
@@ -196,8 +200,8 @@ export class Candidates {
   }
 
   /**
-   * Returns the primary if it may be waiting for the log. It may be unable to connect to this node as a client,
-   * as when only one of the two has the cluster key. A leader can always reach its own log.
+   * Returns the primary if it may be waiting for the log. It may be unable to connect to this node as a
+   * client, as when only one of the two has the cluster key. A leader can always reach its own log.
    */
   #stalled(epochs: Epochs): ReplicationMember | undefined {
     if (this.#copying(epochs) !== undefined) return undefined;

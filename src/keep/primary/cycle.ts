@@ -1,30 +1,33 @@
 /**
- * Decides when the program's output may be sent to clients. This is the part of `state-machine.ts` that runs for
- * every response.
+ * Decides when the program's output may be sent to clients. This is the part of `state-machine.ts` that runs
+ * for every response.
  *
- * A response may report a write that only this machine has, or come from a primary that has already been replaced.
- * The proxy therefore buffers all output, numbered in order, and a replication cycle releases it:
+ * A response may report a write that only this machine has, or come from a primary that has already been
+ * replaced. The proxy therefore buffers all output, numbered in order, and a replication cycle releases it:
  *
  *     output 1 is buffered
  *     capture                  reads the changes to the files; the cycle covers output 1
- *     output 2 is buffered     it may follow a commit that the capture has missed, so it waits for the next cycle
+ *     output 2 is buffered     it may follow a commit that the capture has missed, so it waits for the
+ *                              next cycle
  *     send, for each chunk     the log accepts a chunk only in the current epoch
  *     release output 1
  *
- * If the capture finds no change, a `check-epoch` takes the place of `send`. At most one cycle is in progress, so
- * under load many responses share the next one.
+ * If the capture finds no change, a `check-epoch` takes the place of `send`. At most one cycle is in
+ * progress, so under load many responses share the next one.
  *
  * Invariant (R4): output is released only when both of these hold.
  *
- * 1. The log has accepted every commit that preceded the output. A blocked or partial capture does not show that.
+ * 1. The log has accepted every commit that preceded the output. A blocked or partial capture does not show
+ *    that.
  * 2. The log has confirmed the epoch, in a request that began after the last input that preceded the output.
  *
  * Two shortcuts preserve this:
  *
- * - If the caller shows that nothing was committed since the capture (`is_latest`), the first condition also holds
- *   for the output that was buffered meanwhile. The end of a connection carries no data, and then needs no new check.
- * - The second condition does not depend on the capture. While requests only read, the epoch check starts early,
- *   with the input or with the capture, and runs in parallel with them.
+ * - If the caller shows that nothing was committed since the capture (`is_latest`), the first condition also
+ *   holds for the output that was buffered meanwhile. The end of a connection carries no data, and then needs
+ *   no new check.
+ * - The second condition does not depend on the capture. While requests only read, the epoch check starts
+ *   early, with the input or with the capture, and runs in parallel with them.
  */
 import { formatEpochCheck } from '../common/log-entries.js';
 import type { Captured, ProgramEffect } from './events.js';
@@ -36,10 +39,15 @@ export const POLL_INTERVAL_MS = 50;
 /** A primary checks its epoch after this many empty captures. */
 export const CAPTURES_PER_EPOCH_CHECK = 2;
 
-/** After an idle cycle, the next capture and epoch check follow within this time, the default heartbeat interval. */
+/**
+ * After an idle cycle, the next capture and epoch check follow within this time, the default heartbeat
+ * interval.
+ */
 export const IDLE_CHECK_MS = 200;
 
-/** The check after an idle cycle starts this much later than others, so it may also complete this much later. */
+/**
+ * The check after an idle cycle starts this much later than others, so it may also complete this much later.
+ */
 export const IDLE_GRACE_MS = IDLE_CHECK_MS - CAPTURES_PER_EPOCH_CHECK * POLL_INTERVAL_MS;
 
 /** The delay before a failed log request is retried. */
@@ -78,7 +86,10 @@ export function hasOutputSinceCapture(primary: PrimaryState | undefined): boolea
   return primary?.cycle !== undefined && primary.output > primary.cycle.output;
 }
 
-/** Starts a cycle that covers the output buffered so far. Its capture begins now, and so sees every earlier commit. */
+/**
+ * Starts a cycle that covers the output buffered so far. Its capture begins now, and so sees every earlier
+ * commit.
+ */
 export function startCycle(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   const { output } = primary;
   const is_last = primary.stage === 'left';
@@ -109,8 +120,8 @@ export function startCycle(state: ProgramState, out: ProgramEffect[], primary: P
 }
 
 /**
- * Continues the cycle with the result of its capture. With `is_latest` nothing was committed since, so the cycle
- * also covers the output buffered meanwhile. Most programs write a response in two or three pieces,
+ * Continues the cycle with the result of its capture. With `is_latest` nothing was committed since, so the
+ * cycle also covers the output buffered meanwhile. Most programs write a response in two or three pieces,
  * microseconds apart.
  */
 export function onCaptured(
@@ -152,15 +163,18 @@ export function onCaptured(
 }
 
 /**
- * Whether a cycle that has nothing to send or release must check the epoch anyway. The program starts only after
- * a check, and is frozen without regular ones. The final capture of a switchover needs none.
+ * Whether a cycle that has nothing to send or release must check the epoch anyway. The program starts only
+ * after a check, and is frozen without regular ones. The final capture of a switchover needs none.
  */
 function isEpochCheckDue(primary: PrimaryState, cycle: ReplicationCycle, captured: Captured): boolean {
   if (isFinalCapture(cycle, captured)) return false;
   return primary.captures >= CAPTURES_PER_EPOCH_CHECK || primary.stage === 'confirming';
 }
 
-/** Whether the capture began after the program's exit in a switchover, and is not in the middle of a large change. */
+/**
+ * Whether the capture began after the program's exit in a switchover, and is not in the middle of a large
+ * change.
+ */
 export function isFinalCapture({ is_last }: ReplicationCycle, { chunks, is_partial }: Captured): boolean {
   const is_staging = is_partial === true && chunks !== 'blocked';
   return is_last && !is_staging;
@@ -188,7 +202,8 @@ function sendChunk(
 }
 
 /**
- * Whether `request_id` is the pending log request. A late response to a failed request is invalid for a later one.
+ * Whether `request_id` is the pending log request. A late response to a failed request is invalid for a later
+ * one.
  */
 export function isAwaited({ cycle, input_check }: PrimaryState, request_id: number): boolean {
   if (cycle === undefined) return input_check === request_id;

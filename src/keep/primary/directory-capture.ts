@@ -1,7 +1,7 @@
 /**
- * The node's side of the capture during one epoch, in both modes. A cut is the state of the program's files at one
- * instant. The replica process computes its differences from the store (`capture/capture.ts`); this class requests
- * cuts, and holds their chunks until the log has accepted them.
+ * The node's side of the capture during one epoch, in both modes. A cut is the state of the program's files
+ * at one instant. The replica process computes its differences from the store (`capture/capture.ts`); this
+ * class requests cuts, and holds their chunks until the log has accepted them.
  *
  * A request has one of three outcomes:
  *
@@ -15,8 +15,8 @@
  *
  * - While output is waiting, a cut is never omitted merely to save time.
  * - `is_partial` is set unless the cut was complete, so that the state machine releases nothing.
- * - A large chunk is passed as a file, its draft. That is retained until the log has accepted the chunk or the epoch
- *   has ended, because a retry needs it.
+ * - A large chunk is passed as a file, its draft. That is retained until the log has accepted the chunk or
+ *   the epoch has ended, because a retry needs it.
  *
  * The replica process does not control the program, so this class also pauses it when a cut needs that.
  */
@@ -39,7 +39,10 @@ import type { Blocked } from '../databases/node/database-monitor.js';
 import { IDLE_CHECK_MS } from './cycle.js';
 import { conditionIf, type Condition } from '../../cluster/common/condition.js';
 
-/** A cut that stays blocked is reported after the first duration, and causes a failover after the second (D15). */
+/**
+ * A cut that stays blocked is reported after the first duration, and causes a failover after the second
+ * (D15).
+ */
 const BLOCKED_REPORT_MS = 2_000;
 const BLOCKED_FAILOVER_MS = 4_000;
 /** Fewer results may be unrelated failures during one long cut. */
@@ -52,14 +55,14 @@ const SLOW_REPORT_MS = 5_000;
 const UNRESPONSIVE_MS = 30_000;
 
 /**
- * A growing file is compared again at each cut. While no output waits, cuts therefore rest in proportion to those
- * bytes, and take about a tenth of the time at most (D6).
+ * A growing file is compared again at each cut. While no output waits, cuts therefore rest in proportion to
+ * those bytes, and take about a tenth of the time at most (D6).
  */
 const REST_MS_PER_BYTE = 3 / 2 ** 20;
 
 /**
- * Without output or events, a cut is requested once a second, for the changes that periodic checks find. It is
- * the first poll after this time, which allows for late timers.
+ * Without output or events, a cut is requested once a second, for the changes that periodic checks find. It
+ * is the first poll after this time, which allows for late timers.
  */
 const IDLE_CUT_MS = 1_000 - IDLE_CHECK_MS / 2;
 
@@ -145,8 +148,9 @@ export class DirectoryCapture {
   }
 
   /**
-   * How much of an upload the program may receive per cut. Each cut compares the whole growing file, so a fixed amount
-   * would take quadratic time in total. An amount that grows with the file takes linear time (D6).
+   * How much of an upload the program may receive per cut. Each cut compares the whole growing file, so a
+   * fixed amount would take quadratic time in total. An amount that grows with the file takes linear time
+   * (D6).
    */
   get paced_bytes(): number {
     return Math.max(this.#window.bytes, GROWTH_PER_CUT * this.#recompared_bytes);
@@ -266,7 +270,9 @@ export class DirectoryCapture {
     if (this.#options.hasOutput()) this.#logOnce('slow', `responses are delayed: ${this.#activity}`);
   }
 
-  /** Pauses a program that writes faster than the log accepts data, until the result of the next poll (D6). */
+  /**
+   * Pauses a program that writes faster than the log accepts data, until the result of the next poll (D6).
+   */
   throttle(): void {
     if (!this.#is_stopped && !this.#is_skipping) this.#pause(true);
   }
@@ -300,7 +306,10 @@ export class DirectoryCapture {
     return content;
   }
 
-  /** Ends the epoch if a chunk that is submitted again has lost its attachment, because no retry could succeed. */
+  /**
+   * Ends the epoch if a chunk that is submitted again has lost its attachment, because no retry could
+   * succeed.
+   */
   async #checkDraft(name: string): Promise<void> {
     const { data_dir, log, onLost } = this.#options;
     if (!this.#drafts.includes(name)) return;

@@ -1,12 +1,13 @@
 /**
- * The capture and the runs of the program during one epoch on its primary. The capture lasts for the whole epoch,
- * while the program may exit and be restarted on the same files.
+ * The capture and the runs of the program during one epoch on its primary. The capture lasts for the whole
+ * epoch, while the program may exit and be restarted on the same files.
  *
- * A run gets clients (`is_serving`) once it listens, and a capture that began after that has examined its files.
+ * A run gets clients (`is_serving`) once it listens, and a capture that began after that has examined its
+ * files.
  *
- * With `--keep FILE`, a `DatabaseMonitor` must also approve each capture. It pins each database, that is, holds it
- * open in WAL mode. Some programs cannot start on a pinned database, so one that opened its database before the pin
- * is restarted once. It then fails while the user is watching, and not at the first failover.
+ * With `--keep FILE`, a `DatabaseMonitor` must also approve each capture. It pins each database, that is,
+ * holds it open in WAL mode. Some programs cannot start on a pinned database, so one that opened its database
+ * before the pin is restarted once. It then fails while the user is watching, and not at the first failover.
  */
 import type { Log } from '../../common/logging.js';
 import type { DatabaseNames } from '../databases/node/database-names.js';
@@ -136,7 +137,9 @@ export class PrimaryEpoch {
     };
   }
 
-  /** Call before the pre-start command or a command of `paxosd exec` starts, and the result after its exit. */
+  /**
+   * Call before the pre-start command or a command of `paxosd exec` starts, and the result after its exit.
+   */
   beginCommand(): CommandEnd {
     this.#monitor?.beginCommand();
     this.#options.strays.commandStarted();

@@ -1,6 +1,7 @@
 /**
- * The interface of the state machine in `state-machine.ts`: the events that a node reports, and the effects that it
- * must execute, in order. The state machine is safe only if each event means exactly what is stated here.
+ * The interface of the state machine in `state-machine.ts`: the events that a node reports, and the effects
+ * that it must execute, in order. The state machine is safe only if each event means exactly what is stated
+ * here.
  */
 import type { EntryFormat, Epochs } from '../common/log-entries.js';
 
@@ -20,9 +21,10 @@ export type ProgramEvent =
   /** The local replica has reached this state. Other replicas are irrelevant. */
   | { readonly type: 'epoch'; readonly epochs: Epochs }
   /**
-   * Whether this node is the leader, or the list of eligible members, has changed. The list includes this node, and
-   * has the best member first (`Candidates.eligible`). It omits a primary that is to be replaced. With
-   * `awaits_primary`, it omits one that is unreachable, but still within its grace period (`PrimaryMonitor`).
+   * Whether this node is the leader, or the list of eligible members, has changed. The list includes this
+   * node, and has the best member first (`Candidates.eligible`). It omits a primary that is to be replaced.
+   * With `awaits_primary`, it omits one that is unreachable, but still within its grace period
+   * (`PrimaryMonitor`).
    */
   | {
       readonly type: 'members';
@@ -51,12 +53,14 @@ export type ProgramEvent =
   /** Such a request got no response. It may have taken effect, or may do so later. */
   | { readonly type: 'failed'; readonly request_id: number }
   /**
-   * Switch over to `to` with all commits, without waiting for a failover timeout. If `to` is this node and has no
-   * `entry_format`, the program stops in the same way and no node is promoted. With `is_shutdown`, this node stops
-   * without a successor, and need not finish a preparation or the first copy (`isAbandoned`).
+   * Switch over to `to` with all commits, without waiting for a failover timeout. If `to` is this node and
+   * has no `entry_format`, the program stops in the same way and no node is promoted. With `is_shutdown`,
+   * this node stops without a successor, and need not finish a preparation or the first copy (`isAbandoned`).
    */
   | { readonly type: 'move'; readonly to: Member; readonly is_shutdown?: boolean }
-  /** This node was promoted in an epoch for changesets, which it cannot write. Promote it again, for a tree. */
+  /**
+   * This node was promoted in an epoch for changesets, which it cannot write. Promote it again, for a tree.
+   */
   | { readonly type: 'convert' }
   /** Stop the running program and start it again in the same epoch. This does not count as a failure. */
   | { readonly type: 'restart' }

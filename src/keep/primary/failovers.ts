@@ -1,7 +1,7 @@
 /**
- * Supplies `PrimaryMonitor` with this node's view of the cluster, and records each failover that this node performs:
- * its cause when the log has accepted the promotion, and its outage when a program serves again. A switchover, and the
- * first promotion after all nodes were stopped, are no failovers.
+ * Supplies `PrimaryMonitor` with this node's view of the cluster, and records each failover that this node
+ * performs: its cause when the log has accepted the promotion, and its outage when a program serves again. A
+ * switchover, and the first promotion after all nodes were stopped, are no failovers.
  */
 import { causeText, isStall, secondsText, type Failover } from '../../cluster/members/failover-history.js';
 import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
@@ -12,7 +12,10 @@ import { PrimaryMonitor, type MonitorTimes } from './primary-monitor.js';
 import { RefusalProbe } from './refusal-probe.js';
 import { timeoutsFor } from './state.js';
 
-/** The port of a primary is probed after this share of the time that makes it silent, so the result is known by then. */
+/**
+ * The port of a primary is probed after this share of the time that makes it silent, so the result is known
+ * by then.
+ */
 const PROBE_SHARE = 0.75;
 
 /** A failover that this node has started. */
@@ -57,7 +60,10 @@ export class Failovers {
     this.#recordOutage(now_ms);
   }
 
-  /** Call when this node proposes the successor of `epochs`. `has_failed`: the local program or its replication has. */
+  /**
+   * Call when this node proposes the successor of `epochs`. `has_failed`: the local program or its
+   * replication has.
+   */
   onPromote(epochs: Epochs, { node: to, session }: Member, has_failed: boolean): void {
     const { verdict, stalled_ms, served_ms } = this.monitor;
     const cause = has_failed && to !== epochs.node ? 'failed' : verdict;

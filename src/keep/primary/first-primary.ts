@@ -1,11 +1,13 @@
 /**
- * Chooses the member whose local files become the cluster's, at the first start or in a migration to `--keep DIR`.
+ * Chooses the member whose local files become the cluster's, at the first start or in a migration to
+ * `--keep DIR`.
  *
- * Usually one machine has the user's data and the others have none, so that one is chosen. If no member has data,
- * any may start. If several have data that may differ, none is chosen until the user has decided.
+ * Usually one machine has the user's data and the others have none, so that one is chosen. If no member has
+ * data, any may start. If several have data that may differ, none is chosen until the user has decided.
  *
- * A member's report describes its files in two fields. `file` has a digest for each database, separated by commas,
- * which is empty if the member lacks that database. `directory` is absent without `--keep DIR`, and otherwise:
+ * A member's report describes its files in two fields. `file` has a digest for each database, separated by
+ * commas, which is empty if the member lacks that database. `directory` is absent without `--keep DIR`, and
+ * otherwise:
  *
  *     missing   the path does not exist, and may become a database or a directory
  *     empty     the directory has nothing to replicate
@@ -16,7 +18,9 @@
 import { formatAddress } from '../../core/types/address.js';
 import type { ReplicationMember } from '../../cluster/members/program-status.js';
 
-/** The members that may supply the files. If the choice must wait, there are none, and `wait` is the reason. */
+/**
+ * The members that may supply the files. If the choice must wait, there are none, and `wait` is the reason.
+ */
 export interface Sources {
   readonly members: readonly ReplicationMember[];
   readonly wait?: string;

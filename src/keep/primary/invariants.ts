@@ -1,9 +1,10 @@
 /**
- * Run-time assertions for `step` in `state-machine.ts`. Above all, they check that output is released only after the
- * log has accepted everything that its cycle captured. A step that violates one sends and releases nothing.
+ * Run-time assertions for `step` in `state-machine.ts`. Above all, they check that output is released only
+ * after the log has accepted everything that its cycle captured. A step that violates one sends and releases
+ * nothing.
  *
- * They compare the effects with the event and with the state before it, and use none of the state machine's helper
- * functions, so that one mistake does not both release output and approve of that.
+ * They compare the effects with the event and with the state before it, and use none of the state machine's
+ * helper functions, so that one mistake does not both release output and approve of that.
  */
 import { assertInvariant, InvariantError } from '../../core/state/invariants.js';
 import { parseResponse } from '../common/log-entries.js';
@@ -24,8 +25,8 @@ export interface PriorState {
 const PUBLISHING_EFFECTS: ReadonlySet<ProgramEffect['type']> = new Set(['release', 'send', 'confirmed']);
 
 /**
- * Like `step`, but a false assertion ends the epoch, which discards all buffered output. The next epoch starts from
- * the log with a new `PrimaryState`, so the node itself need not stop.
+ * Like `step`, but a false assertion ends the epoch, which discards all buffered output. The next epoch
+ * starts from the log with a new `PrimaryState`, so the node itself need not stop.
  */
 export function checkedStep(
   state: ProgramState,
@@ -100,7 +101,9 @@ function assertPrimary(prior: PriorState, state: ProgramState, primary: PrimaryS
   assertInvariant(cycle.type !== 'send' || cycle.chunk < cycle.chunks, 'the chunk exists');
 }
 
-/** Output leaves only when a capture has followed it, and the log has everything that the capture found (R4). */
+/**
+ * Output leaves only when a capture has followed it, and the log has everything that the capture found (R4).
+ */
 function assertRelease(
   { cycle }: PriorState,
   event: ProgramEvent,

@@ -1,6 +1,7 @@
 /**
- * Remembers how the program has failed on this node, and decides what follows: a longer start timeout, a restart or a
- * failover. Unlike a `PrimaryState`, this record outlasts the epoch, so that the node is the last choice afterwards.
+ * Remembers how the program has failed on this node, and decides what follows: a longer start timeout, a
+ * restart or a failover. Unlike a `PrimaryState`, this record outlasts the epoch, so that the node is the
+ * last choice afterwards.
  */
 import type { Member } from './events.js';
 import { LostEpochs } from './lost-epochs.js';
@@ -44,8 +45,8 @@ export class LocalFailures {
   }
 
   /**
-   * Returns the member to which an unhealthy program fails over, or undefined if it is restarted here. It moves only
-   * if a restart was tried recently, and not while that would abort a command of `paxosd exec`.
+   * Returns the member to which an unhealthy program fails over, or undefined if it is restarted here. It
+   * moves only if a restart was tried recently, and not while that would abort a command of `paxosd exec`.
    */
   onUnhealthy(failure: string, successor: Member | undefined, has_command: boolean): Member | undefined {
     const now_ms = this.#now_ms();
@@ -56,7 +57,10 @@ export class LocalFailures {
     return successor;
   }
 
-  /** Call while the program exits repeatedly. A cause in `lost_epochs` expires, so it is not copied to `program`. */
+  /**
+   * Call while the program exits repeatedly. A cause in `lost_epochs` expires, so it is not copied to
+   * `program`.
+   */
   onRepeatedExits(problem: string | undefined): void {
     if (this.lost_epochs.warning === undefined) this.program ??= problem;
   }

@@ -3,8 +3,8 @@
  * failures. The primary is usually the leader; in that case an in-process client takes over the session after
  * the first response.
  *
- * The log accepts chunks only from the session that the promotion named, so a change of client retains the session.
- * The network client is replaced only while it has no pending request.
+ * The log accepts chunks only from the session that the promotion named, so a change of client retains the
+ * session. The network client is replaced only while it has no pending request.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Client } from 'paxosd/client';

@@ -1,9 +1,10 @@
 /**
- * Tracks the epochs that ended because this node could not capture the program's changes, as on a failing disk.
+ * Tracks the epochs that ended because this node could not capture the program's changes, as on a failing
+ * disk.
  *
- * After the first failure the node may be promoted again, because its checkout replaces damaged files. A relapse
- * forces a failover. A replica captures nothing and so cannot test whether the fault has ended; the node therefore
- * becomes eligible again after a while, and a single further failure moves the program away.
+ * After the first failure the node may be promoted again, because its checkout replaces damaged files. A
+ * relapse forces a failover. A replica captures nothing and so cannot test whether the fault has ended; the
+ * node therefore becomes eligible again after a while, and a single further failure moves the program away.
  */
 
 /** A failure within this time of the previous one shows that a restart does not repair the cause. */
@@ -12,7 +13,10 @@ const RELAPSE_MS = 600_000;
 /** After a relapse the node is ineligible for this long, which gives the leader time to promote another. */
 const INELIGIBLE_MS = 3_000;
 
-/** The node is the last choice for this long, so that two faulty nodes do not take turns while a third is healthy. */
+/**
+ * The node is the last choice for this long, so that two faulty nodes do not take turns while a third is
+ * healthy.
+ */
 const LAST_CHOICE_MS = 60_000;
 
 export class LostEpochs {

@@ -1,18 +1,18 @@
 /**
  * The migration of a running cluster from `--keep FILE` to `--keep DIR`.
  *
- * The user adds `--keep DIR` on one node after another, while the cluster continues to replicate only the databases.
- * When all voters have the flag:
+ * The user adds `--keep DIR` on one node after another, while the cluster continues to replicate only the
+ * databases. When all voters have the flag:
  *
- * 1. The primary switches over to the source, the member whose directory has the other files (`poll`). That may be
- *    the primary itself.
+ * 1. The primary switches over to the source, the member whose directory has the other files (`poll`). That
+ *    may be the primary itself.
  * 2. The source restores the databases from its store, because its own may be outdated (`beginCopy`).
  * 3. It replicates the rest of the directory. The program starts after that copy is committed.
  * 4. Every node removes the markers of the databases (`cleanUp`).
  *
  * Until the commit in step 3, the log has only the databases, so any member can take over with them, and an
- * interrupted migration loses nothing. Each attempt pauses the service, however. The next one is therefore delayed,
- * and a node gives up after an error or three interruptions.
+ * interrupted migration loses nothing. Each attempt pauses the service, however. The next one is therefore
+ * delayed, and a node gives up after an error or three interruptions.
  */
 import type { ReplicationMember, ReplicationReport } from '../../cluster/members/program-status.js';
 import type { Log } from '../../common/logging.js';
@@ -122,7 +122,10 @@ export class Migration {
     return true;
   }
 
-  /** The `directory` field of this node's report. Without it, the other members wait as if the node lacked the flag. */
+  /**
+   * The `directory` field of this node's report. Without it, the other members wait as if the node lacked the
+   * flag.
+   */
   report(is_primary: boolean): ReplicationReport['directory'] {
     const { directory, contents } = this.#options;
     if (this.#is_abandoned && contents() !== 'directory') return undefined;
@@ -130,7 +133,10 @@ export class Migration {
     return report !== undefined && is_primary && this.is_copying ? 'copying' : report;
   }
 
-  /** Called periodically. Once the log has the directory, its marker takes the place of those of the databases. */
+  /**
+   * Called periodically. Once the log has the directory, its marker takes the place of those of the
+   * databases.
+   */
   cleanUp(): void {
     const { databases, directory, contents } = this.#options;
     if (this.#is_cleaned_up || directory === undefined || contents() !== 'directory') return;

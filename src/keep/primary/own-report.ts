@@ -1,6 +1,7 @@
 /**
- * Derives the parts of a node's report on which the other members base a failover: whether the program runs here,
- * and whether this node may be promoted. These are pure functions of the state machine's state and of local findings.
+ * Derives the parts of a node's report on which the other members base a failover: whether the program runs
+ * here, and whether this node may be promoted. These are pure functions of the state machine's state and of
+ * local findings.
  */
 import type { ProgramCondition, ReplicationReport } from '../../cluster/members/program-status.js';
 import { isFailing, isLeaving } from './state-machine.js';
@@ -18,7 +19,10 @@ export interface Findings {
   readonly expects_failure: boolean;
   /** Whether it has exceeded its start timeout, or its replication has failed repeatedly. */
   readonly needs_failover: boolean;
-  /** Whether it is the primary, and has been isolated for the grace period. The leader may not check links itself. */
+  /**
+   * Whether it is the primary, and has been isolated for the grace period. The leader may not check links
+   * itself.
+   */
   readonly is_cut_off: boolean;
   /** Whether the node's initial databases are still unknown. */
   readonly is_unsettled: boolean;
@@ -63,8 +67,8 @@ export function programCondition(
 }
 
 /**
- * Returns the epoch in which clients can use the program on this node, or 0. With a quorum, a pause lasts only until
- * the next commit, so a slow primary stays routable. Without one, the node may have been replaced.
+ * Returns the epoch in which clients can use the program on this node, or 0. With a quorum, a pause lasts
+ * only until the next commit, so a slow primary stays routable. Without one, the node may have been replaced.
  */
 export function servedEpoch(
   { primary, program }: ProgramState,

@@ -4,12 +4,14 @@
  * An election costs milliseconds, but a promotion restarts the program, which may take minutes and breaks its
  * connections. Most stalls end sooner by themselves. The primary is therefore replaced for only two reasons:
  *
- * - Evidence that its epoch cannot continue, such as a port that refuses connections. There is nothing to wait for.
- * - Stalls that add up to the grace period. A tenth of the time without a stall is subtracted, so single stalls are
- *   forgotten within a minute, while a machine that stalls again and again is replaced.
+ * - Evidence that its epoch cannot continue, such as a port that refuses connections. There is nothing to
+ *   wait for.
+ * - Stalls that add up to the grace period. A tenth of the time without a stall is subtracted, so single
+ *   stalls are forgotten within a minute, while a machine that stalls again and again is replaced.
  *
- * Time counts only while the other voters could commit without the primary. A failure of the whole network or of
- * shared storage therefore restarts nothing. Every member keeps its own sum, so a new leader does not start from zero.
+ * Time counts only while the other voters could commit without the primary. A failure of the whole network or
+ * of shared storage therefore restarts nothing. Every member keeps its own sum, so a new leader does not
+ * start from zero.
  *
  * Nothing here affects safety: the log fences an earlier epoch whenever the promotion happens.
  */
@@ -27,20 +29,23 @@ export const DEFAULT_GRACE_MS = 5_000;
 const MAX_GRACE_MS = 60_000;
 
 /**
- * The source of a migration may stall this much longer. The copy loads it heavily, the service is paused anyway, and
- * a failover would discard all progress.
+ * The source of a migration may stall this much longer. The copy loads it heavily, the service is paused
+ * anyway, and a failover would discard all progress.
  */
 const MIGRATION_GRACE_MS = 10_000;
 
 /** The share of the time without a stall that is subtracted from the sum. */
 const DECAY = 0.1;
 
-/** The sum stops this far above the grace period, so a verdict expires a second after the primary has recovered. */
+/**
+ * The sum stops this far above the grace period, so a verdict expires a second after the primary has
+ * recovered.
+ */
 const OVERSHOOT_MS = 100;
 
 /**
- * A verdict without a promotion for this long shows that the others could not continue after all, as when a pair has
- * lost its tiebreaker too. If the primary then returns, it is the quickest way back to service.
+ * A verdict without a promotion for this long shows that the others could not continue after all, as when a
+ * pair has lost its tiebreaker too. If the primary then returns, it is the quickest way back to service.
  */
 const FUTILE_VERDICT_MS = 2_000;
 
@@ -98,7 +103,8 @@ export function primaryHealth(sample: ClusterSample, times: MonitorTimes): Prima
     return { type: 'stalled', cause: 'silent', lasted_ms };
   }
   if (is_isolated) return { type: 'stalled', cause: 'isolated', lasted_ms: LINK_FAULT_MS };
-  // One voter of a pair cannot elect a leader, so its replica would otherwise wait for a primary that commits nothing.
+  // One voter of a pair cannot elect a leader, so its replica would otherwise wait for a primary that commits
+  // nothing.
   const is_blocked = report.is_stalled === true || (is_pair && leadership === 'none');
   return is_blocked ? { type: 'stalled', cause: 'blocked', lasted_ms: 0 } : WORKING;
 }
@@ -117,7 +123,10 @@ function isOnlyOwnLinkBroken(sample: ClusterSample, times: MonitorTimes): boolea
   return activeOthers(sample, times).some(({ silent_peers }) => !silent_peers.includes(sample.epochs.node));
 }
 
-/** Whether the other voters could commit without the primary. If their disks are slow, they may be what blocks it. */
+/**
+ * Whether the other voters could commit without the primary. If their disks are slow, they may be what blocks
+ * it.
+ */
 function isReplaceable(sample: ClusterSample, times: MonitorTimes, health: PrimaryHealth): boolean {
   const is_blocked = health.type === 'stalled' && health.cause === 'blocked';
   const able = activeOthers(sample, times).filter(({ is_slow }) => !(is_blocked && is_slow));
@@ -134,8 +143,9 @@ function hasStallEnded(before: PrimaryHealth, after: PrimaryHealth): boolean {
 }
 
 /**
- * Applies the verdict to the eligible members. A primary that is replaced for its stalls may look eligible, and one
- * that stays may be unreachable. A node that has restarted has another session, and may be promoted again.
+ * Applies the verdict to the eligible members. A primary that is replaced for its stalls may look eligible,
+ * and one that stays may be unreachable. A node that has restarted has another session, and may be promoted
+ * again.
  */
 export function membersEvent(
   leads: boolean,
@@ -174,7 +184,10 @@ export class PrimaryMonitor {
     this.#times = times;
   }
 
-  /** Doubles with each wasted start, because a cluster whose stalls outlast the grace period would never serve. */
+  /**
+   * Doubles with each wasted start, because a cluster whose stalls outlast the grace period would never
+   * serve.
+   */
   get grace_ms(): number {
     const { grace_ms } = this.#times;
     return Math.max(grace_ms, Math.min(grace_ms * 2 ** this.#wasted_starts, MAX_GRACE_MS));
@@ -205,7 +218,8 @@ export class PrimaryMonitor {
     const primary = sample.voters.find(({ node }) => node === sample.epochs.node);
     const health = primaryHealth(sample, this.#times);
     const limit_ms = this.grace_ms + (primary?.report?.directory === 'copying' ? MIGRATION_GRACE_MS : 0);
-    // The limit falls once the program serves or a migration ends. Stalls that it has excused must stay excused.
+    // The limit falls once the program serves or a migration ends. Stalls that it has excused must stay
+    // excused.
     if (limit_ms < this.#limit_ms) this.#stalled_ms *= limit_ms / this.#limit_ms;
     this.#limit_ms = limit_ms;
     if (this.verdict === undefined) this.#retained_ms = now_ms;

@@ -1,9 +1,12 @@
 /**
- * Decides when a primary without a quorum disconnects its clients. It cannot learn that it was replaced, so they
- * would otherwise wait indefinitely. Counting polls does not attribute a pause of this process to the other members.
+ * Decides when a primary without a quorum disconnects its clients. It cannot learn that it was replaced, so
+ * they would otherwise wait indefinitely. Counting polls does not attribute a pause of this process to the
+ * other members.
  */
 
-/** As long as a replica waits for a silent tunnel: this many seconds, or two grace periods if that is more. */
+/**
+ * As long as a replica waits for a silent tunnel: this many seconds, or two grace periods if that is more.
+ */
 const MIN_POLLS = 12;
 
 export class QuorumWatch {

@@ -1,7 +1,7 @@
 /**
- * Tells a primary whose node has exited from one that is only paused or cut off: the host of the former refuses
- * connections to the node port. A refusal counts only if the port has accepted a connection in the same epoch,
- * because a firewall may refuse all of them.
+ * Tells a primary whose node has exited from one that is only paused or cut off: the host of the former
+ * refuses connections to the node port. A refusal counts only if the port has accepted a connection in the
+ * same epoch, because a firewall may refuse all of them.
  */
 import type { PortStatus } from '../../cluster/members/replication-peers.js';
 

@@ -1,27 +1,30 @@
 /**
- * Decides on each node whether the managed program runs there. `step` applies an event to the state and returns
- * effects (`events.ts`), which `ProgramManager` executes in order. It reads no clock and never waits, so the
- * replication model in the tests runs the same code under simulated faults.
+ * Decides on each node whether the managed program runs there. `step` applies an event to the state and
+ * returns effects (`events.ts`), which `ProgramManager` executes in order. It reads no clock and never waits,
+ * so the replication model in the tests runs the same code under simulated faults.
  *
- * When the primary is ineligible and its grace period is over (`primary-monitor.ts`), the leader logs the promotion of
- * the best member. That member learns of it from its own replica, and its epoch then passes through these stages:
+ * When the primary is ineligible and its grace period is over (`primary-monitor.ts`), the leader logs the
+ * promotion of the best member. That member learns of it from its own replica, and its epoch then passes
+ * through these stages:
  *
  *     waiting ──► preparing ──► confirming ──► running ──► leaving ──► left
  *
- * It waits for an earlier run to exit, replaces the program's files with the replicated ones, has the log confirm the
- * epoch, and starts the program. While that runs, `cycle.ts` replicates its changes and releases its output. In a
- * switchover the program is stopped, its last changes are replicated, and the successor is promoted.
+ * It waits for an earlier run to exit, replaces the program's files with the replicated ones, has the log
+ * confirm the epoch, and starts the program. While that runs, `cycle.ts` replicates its changes and releases
+ * its output. In a switchover the program is stopped, its last changes are replicated, and the successor is
+ * promoted.
  *
  * There are three detours. A failed preparation is repeated after `unprepared`. A program that exits, or is
- * `restarting`, returns to `confirming`. After three failures in a minute it is `resting`, and the node reports
- * `isFailing` to the other members, so that the leader promotes one of them. If none is eligible, it is retried here
- * with a growing delay.
+ * `restarting`, returns to `confirming`. After three failures in a minute it is `resting`, and the node
+ * reports `isFailing` to the other members, so that the leader promotes one of them. If none is eligible, it
+ * is retried here with a growing delay.
  *
  * Invariants, with their numbers in docs/design/replication.md:
  *
- * - A node becomes the primary only when its own replica has applied the promotion, and with it every write of the
- *   earlier epochs (R3).
- * - Unless the log is empty, each epoch begins by replacing the program's files, so it sees no unreplicated write (R5).
+ * - A node becomes the primary only when its own replica has applied the promotion, and with it every write
+ *   of the earlier epochs (R3).
+ * - Unless the log is empty, each epoch begins by replacing the program's files, so it sees no unreplicated
+ *   write (R5).
  * - When the node learns of a later epoch, it discards the buffered output and kills the program (R6).
  * - The files are replaced, and the program is started, only after the previous run has exited (R7).
  *
@@ -63,7 +66,9 @@ export const STALL_MS = 2_000;
 const MAX_FAILURES = 3;
 const STEADY_MS = 60_000;
 
-/** That delay doubles with each further failure. The first one leaves the leader enough time for a failover. */
+/**
+ * That delay doubles with each further failure. The first one leaves the leader enough time for a failover.
+ */
 const FIRST_BACKOFF_MS = 1_000;
 const MAX_BACKOFF_MS = 30_000;
 
@@ -150,9 +155,9 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
 /* --- Choice of the primary --- */
 
 /**
- * The program starts from the local replica, so only that replica can make this node the primary (R3). The log's
- * response to the promotion may arrive while it still lacks writes. An epoch from before a restart of the node has
- * another session and is never resumed, because the state of its capture is lost.
+ * The program starts from the local replica, so only that replica can make this node the primary (R3). The
+ * log's response to the promotion may arrive while it still lacks writes. An epoch from before a restart of
+ * the node has another session and is never resumed, because the state of its capture is lost.
  */
 function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): void {
   const { primary, node, session } = state;
@@ -220,7 +225,8 @@ function promoteBest(state: ProgramState, out: ProgramEffect[]): void {
   const [best] = state.eligible;
   state.awaits_failover = false;
   if (!isPrimaryMissing(state)) return;
-  // Only the leader chooses among the members. A follower gets here after abandoning its own epoch, and tries again.
+  // Only the leader chooses among the members. A follower gets here after abandoning its own epoch, and tries
+  // again.
   const successor = state.leads && best !== undefined ? best : state;
   promote(state, out, successor);
 }
@@ -246,12 +252,14 @@ function promote(state: ProgramState, out: ProgramEffect[], member: Member): voi
 function advancePrimary(state: ProgramState, out: ProgramEffect[]): void {
   const { primary, program } = state;
   if (primary === undefined) return;
-  // A run of an earlier epoch could still write to the files and respond on the port, so it must exit first (R7).
+  // A run of an earlier epoch could still write to the files and respond on the port, so it must exit first
+  // (R7).
   if (primary.stage === 'waiting' && program === 'none') {
     primary.stage = 'preparing';
     out.push({ type: 'prepare', epoch: primary.epoch, is_first: primary.is_first });
   }
-  // The replica process may report a change before `prepared` arrives, but nothing can be captured until then.
+  // The replica process may report a change before `prepared` arrives, but nothing can be captured until
+  // then.
   if (!isPrepared(primary) || isAbandoned(primary)) return;
   if (primary.target !== undefined) leave(state, out, primary);
   const needs_cycle = primary.stage === 'confirming' || primary.is_due || hasBufferedOutput(primary);
@@ -405,12 +413,17 @@ function freeze(state: ProgramState, out: ProgramEffect[], primary: PrimaryState
   setStallTimer(state, out);
 }
 
-/** The timer starts with the freeze, so a pause of this process, which the others see as silence, is not counted twice. */
+/**
+ * The timer starts with the freeze, so a pause of this process, which the others see as silence, is not
+ * counted twice.
+ */
 function setStallTimer({ freeze_ms }: ProgramState, out: ProgramEffect[]): void {
   out.push({ type: 'set-timer', timer: 'stall', after_ms: Math.max(STALL_MS - freeze_ms, freeze_ms) });
 }
 
-/** A long capture or a large upload is the program's own work, which would take as long on the next primary. */
+/**
+ * A long capture or a large upload is the program's own work, which would take as long on the next primary.
+ */
 function checkStall(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   const { cycle, is_frozen } = primary;
   if (!is_frozen) return;

@@ -1,7 +1,8 @@
 /**
- * The state of the state machine in `state-machine.ts`, in three nested lifetimes: a `ProgramState` lasts as long as
- * the node's process, a `PrimaryState` for one epoch, and a `ReplicationCycle` for one capture and its log requests.
- * Only `step` modifies it. None of it is stored, so a restarted node is never the primary of an earlier epoch.
+ * The state of the state machine in `state-machine.ts`, in three nested lifetimes: a `ProgramState` lasts as
+ * long as the node's process, a `PrimaryState` for one epoch, and a `ReplicationCycle` for one capture and
+ * its log requests. Only `step` modifies it. None of it is stored, so a restarted node is never the primary
+ * of an earlier epoch.
  */
 import { NO_EPOCH, type Epochs } from '../common/log-entries.js';
 import type { Member } from './events.js';
@@ -70,7 +71,9 @@ export interface PrimaryState {
   input_check: EarlyCheck;
   /** Whether `freeze` is in effect. It also applies to commands that run while the program does not. */
   is_frozen: boolean;
-  /** Whether a small request was still pending when the `stall` timer expired, and none was accepted since. */
+  /**
+   * Whether a small request was still pending when the `stall` timer expired, and none was accepted since.
+   */
   is_stalled: boolean;
   /** The target of a requested switchover. */
   target: Member | undefined;

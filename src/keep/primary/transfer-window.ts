@@ -1,15 +1,16 @@
 /**
- * Estimates the window: the amount of data that the log accepts in about `TARGET_MS`. A large upload is replicated one
- * window at a time, so that it does not delay other responses for long (D6). The estimate affects only speed.
+ * Estimates the window: the amount of data that the log accepts in about `TARGET_MS`. A large upload is
+ * replicated one window at a time, so that it does not delay other responses for long (D6). The estimate
+ * affects only speed.
  *
- * The fastest cycle so far is taken for the fixed cost of a cycle. That time does not count, and extends the target,
- * because a smaller window would not shorten the round trips of a distant cluster.
+ * The fastest cycle so far is taken for the fixed cost of a cycle. That time does not count, and extends the
+ * target, because a smaller window would not shorten the round trips of a distant cluster.
  */
 import { WINDOW_BYTES } from '../capture/capture.js';
 
 /**
- * How long the data of one window may delay other responses. A chunk has up to two windows, and must be accepted
- * within the freeze timeout of 300 ms, or the primary pauses the program.
+ * How long the data of one window may delay other responses. A chunk has up to two windows, and must be
+ * accepted within the freeze timeout of 300 ms, or the primary pauses the program.
  */
 const TARGET_MS = 100;
 

@@ -1,4 +1,7 @@
-/** Logs the reason for a wait only once it has lasted, because most waits end when the other nodes have started. */
+/**
+ * Logs the reason for a wait only once it has lasted, because most waits end when the other nodes have
+ * started.
+ */
 
 /** The reason is logged after this time, and then at this interval. */
 const LOG_MS = 10_000;

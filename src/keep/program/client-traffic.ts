@@ -1,9 +1,9 @@
 /**
- * The recent responses of the program to its clients: their number and delay for each second, and the quantiles of
- * the last minutes. The primary sees the clients of all nodes, so only it has values.
+ * The recent responses of the program to its clients: their number and delay for each second, and the
+ * quantiles of the last minutes. The primary sees the clients of all nodes, so only it has values.
  *
- * There is no timer. A second or a window is completed by the next response or the next read, so an idle node does
- * no work. Memory is bounded by `HISTORY_S`.
+ * There is no timer. A second or a window is completed by the next response or the next read, so an idle node
+ * does no work. Memory is bounded by `HISTORY_S`.
  */
 import type { HeldBack, TrafficHistory } from '../../cluster/members/program-status.js';
 import { Durations } from '../../common/durations.js';

@@ -1,7 +1,7 @@
 /**
- * Tracks the progress of a long copy for the status: an adoption (the first replication of existing files) or a
- * checkout (from the store to the directory). The progress of any other large change is logged, at most every
- * `PROGRESS_MS`. The monitor only observes the reports of the replica process.
+ * Tracks the progress of a long copy for the status: an adoption (the first replication of existing files) or
+ * a checkout (from the store to the directory). The progress of any other large change is logged, at most
+ * every `PROGRESS_MS`. The monitor only observes the reports of the replica process.
  */
 import type { Log } from '../../common/logging.js';
 import { TimeEstimate } from '../../common/time-estimate.js';

@@ -1,7 +1,7 @@
 /**
- * Monitors the free space for one replicated database or directory, so that the program can move to another node
- * before its writes fail. A volume needs more space to recover than to become full, so that the node's eligibility
- * does not flap. A failed measurement leaves the state unchanged.
+ * Monitors the free space for one replicated database or directory, so that the program can move to another
+ * node before its writes fail. A volume needs more space to recover than to become full, so that the node's
+ * eligibility does not flap. A failed measurement leaves the state unchanged.
  */
 import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -17,7 +17,10 @@ export const MIN_FREE_BYTES = 8 * MIB;
 /** A small volume may never have RECOVERED_BYTES free, so this share of it suffices. */
 const RECOVERED_SHARE = 0.25;
 
-/** The free blocks of ext4 include up to this many that it reserves for itself, and that not even root can use. */
+/**
+ * The free blocks of ext4 include up to this many that it reserves for itself, and that not even root can
+ * use.
+ */
 const EXT4_RESERVED_BLOCKS = 4096;
 
 /** Returns the free space on the volume of `file`. */

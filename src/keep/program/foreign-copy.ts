@@ -1,12 +1,13 @@
 /**
  * Keeps a new cluster from silently starting with files that an earlier cluster has left.
  *
- * For example, a user deletes all volumes but one, and the nodes initialize themselves again. The remaining directory
- * looks like the user's original data, but was a replica and lacks the last writes. Its role marker (marker.ts) shows
- * that. The marker of a primary proves no more, because another node may have taken over since, unless the cluster had
- * no other copy.
+ * For example, a user deletes all volumes but one, and the nodes initialize themselves again. The remaining
+ * directory looks like the user's original data, but was a replica and lacks the last writes. Its role marker
+ * (marker.ts) shows that. The marker of a primary proves no more, because another node may have taken over
+ * since, unless the cluster had no other copy.
  *
- * The earlier cluster may have replicated a directory or only databases, so both modes look for both kinds of marker.
+ * The earlier cluster may have replicated a directory or only databases, so both modes look for both kinds of
+ * marker.
  */
 import { readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -44,7 +45,10 @@ export function markedPathsBelow(top: string): string[] {
   return paths;
 }
 
-/** Returns the first marker of these paths that another cluster has written, which may have had newer files elsewhere. */
+/**
+ * Returns the first marker of these paths that another cluster has written, which may have had newer files
+ * elsewhere.
+ */
 export function findForeignMarker(
   paths: readonly string[],
   isMemberJournal: (journal: string) => boolean,

@@ -1,9 +1,10 @@
 /**
  * Decides whether `paxosd copy` may take a local database for the cluster's current data.
  *
- * The command runs without a connection to a node, and every machine has a file at the same path. It therefore reads
- * the role that the node has recorded (`marker.ts`). A marker outlives a crash, so a running primary must also be
- * shown to hold its lock. A database whose marker is unreadable is never reported as current.
+ * The command runs without a connection to a node, and every machine has a file at the same path. It
+ * therefore reads the role that the node has recorded (`marker.ts`). A marker outlives a crash, so a running
+ * primary must also be shown to hold its lock. A database whose marker is unreadable is never reported as
+ * current.
  */
 import { statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
@@ -19,8 +20,8 @@ import { isLocked, markerPath, readMarker, rolePath, type Marker } from './marke
 import { isStatelessMarker } from '../legacy/markers.js';
 
 /**
- * Whether a working file has the cluster's current data. `stale`: another node may have accepted later writes.
- * `unknown`: a node has used the file, but its role cannot be determined.
+ * Whether a working file has the cluster's current data. `stale`: another node may have accepted later
+ * writes. `unknown`: a node has used the file, but its role cannot be determined.
  */
 export type Freshness =
   | { readonly type: 'current'; readonly epoch?: number }
@@ -99,8 +100,9 @@ function freshnessInDirectory(database: string): Freshness {
 }
 
 /**
- * Whether a node maintains the directory, and so should have recorded its role. None is recorded before the first
- * copy, which ends with the file `marker`, or by nodes that share the directory, which do not create `NODE_LOCK`.
+ * Whether a node maintains the directory, and so should have recorded its role. None is recorded before the
+ * first copy, which ends with the file `marker`, or by nodes that share the directory, which do not create
+ * `NODE_LOCK`.
  */
 function needsRole(state_path: string): boolean {
   if (!isAbsent(markerPath(rolePath(state_path)))) return true;

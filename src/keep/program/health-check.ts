@@ -1,9 +1,10 @@
 /**
- * Repeats the user's health check, an HTTP request or a command, during one run of the program, from the time that
- * it listens. After the first pass, `settings.failures` consecutive failures make `has_failed` true for this run.
+ * Repeats the user's health check, an HTTP request or a command, during one run of the program, from the time
+ * that it listens. After the first pass, `settings.failures` consecutive failures make `has_failed` true for
+ * this run.
  *
- * Replication must not make a healthy program fail. The request therefore bypasses the proxy and its output gate,
- * and a failure does not count if this node paused the program during the check or is stopping it.
+ * Replication must not make a healthy program fail. The request therefore bypasses the proxy and its output
+ * gate, and a failure does not count if this node paused the program during the check or is stopping it.
  */
 import { once } from 'node:events';
 import { request, type IncomingMessage } from 'node:http';

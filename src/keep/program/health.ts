@@ -1,10 +1,11 @@
 /**
- * Observes whether one run of the program accepts connections and passes its health check. It polls the program's
- * local ports, quickly during the start and then every second. A port counts only if its listener belongs to the
- * program, because the writes of another process would not be replicated.
+ * Observes whether one run of the program accepts connections and passes its health check. It polls the
+ * program's local ports, quickly during the start and then every second. A port counts only if its listener
+ * belongs to the program, because the writes of another process would not be replicated.
  *
- * This class only reports. Its callers admit clients while `is_listening`, end the run on `takeFailure`, and treat
- * the start as failed when `is_overdue`. A pause that this node imposes is not held against the program.
+ * This class only reports. Its callers admit clients while `is_listening`, end the run on `takeFailure`, and
+ * treat the start as failed when `is_overdue`. A pause that this node imposes is not held against the
+ * program.
  */
 import type { Log } from '../../common/logging.js';
 import type { ProgramCondition } from '../../cluster/members/program-status.js';
@@ -26,7 +27,9 @@ const WARN_MS = 10_000;
 /** A daemon's exit cannot be observed, so it counts as exited once it has not listened for this long. */
 const DAEMON_GONE_MS = 3_000;
 
-/** The program counts as stopped by a signal after this many consecutive checks, so a brief stop is ignored. */
+/**
+ * The program counts as stopped by a signal after this many consecutive checks, so a brief stop is ignored.
+ */
 const STOPPED_CHECKS = 2;
 
 const MAX_LISTED_PORTS = 5;
@@ -80,7 +83,9 @@ export class ProgramHealth {
     void this.#watch();
   }
 
-  /** Whether the program accepts connections on at least one port, and passes its health check if it has one. */
+  /**
+   * Whether the program accepts connections on at least one port, and passes its health check if it has one.
+   */
   get is_listening(): boolean {
     const check = this.#user_check;
     const passes =
@@ -170,8 +175,8 @@ export class ProgramHealth {
   }
 
   /**
-   * Whether the listener behind a front still belongs to the program. If the program has exited, another process may
-   * have taken its port, and must get no clients (R7).
+   * Whether the listener behind a front still belongs to the program. If the program has exited, another
+   * process may have taken its port, and must get no clients (R7).
    */
   ownsPort(front: number): boolean {
     const { pid } = this.#options.program;

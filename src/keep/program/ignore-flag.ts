@@ -1,9 +1,9 @@
 /**
- * The syntax of `--keep-ignore`. A pattern in an unsupported syntax, such as negation or `{a,b}`, would silently
- * match other files than the user meant, so it is rejected with a remedy.
+ * The syntax of `--keep-ignore`. A pattern in an unsupported syntax, such as negation or `{a,b}`, would
+ * silently match other files than the user meant, so it is rejected with a remedy.
  *
- * A backslash makes the next character literal. It is removed before the pattern enters the replicated log, because
- * `IgnoreRules` has no special characters other than `*`, `?` and `/`.
+ * A backslash makes the next character literal. It is removed before the pattern enters the replicated log,
+ * because `IgnoreRules` has no special characters other than `*`, `?` and `/`.
  */
 
 interface Mistake {

@@ -1,7 +1,7 @@
 /**
- * Classifies and validates the `--keep` arguments. There is at most one directory, and if there is one, every named
- * database is inside it. Changes are found with inotify, so the directory must be on a local file system and contain
- * no mount point that is not ignored. Nothing here changes a file.
+ * Classifies and validates the `--keep` arguments. There is at most one directory, and if there is one, every
+ * named database is inside it. Changes are found with inotify, so the directory must be on a local file
+ * system and contain no mount point that is not ignored. Nothing here changes a file.
  */
 import { statfsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -80,7 +80,9 @@ export function unsupportedFileSystem(path: string): string | undefined {
   return UNSUPPORTED.get(statfsSync(existing).type >>> 0);
 }
 
-/** Returns why the resolved `directory` cannot be replicated, or undefined. `isIgnored` takes a relative path. */
+/**
+ * Returns why the resolved `directory` cannot be replicated, or undefined. `isIgnored` takes a relative path.
+ */
 export function whyUnsupported(directory: string, isIgnored: (path: string) => boolean): string | undefined {
   const type = unsupportedFileSystem(directory);
   if (type !== undefined) {

@@ -1,16 +1,18 @@
 /**
- * The node's side of `--keep DIR`. The replica process reads and writes the directory; this class validates the path
- * and the ignore patterns, sends the requests, and maintains the locks and the role marker in the state directory.
+ * The node's side of `--keep DIR`. The replica process reads and writes the directory; this class validates
+ * the path and the ignore patterns, sends the requests, and maintains the locks and the role marker in the
+ * state directory.
  *
  * Its work depends on the log and on the node's role:
  *
- * - Until the log has a directory, `report` shows the other members whether the local one has files, so that they
- *   can choose the first primary. A directory that cannot be read is never reported as empty.
+ * - Until the log has a directory, `report` shows the other members whether the local one has files, so that
+ *   they can choose the first primary. A directory that cannot be read is never reported as empty.
  * - On a replica, `poll` has the replica process keep the directory equal to the store.
  * - On the primary, `promote` and `endEpoch` enclose the capture.
  *
- * Every `follow` and `promote` request is preceded by `check`, because a deployment may change a link at any time.
- * That ensures that the directory does not hold the node's own data, and that no other node maintains it.
+ * Every `follow` and `promote` request is preceded by `check`, because a deployment may change a link at any
+ * time. That ensures that the directory does not hold the node's own data, and that no other node maintains
+ * it.
  */
 import { accessSync, closeSync, constants, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -71,13 +73,18 @@ import { AdoptionOffer } from '../legacy/missed-writes.js';
 import { loggedPattern, plainPattern } from '../legacy/logged-patterns.js';
 
 export interface KeptDirectoryOptions {
-  /** The absolute path of the `--keep` argument that is or may become the directory, and those of the databases. */
+  /**
+   * The absolute path of the `--keep` argument that is or may become the directory, and those of the
+   * databases.
+   */
   readonly path: string;
   readonly databases: readonly string[];
   readonly patterns: readonly string[];
   /** Whether `--keep-adopt` was given. */
   readonly is_source: boolean;
-  /** Whether all nodes run on this machine with the same paths. Only the primary then touches the directory. */
+  /**
+   * Whether all nodes run on this machine with the same paths. Only the primary then touches the directory.
+   */
   readonly is_shared: boolean;
   /** The directory of this node's replica. */
   readonly replica_dir: string;
@@ -141,7 +148,9 @@ export class KeptDirectory implements KeptData {
     return tryResolveLinks(this.#options.path);
   }
 
-  /** A `--keep` path that does not exist counts as a database, until the log or the disk shows a directory. */
+  /**
+   * A `--keep` path that does not exist counts as a database, until the log or the disk shows a directory.
+   */
   get keep_flags(): KeepFlags {
     const { path, databases } = this.#options;
     const is_ambiguous = databases.includes(path) && !this.#is_replicated;
@@ -153,7 +162,10 @@ export class KeptDirectory implements KeptData {
     return this.#contents === 'directory';
   }
 
-  /** Every report to the other members depends on this, so an error yields the last result instead of stopping the node. */
+  /**
+   * Every report to the other members depends on this, so an error yields the last result instead of stopping
+   * the node.
+   */
   #probe(): PathType {
     const { path } = this.#options;
     try {
@@ -171,7 +183,9 @@ export class KeptDirectory implements KeptData {
     return databases.filter((one) => one !== path).map((one) => resolveLinks(one));
   }
 
-  /** The `directory` field of this node's report, until the log has a directory or it has been adopted again. */
+  /**
+   * The `directory` field of this node's report, until the log has a directory or it has been adopted again.
+   */
   get report(): ReplicationReport['directory'] {
     if (this.#is_replicated) return this.#adoption.isOpen(() => this.path) ? 'adopt' : undefined;
     if (this.keep_flags === 'databases') return this.#probe() === 'missing' ? 'missing' : undefined;
@@ -250,7 +264,9 @@ export class KeptDirectory implements KeptData {
     }
   }
 
-  /** As `check`, for the paths of other nodes. This searches the directory, so it is called only at the start. */
+  /**
+   * As `check`, for the paths of other nodes. This searches the directory, so it is called only at the start.
+   */
   checkNesting(): string | undefined {
     return whyInsideOtherNode(this.path) ?? whyContainsOtherNode(this.path, this.#rules, this.databases);
   }
@@ -373,7 +389,8 @@ export class KeptDirectory implements KeptData {
   async endEpoch(end: EpochEnd, is_stalled: boolean): Promise<void> {
     const recording = is_stalled ? undefined : this.record(end);
     this.#status &&= { ...this.#status, is_ready: false };
-    // The replica process extends the directory marker to the program's last writes, but may have exited first.
+    // The replica process extends the directory marker to the program's last writes, but may have exited
+    // first.
     if (this.#is_replicated && !is_stalled && this.#epoch_state_path !== undefined) {
       extendDirectoryMarker(this.#epoch_state_path);
     }

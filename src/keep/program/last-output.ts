@@ -1,6 +1,6 @@
 /**
- * The line that most likely explains why a program has exited: its last error, or else its last other output. An error
- * that is much older than that output, such as a warning at the start, explains nothing.
+ * The line that most likely explains why a program has exited: its last error, or else its last other output.
+ * An error that is much older than that output, such as a warning at the start, explains nothing.
  */
 import { printable } from '../../common/logging.js';
 

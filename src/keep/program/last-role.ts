@@ -1,7 +1,7 @@
 /**
- * Explains, when a node stops, whether its copy of the program's files is current. A user who removes paxosd must start
- * the program from the files of the last primary, because a replica may never have received the last writes. The
- * primary moves by itself, and no node answers afterwards, so each one logs what it knows.
+ * Explains, when a node stops, whether its copy of the program's files is current. A user who removes paxosd
+ * must start the program from the files of the last primary, because a replica may never have received the
+ * last writes. The primary moves by itself, and no node answers afterwards, so each one logs what it knows.
  */
 import type { ReplicationMember } from '../../cluster/members/program-status.js';
 import { formatAddress } from '../../core/types/address.js';

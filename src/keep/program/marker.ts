@@ -1,9 +1,11 @@
 /**
- * The role marker, a small file beside the program's data in which a node records whether it is the primary, and the
- * file locks that show whether its writer still runs. `paxosd copy` uses both to refuse stale data (`freshness.ts`).
- * If an update fails, the marker is emptied, so that it does not continue to claim the former role.
+ * The role marker, a small file beside the program's data in which a node records whether it is the primary,
+ * and the file locks that show whether its writer still runs. `paxosd copy` uses both to refuse stale data
+ * (`freshness.ts`). If an update fails, the marker is emptied, so that it does not continue to claim the
+ * former role.
  *
- * The directory marker in `fs/state-directory.ts` is a different file. It records when the files were watched.
+ * The directory marker in `fs/state-directory.ts` is a different file. It records when the files were
+ * watched.
  */
 import { closeSync, constants, ftruncateSync, mkdirSync, openSync, readFileSync, statSync } from 'node:fs';
 import { rename, truncate, writeFile } from 'node:fs/promises';
@@ -32,10 +34,14 @@ export interface Marker {
    * Whether no other path can have a newer working file: there is one voter, or all nodes share this path.
    */
   readonly is_only_copy: boolean;
-  /** The node's lock file: the marker of the first database, or a name in the state directory of `--keep DIR`. */
+  /**
+   * The node's lock file: the marker of the first database, or a name in the state directory of `--keep DIR`.
+   */
   readonly lock: string;
   readonly file?: StoppedFile | undefined;
-  /** In the marker of a directory: the arguments of the `IgnoreRules` for the files that it does not cover. */
+  /**
+   * In the marker of a directory: the arguments of the `IgnoreRules` for the files that it does not cover.
+   */
   readonly excluded?: readonly [patterns: readonly string[], private_paths: readonly string[]];
 }
 
@@ -78,7 +84,10 @@ export function openLocked(path: string): number | undefined {
   return undefined;
 }
 
-/** Returns undefined if the marker is missing, unreadable, torn or without a state. Such a marker proves nothing. */
+/**
+ * Returns undefined if the marker is missing, unreadable, torn or without a state. Such a marker proves
+ * nothing.
+ */
 export function readMarker(database: string): Marker | undefined {
   try {
     const [line = ''] = readFileSync(markerPath(database), 'utf8').split('\n');
@@ -90,8 +99,8 @@ export function readMarker(database: string): Marker | undefined {
 }
 
 /**
- * Updates a marker in place, because the start lock belongs to its inode. If that fails, the old state must not
- * remain: `paxosd copy` would take `running` for proof of current data. Emptying the file needs no space.
+ * Updates a marker in place, because the start lock belongs to its inode. If that fails, the old state must
+ * not remain: `paxosd copy` would take `running` for proof of current data. Emptying the file needs no space.
  */
 export function writeMarker(database: string, marker: Marker): void {
   const line = Buffer.from(`${JSON.stringify(marker)}\n`);

@@ -1,9 +1,10 @@
 /**
- * Detects at the start of a node that its `--keep` path contains that of another running node, or is inside it. As a
- * replica, the outer node would revert the inner one's writes, and the inner one would replicate that.
+ * Detects at the start of a node that its `--keep` path contains that of another running node, or is inside
+ * it. As a replica, the outer node would revert the inner one's writes, and the inner one would replicate
+ * that.
  *
- * Such paths are unsupported, and this search only catches the mistake. It is limited, and skips whatever it cannot
- * read, because neither a large directory nor another user's files may prevent a start.
+ * Such paths are unsupported, and this search only catches the mistake. It is limited, and skips whatever it
+ * cannot read, because neither a large directory nor another user's files may prevent a start.
  */
 import { closeSync, readdirSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
@@ -36,8 +37,8 @@ export function whyInsideOtherNode(path: string): string | undefined {
 }
 
 /**
- * Returns why the resolved directory `top` cannot be replicated, if that would include another node's path. The node's
- * own `databases` are exempt, because the other members still name only those during a migration.
+ * Returns why the resolved directory `top` cannot be replicated, if that would include another node's path.
+ * The node's own `databases` are exempt, because the other members still name only those during a migration.
  */
 export function whyContainsOtherNode(
   top: string,
@@ -75,7 +76,10 @@ function subdirectoriesOf(directory: string): string[] {
   }
 }
 
-/** Whether a running node has this state directory. This takes no lock, which could make that node fail to get it. */
+/**
+ * Whether a running node has this state directory. This takes no lock, which could make that node fail to get
+ * it.
+ */
 function isInUse(state_path: string): boolean {
   return [SHARING_LOCK, NODE_LOCK, USERS_LOCK].some((name) => {
     let fd: number | undefined;

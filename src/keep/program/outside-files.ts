@@ -1,8 +1,8 @@
 /**
- * Helpers that find the files which the program writes outside the replicated paths, mostly through `/proc`. They
- * serve heuristics such as `UnreplicatedFiles` and `StrayDatabases`. Processes and descriptors can vanish at any
- * time, so an inaccessible file is treated like a missing one. Never use them to decide that a replicated file is
- * absent.
+ * Helpers that find the files which the program writes outside the replicated paths, mostly through `/proc`.
+ * They serve heuristics such as `UnreplicatedFiles` and `StrayDatabases`. Processes and descriptors can
+ * vanish at any time, so an inaccessible file is treated like a missing one. Never use them to decide that a
+ * replicated file is absent.
  */
 import { statSync, type Stats } from 'node:fs';
 import { lstat, readdir, readlink } from 'node:fs/promises';
@@ -21,8 +21,9 @@ const TRANSIENT = /^\/(dev|proc|run|sys|var\/(cache|log))\/|\.(lock|log|pid)$|\/
 const TEMPORARY = /^(\/var)?\/tmp\//;
 
 /**
- * Directories in which many programs write: the top-level ones, which include root's home, the homes of people, and
- * system directories. The home of a service's user, such as `/srv/notes`, belongs to that service.
+ * Directories in which many programs write: the top-level ones, which include root's home, the homes of
+ * people, and system directories. The home of a service's user, such as `/srv/notes`, belongs to that
+ * service.
  */
 const SHARED_DIRECTORY =
   /^(\/[^/]*|(\/var)?\/home\/[^/]+|\/var\/(lib|local|opt|spool|tmp)|\/usr\/(local|share))$/;
@@ -89,9 +90,9 @@ async function writtenFile(descriptor: string, kind: FileKind): Promise<string |
 }
 
 /**
- * Returns the directories in which a changed file is probably the program's. Normally that is its working directory,
- * if that contains the replicated `directory`. An empty `directory` may be mistyped in any component, so then the
- * working directory counts wherever it is, and so does the parent of `directory`.
+ * Returns the directories in which a changed file is probably the program's. Normally that is its working
+ * directory, if that contains the replicated `directory`. An empty `directory` may be mistyped in any
+ * component, so then the working directory counts wherever it is, and so does the parent of `directory`.
  */
 export function programDirectories(pid: number | undefined, directory: string, is_empty: boolean): string[] {
   const cwd = pid === undefined ? '' : linkTarget(join('/proc', String(pid), 'cwd'));

@@ -1,13 +1,15 @@
 /**
  * Makes a change of `--keep-ignore` take effect on the node that has the files.
  *
- * A new primary logs its own patterns. If it lacks one, its files at those paths become the cluster's. But only the
- * previous primary has the files that the program was using, because they were ignored. Two rules give it precedence:
+ * A new primary logs its own patterns. If it lacks one, its files at those paths become the cluster's. But
+ * only the previous primary has the files that the program was using, because they were ignored. Two rules
+ * give it precedence:
  *
  * - A replica whose patterns differ from the cluster's reports them. If it has only removed some, the primary
- *   adopts them before a switchover to it, so that its last cut includes the files that are no longer ignored.
- * - If all nodes are restarted together, a former replica that has lost a pattern declines a promotion for a while, so
- *   that the former primary is chosen.
+ *   adopts them before a switchover to it, so that its last cut includes the files that are no longer
+ *   ignored.
+ * - If all nodes are restarted together, a former replica that has lost a pattern declines a promotion for a
+ *   while, so that the former primary is chosen.
  *
  * A failover can still apply the patterns elsewhere. The former primary then sets its files aside.
  */
@@ -17,7 +19,9 @@ import { readMarker } from './marker.js';
 /** The patterns share a datagram with the rest of the greeting. */
 const MAX_REPORT_BYTES = 512;
 
-/** Enough for the nodes of one deployment to start, and short enough as a delay if the former primary is lost. */
+/**
+ * Enough for the nodes of one deployment to start, and short enough as a delay if the former primary is lost.
+ */
 const FORMER_PRIMARY_WAIT_MS = 30_000;
 
 /** Returns the `ignore` field of a report, or undefined if the patterns are too long for it. */
@@ -27,9 +31,10 @@ export function formatPatterns(patterns: readonly string[]): string | undefined 
 }
 
 /**
- * Returns the successor's patterns in their logged form, unless it has added one to the `current` ones. With an added
- * pattern, the last cut would omit writes that the successor starts with. Dropping only the removed ones is no remedy,
- * because an added pattern may replace one of them, and the files at those paths must stay on each machine.
+ * Returns the successor's patterns in their logged form, unless it has added one to the `current` ones. With
+ * an added pattern, the last cut would omit writes that the successor starts with. Dropping only the removed
+ * ones is no remedy, because an added pattern may replace one of them, and the files at those paths must stay
+ * on each machine.
  */
 export function patternsToAdopt(
   reported: string | undefined,
@@ -54,7 +59,9 @@ export class PromotionDelay {
   #is_needed = false;
   #end_ms: number | undefined;
 
-  /** Call at the start. `role_path` has the marker of the last run, and `patterns` are in their logged form. */
+  /**
+   * Call at the start. `role_path` has the marker of the last run, and `patterns` are in their logged form.
+   */
   noteStart(role_path: string, patterns: readonly string[]): void {
     const marker = readMarker(role_path);
     const [previous = []] = marker?.excluded ?? [];

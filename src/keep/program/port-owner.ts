@@ -1,10 +1,10 @@
 /**
- * Checks whether the program, or a process that it started, listens on a local port. Any other listener, such as a
- * copy of the program that was started by hand, could acknowledge writes that are not replicated, so the proxy must
- * not connect clients to it (R7 in docs/design/replication.md).
+ * Checks whether the program, or a process that it started, listens on a local port. Any other listener, such
+ * as a copy of the program that was started by hand, could acknowledge writes that are not replicated, so the
+ * proxy must not connect clients to it (R7 in docs/design/replication.md).
  *
- * The listening sockets come from `/proc/net/tcp` and `tcp6`, and are matched with the descriptors of the program's
- * processes. Several sockets can share a port, and the program must have all of them.
+ * The listening sockets come from `/proc/net/tcp` and `tcp6`, and are matched with the descriptors of the
+ * program's processes. Several sockets can share a port, and the program must have all of them.
  */
 import { linesOf } from '../common/lines.js';
 import { markOf } from '../../process/process-tags.js';
@@ -39,7 +39,9 @@ const ACCEPTED_BY = {
 /** Columns of `/proc/net/tcp`. */
 const SOCKET = { local: 1, state: 3, inode: 9 } as const;
 
-/** The kernel searches its table of all connections for as many rows as are read, so each read asks for one. */
+/**
+ * The kernel searches its table of all connections for as many rows as are read, so each read asks for one.
+ */
 const ROW_BYTES = 150;
 
 /** Results are cached for this long. While one process listens on a port, no other can. */
@@ -99,8 +101,8 @@ function ownerOf(sockets: readonly string[], pids: readonly number[]): number | 
     for (const file of files ?? []) if (left.delete(file)) owner ??= pid;
     if (left.size === 0) return owner;
   }
-  // A process that has switched users hides its descriptors. The port was free when the program started, so such
-  // a process of the program is assumed to be the listener.
+  // A process that has switched users hides its descriptors. The port was free when the program started, so
+  // such a process of the program is assumed to be the listener.
   return hidden;
 }
 
@@ -116,8 +118,8 @@ export interface PrimaryProgram {
 const listeners = new Map<number, { readonly key: string; readonly is_other: boolean }>();
 
 /**
- * Whether `port` has a listener that a failover would not stop. The primary may run on this machine too, so its
- * program is exempt. The program of another cluster is not.
+ * Whether `port` has a listener that a failover would not stop. The primary may run on this machine too, so
+ * its program is exempt. The program of another cluster is not.
  */
 export async function isUsedByOther(port: number, primary: PrimaryProgram): Promise<boolean> {
   const sockets = socketsAt(port, '127.0.0.1');

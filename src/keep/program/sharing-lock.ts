@@ -1,10 +1,11 @@
 /**
- * The lock that lets the nodes of one `paxosd cluster` share a replicated directory, and keeps every other node out.
+ * The lock that lets the nodes of one `paxosd cluster` share a replicated directory, and keeps every other
+ * node out.
  *
- * A replica reverts every change in its directory, and so does the primary of another cluster at its promotion. A
- * primary that ran there would replicate that as the deletion of acknowledged writes. A node that has the directory to
- * itself therefore locks all of `SHARING_LOCK`, and the nodes of a local cluster share one byte of it. The offset is a
- * hash of `cluster_dir`, the resolved parent of their data directories.
+ * A replica reverts every change in its directory, and so does the primary of another cluster at its
+ * promotion. A primary that ran there would replicate that as the deletion of acknowledged writes. A node
+ * that has the directory to itself therefore locks all of `SHARING_LOCK`, and the nodes of a local cluster
+ * share one byte of it. The offset is a hash of `cluster_dir`, the resolved parent of their data directories.
  */
 import { createHash } from 'node:crypto';
 import { closeSync } from 'node:fs';
@@ -14,7 +15,9 @@ import { openOrCreate } from './marker.js';
 
 const OFFSET_BYTES = 6;
 
-/** Never the first byte, so that the range before it is not empty. A length of 0 would mean the whole file. */
+/**
+ * Never the first byte, so that the range before it is not empty. A length of 0 would mean the whole file.
+ */
 function byteOf(cluster_dir: string): ByteRange {
   const hash = createHash('sha256').update(cluster_dir).digest();
   return { offset: 1 + hash.readUIntBE(0, OFFSET_BYTES), length: 1 };

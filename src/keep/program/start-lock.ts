@@ -1,9 +1,10 @@
 /**
- * Obtains exclusive use of the program's files and ports on this machine before a start. A process from an earlier
- * run, which can outlive a crash of its node, could otherwise still write the files or receive clients.
+ * Obtains exclusive use of the program's files and ports on this machine before a start. A process from an
+ * earlier run, which can outlive a crash of its node, could otherwise still write the files or receive
+ * clients.
  *
- * `becomesFree` succeeds only when this node holds the file lock, no leftover process remains, and the ports have no
- * listener. The lock then passes to the program (`take`), or is released (`leave`).
+ * `becomesFree` succeeds only when this node holds the file lock, no leftover process remains, and the ports
+ * have no listener. The lock then passes to the program (`take`), or is released (`leave`).
  */
 import { closeSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -17,7 +18,9 @@ const FREE_MS = 10;
 /** If they stay in use for longer, another node must run the program. */
 const MAX_FREE_MS = 3_000;
 
-/** The owner of a start lock: a file lock that the program's processes inherit, and hold until the last exits. */
+/**
+ * The owner of a start lock: a file lock that the program's processes inherit, and hold until the last exits.
+ */
 export interface Lockable {
   readonly lock_path: string;
   /** Returns a descriptor with the lock, or undefined while another process holds it. */

@@ -1,6 +1,6 @@
 /**
- * The settings with which a node starts, checks and stops the program, and the URL that it displays for it. They are
- * immutable and local to the node. `supervisor.ts` and `health-check.ts` apply them.
+ * The settings with which a node starts, checks and stops the program, and the URL that it displays for it.
+ * They are immutable and local to the node. `supervisor.ts` and `health-check.ts` apply them.
  */
 import { formatAddress, type Address } from '../../core/types/address.js';
 import { isWildcard } from '../../net/common/hosts.js';

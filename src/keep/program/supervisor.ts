@@ -1,11 +1,11 @@
 /**
- * Runs the managed program, and the commands that work on its data: the pre-start command, the health check and
- * those of `paxosd exec`.
+ * Runs the managed program, and the commands that work on its data: the pre-start command, the health check
+ * and those of `paxosd exec`.
  *
- * Replication must control every process that can write the program's files. The capture sometimes needs all writers
- * paused to read a consistent state. A primary that cannot confirm its epoch pauses them too, because another node
- * may already run the program. When the epoch ends, no writer may remain. `Program` executes these decisions, and
- * never restarts a process by itself.
+ * Replication must control every process that can write the program's files. The capture sometimes needs all
+ * writers paused to read a consistent state. A primary that cannot confirm its epoch pauses them too, because
+ * another node may already run the program. When the epoch ends, no writer may remain. `Program` executes
+ * these decisions, and never restarts a process by itself.
  *
  * A normal run, for example with `--pre-start ./migrate --run ./server`, has these stages:
  *
@@ -19,9 +19,10 @@
  * Invariants:
  *
  * - Each `start` calls `onEnded` exactly once, even if no process could be started.
- * - The program starts only if the pre-start command has exited with 0, and no stop was requested since `start`.
- * - A pause covers all processes, including those started during it, and lasts until its last reason is removed. The
- *   exception is `stop`, which resumes the program so that it can handle SIGTERM.
+ * - The program starts only if the pre-start command has exited with 0, and no stop was requested since
+ *   `start`.
+ * - A pause covers all processes, including those started during it, and lasts until its last reason is
+ *   removed. The exception is `stop`, which resumes the program so that it can handle SIGTERM.
  * - `endEpoch` kills the program and all commands.
  * - Leftover processes are killed only while this node holds the start lock (`start-lock.ts`).
  */
@@ -60,7 +61,10 @@ interface StartHooks {
   readonly beforeProgram?: CommandEnd;
 }
 
-/** How long a restart waits for the last output. Only a descendant that keeps the pipes open makes it wait that long. */
+/**
+ * How long a restart waits for the last output. Only a descendant that keeps the pipes open makes it wait
+ * that long.
+ */
 const LAST_OUTPUT_MS = 100;
 
 export function commandOptions(command: string, flag: string): CommandOptions {
@@ -177,7 +181,10 @@ export class Program {
     return this.#startOne(this.#run, lock);
   }
 
-  /** Resolves when the processes have exited. If they did so by themselves, their last output often has the cause. */
+  /**
+   * Resolves when the processes have exited. If they did so by themselves, their last output often has the
+   * cause.
+   */
   async #describeExit({ exited, drained }: SupervisedProcess): Promise<string> {
     const { reason, code } = await exited;
     if (code === undefined || this.#is_ending) return reason;
@@ -267,7 +274,9 @@ export class Program {
     if (!this.is_frozen) for (const one of this.#all) one.resume();
   }
 
-  /** A program that is stopping while the epoch is unconfirmed cannot finish its work, so it is killed early. */
+  /**
+   * A program that is stopping while the epoch is unconfirmed cannot finish its work, so it is killed early.
+   */
   #abortIfStuck(): void {
     clearTimeout(this.#abortTimer);
     const current = this.#current;

@@ -1,11 +1,11 @@
 /**
- * Warns about data of the running program that is not replicated: other files below the databases' directories and
- * open databases elsewhere, or files outside the directory of `--keep DIR`. A file counts only if it was written
- * since the program started.
+ * Warns about data of the running program that is not replicated: other files below the databases'
+ * directories and open databases elsewhere, or files outside the directory of `--keep DIR`. A file counts
+ * only if it was written since the program started.
  *
- * The search is advisory, and never withholds a response or changes a file. One scan runs at a time, its size is
- * bounded, and a slow scan postpones the next. Directories are searched only after a start or a response, so an idle
- * node does not walk them. A warning lasts while its file exists, and is logged once.
+ * The search is advisory, and never withholds a response or changes a file. One scan runs at a time, its size
+ * is bounded, and a slow scan postpones the next. Directories are searched only after a start or a response,
+ * so an idle node does not walk them. A warning lasts while its file exists, and is logged once.
  */
 import { type Dirent } from 'node:fs';
 import { lstat, readdir } from 'node:fs/promises';
@@ -189,7 +189,8 @@ export class UnreplicatedFiles {
       const was_empty = this.#is_empty;
       this.#is_empty = this.#options.isEmpty();
       for (const root of programDirectories(pid, this.#directory, this.#is_empty)) roots.set(root, root);
-      // The program uses the directory after all, so the results of the wider search may belong to other processes.
+      // The program uses the directory after all, so the results of the wider search may belong to other
+      // processes.
       if (was_empty && !this.#is_empty) this.#forget(({ root }) => root !== undefined && !roots.has(root));
     }
     for (const [root, named] of roots) await this.#scan(root, named);
@@ -312,8 +313,8 @@ export class UnreplicatedFiles {
   }
 
   /**
-   * Another node on this machine may replicate a directory next to this one. A state directory that is no longer in
-   * use is no evidence of that, because it also remains when `--keep` is changed to a wrong path.
+   * Another node on this machine may replicate a directory next to this one. A state directory that is no
+   * longer in use is no evidence of that, because it also remains when `--keep` is changed to a wrong path.
    */
   #belongsToOtherNode(path: string): boolean {
     const state_path = `${path}.paxosd`;

@@ -1,7 +1,7 @@
 /**
- * Detects a full or broken volume on the primary and on replicas, by creating, flushing and deleting a small file.
- * While there is a `problem`, the program runs on another node if one is eligible. The problem clears by itself when
- * the checks pass again.
+ * Detects a full or broken volume on the primary and on replicas, by creating, flushing and deleting a small
+ * file. While there is a `problem`, the program runs on another node if one is eligible. The problem clears
+ * by itself when the checks pass again.
  *
  * A stalled volume blocks system calls indefinitely, and the node must still vote. All calls are therefore
  * asynchronous and made one at a time, so stalled volumes occupy only one thread of libuv's pool.

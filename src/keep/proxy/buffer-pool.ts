@@ -1,7 +1,8 @@
 /**
- * Reuses the memory for large reads from the program, so that a long response does not allocate for each read. A
- * chunk is the filled part of a block. The block returns to the pool at most once, and only after the chunk's last
- * write has completed. Otherwise a later read could overwrite one client's response with another's.
+ * Reuses the memory for large reads from the program, so that a long response does not allocate for each
+ * read. A chunk is the filled part of a block. The block returns to the pool at most once, and only after the
+ * chunk's last write has completed. Otherwise a later read could overwrite one client's response with
+ * another's.
  */
 
 /** The size of one read from the program, and of those within a long response. */
@@ -29,7 +30,10 @@ export function copyChunk(source: Buffer, bytes: number): Buffer {
   return chunk;
 }
 
-/** Returns the end of a chunk, which takes over its block. The caller must have no other view of the chunk in use. */
+/**
+ * Returns the end of a chunk, which takes over its block. The caller must have no other view of the chunk in
+ * use.
+ */
 export function takeRest(chunk: Buffer, start: number): Buffer {
   const rest = chunk.subarray(start);
   const block = chunk.length < MIN_POOLED_BYTES ? undefined : blocks.get(chunk);
@@ -40,8 +44,8 @@ export function takeRest(chunk: Buffer, start: number): Buffer {
 }
 
 /**
- * Returns the write callback that frees the block of `chunk`, if it has one. Only the last user of a chunk may
- * call this. A block that is not freed is left to the garbage collector.
+ * Returns the write callback that frees the block of `chunk`, if it has one. Only the last user of a chunk
+ * may call this. A block that is not freed is left to the garbage collector.
  */
 export function freeAfterWrite(chunk: Buffer): (() => void) | undefined {
   const block = chunk.length < MIN_POOLED_BYTES ? undefined : blocks.get(chunk);

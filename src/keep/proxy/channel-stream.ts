@@ -1,7 +1,7 @@
 /**
- * Presents a `Channel` as a Node.js stream, for the HTTP server and for upgraded connections. A stream that fails
- * discards its buffered input, so a reset appears as the end of the stream instead. The reader must check
- * `was_reset` before it treats the input as complete.
+ * Presents a `Channel` as a Node.js stream, for the HTTP server and for upgraded connections. A stream that
+ * fails discards its buffered input, so a reset appears as the end of the stream instead. The reader must
+ * check `was_reset` before it treats the input as complete.
  */
 import { Duplex } from 'node:stream';
 import type { Channel, ChannelListener } from './channel.js';

@@ -3,9 +3,9 @@
  *
  * A program may reject an upload with a response and then reset the connection. A Node.js stream discards its
  * buffered input when it fails, and would lose that response. A channel queues data, the end and a reset, and
- * delivers them strictly in the order of their arrival. It is broken as soon as a reset has arrived. It is closed
- * once a reset was delivered or sent, both directions have ended, or `close` was called, and then accepts no more
- * input or output.
+ * delivers them strictly in the order of their arrival. It is broken as soon as a reset has arrived. It is
+ * closed once a reset was delivered or sent, both directions have ended, or `close` was called, and then
+ * accepts no more input or output.
  */
 
 export interface ChannelListener {
@@ -74,7 +74,9 @@ export abstract class Channel {
     if (!this.#is_broken) this.sendReset();
   }
 
-  /** Ends a connection on which no more input is expected, without waiting for the remote side to end it too. */
+  /**
+   * Ends a connection on which no more input is expected, without waiting for the remote side to end it too.
+   */
   close(): void {
     if (this.#has_sent_end || this.#is_broken) return this.reset();
     if (this.#is_closed) return;
@@ -109,8 +111,8 @@ export abstract class Channel {
     if (this.#is_closed || this.#is_broken) return;
     this.#queue.push(input);
     if (input === 'reset') {
-      // Writes are discarded from now on, so a blocked writer is released. A client that reads only after it has
-      // finished writing would otherwise wait forever.
+      // Writes are discarded from now on, so a blocked writer is released. A client that reads only after it
+      // has finished writing would otherwise wait forever.
       this.#is_broken = true;
       this.drained();
     }

@@ -1,6 +1,6 @@
 /**
- * The socket options of the proxy, and short connection attempts that test whether a port has a listener. An attempt
- * always ends within its timeout, and a failed one leaves no socket open.
+ * The socket options of the proxy, and short connection attempts that test whether a port has a listener. An
+ * attempt always ends within its timeout, and a failed one leaves no socket open.
  */
 import { connect, type Socket } from 'node:net';
 import type { Address } from '../../core/types/address.js';

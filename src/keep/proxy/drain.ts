@@ -1,7 +1,7 @@
 /**
- * Counts the HTTP requests in progress on one path to the program, the local one or a tunnel, so that a switchover
- * can wait for them. Each request is subtracted only once. `enter` does not refuse a request: callers check
- * `is_active` before they start one.
+ * Counts the HTTP requests in progress on one path to the program, the local one or a tunnel, so that a
+ * switchover can wait for them. Each request is subtracted only once. `enter` does not refuse a request:
+ * callers check `is_active` before they start one.
  */
 
 export class Drain {

@@ -2,27 +2,28 @@
  * Forwards one HTTP request and its response, and retries the request if that is safe.
  *
  * When the connection to the program is lost, as in a failover, the proxy cannot know whether the program has
- * executed the request. It hides the failure where HTTP allows a repetition, and otherwise reports the uncertainty.
+ * executed the request. It hides the failure where HTTP allows a repetition, and otherwise reports the
+ * uncertainty.
  *
- * Normally there is one attempt: `start` obtains a connection to the program (the upstream), `#send` writes the
- * request, and the upstream calls `onHead`, `onBody` and `onComplete`. If the primary crashes before it responds, a
- * GET waits for the next primary and is sent again, while a POST receives status 502.
+ * Normally there is one attempt: `start` obtains a connection to the program (the upstream), `#send` writes
+ * the request, and the upstream calls `onHead`, `onBody` and `onComplete`. If the primary crashes before it
+ * responds, a GET waits for the next primary and is sent again, while a POST receives status 502.
  *
  * The reaction to a failure depends on how far the exchange has come:
  *
  * - The request was never sent: status 503, or 400 for an invalid head, with `Paxosd-Outcome: not-executed`.
- * - It was sent, and the client has no part of the final response: a retry if possible, and otherwise status 502
- *   with `Paxosd-Outcome: unknown`. An invalid response is not retried.
- * - The client has part of the response: its connection is ended. To make this rare, a small response of known
- *   length to a retryable request is retained until it is complete.
+ * - It was sent, and the client has no part of the final response: a retry if possible, and otherwise status
+ *   502 with `Paxosd-Outcome: unknown`. An invalid response is not retried.
+ * - The client has part of the response: its connection is ended. To make this rare, a small response of
+ *   known length to a retryable request is retained until it is complete.
  *
  * Invariants:
  *
  * - A request is repeated only if its method is idempotent and all of its body so far is in `#retained`.
  * - `not-executed` is reported only if no attempt has sent the request.
  * - A truncated response never looks complete: without a length or chunks, the client's connection is reset.
- * - At most one attempt is in progress. It counts in the upstream's `Drain`, so a switchover waits for it, until it
- *   ends or turns into an event stream or an upgrade.
+ * - At most one attempt is in progress. It counts in the upstream's `Drain`, so a switchover waits for it,
+ *   until it ends or turns into an event stream or an upgrade.
  *
  * The response has already passed the primary's output gate, so nothing here waits for replication.
  */
@@ -329,8 +330,8 @@ export class HttpExchange implements UpstreamListener {
   }
 
   /**
-   * Ends the response, and discards the rest of the request body for up to `DISCARD_MS`. Many clients read the
-   * response only after they have sent the whole request.
+   * Ends the response, and discards the rest of the request body for up to `DISCARD_MS`. Many clients read
+   * the response only after they have sent the whole request.
    */
   #end(body: Buffer | undefined): void {
     const request = this.#request;

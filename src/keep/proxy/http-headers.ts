@@ -1,10 +1,11 @@
 /**
- * Rewrites the heads of requests and responses in HTTP mode. Headers that apply to a single connection are removed,
- * and the client's address is added.
+ * Rewrites the heads of requests and responses in HTTP mode. Headers that apply to a single connection are
+ * removed, and the client's address is added.
  *
- * The program trusts the proxy, so two things must hold. A client cannot forge its address or scheme: forwarding
- * headers count only if the peer is a trusted load balancer. And the program finds the end of a request where the
- * proxy does, or a client could hide a second request, with forged headers, in the body of the first.
+ * The program trusts the proxy, so two things must hold. A client cannot forge its address or scheme:
+ * forwarding headers count only if the peer is a trusted load balancer. And the program finds the end of a
+ * request where the proxy does, or a client could hide a second request, with forged headers, in the body of
+ * the first.
  */
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
@@ -86,7 +87,9 @@ export function requestHead(
   return Buffer.from(`${head}Connection: ${mode}\r\n\r\n`, 'latin1');
 }
 
-/** Returns the client's headers that the program receives unchanged, or undefined if any header is invalid. */
+/**
+ * Returns the client's headers that the program receives unchanged, or undefined if any header is invalid.
+ */
 function copiedHeaderLines(
   { headers, rawHeaders: fields }: IncomingMessage,
   is_trusted: boolean,
@@ -142,8 +145,8 @@ function clientIn(chain: readonly string[], peer: string, trusted: TrustedHosts)
 }
 
 /**
- * Returns the headers that the client receives. Node.js chooses the framing for the client's HTTP version, and
- * throws on `Trailer` unless that is chunked.
+ * Returns the headers that the client receives. Node.js chooses the framing for the client's HTTP version,
+ * and throws on `Trailer` unless that is chunked.
  */
 export function responseHeaders(
   { fields, connection = '', content_length }: ResponseHead,

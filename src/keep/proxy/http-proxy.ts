@@ -1,10 +1,11 @@
 /**
- * The client side of the ports in HTTP mode. `ProgramProxy` passes each connection to a Node.js HTTP server that
- * only parses it, and each request becomes an `HttpExchange`. After an upgrade, as to WebSocket, bytes are relayed.
+ * The client side of the ports in HTTP mode. `ProgramProxy` passes each connection to a Node.js HTTP server
+ * that only parses it, and each request becomes an `HttpExchange`. After an upgrade, as to WebSocket, bytes
+ * are relayed.
  *
- * A client connection has at most one connection to the program, which it shares with no other client. Pipelined
- * requests are forwarded one at a time and in order. Where a normal end or an error status could be mistaken for the
- * outcome of a request in progress, the connection is reset instead.
+ * A client connection has at most one connection to the program, which it shares with no other client.
+ * Pipelined requests are forwarded one at a time and in order. Where a normal end or an error status could be
+ * mistaken for the outcome of a request in progress, the connection is reset instead.
  */
 import { createServer, IncomingMessage, ServerResponse, STATUS_CODES, type Server } from 'node:http';
 import { Socket } from 'node:net';
@@ -52,8 +53,8 @@ export interface HttpProxyOptions {
 }
 
 /**
- * Node.js hands over the socket for every request with `upgrade` set, and does not parse its body. This class hides
- * the flag for an upgrade that the proxy ignores, so that such a request is parsed like any other.
+ * Node.js hands over the socket for every request with `upgrade` set, and does not parse its body. This class
+ * hides the flag for an upgrade that the proxy ignores, so that such a request is parsed like any other.
  */
 class ProxiedRequest extends IncomingMessage {
   declare wants_upgrade: boolean | null;

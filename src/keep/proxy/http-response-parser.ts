@@ -1,11 +1,12 @@
 /**
  * Parses the program's response to one request (RFC 9112), from input that may be split anywhere. The public
- * alternatives cost much more CPU time (docs/design/replication.md). Requests come from untrusted clients, and are
- * parsed by Node.js.
+ * alternatives cost much more CPU time (docs/design/replication.md). Requests come from untrusted clients,
+ * and are parsed by Node.js.
  *
- * After the head, the body is delimited by a length (stage `body`), by chunks (`chunk-size` to `trailers`), or by
- * the end of the connection (`until-end`). `onComplete` is called at most once, and only for a whole body. The
- * connection may be reused only if no remainder of this response could be mistaken for the next one.
+ * After the head, the body is delimited by a length (stage `body`), by chunks (`chunk-size` to `trailers`),
+ * or by the end of the connection (`until-end`). `onComplete` is called at most once, and only for a whole
+ * body. The connection may be reused only if no remainder of this response could be mistaken for the next
+ * one.
  */
 import { takeRest } from './buffer-pool.js';
 
@@ -83,7 +84,8 @@ export class ResponseParser {
   #readData(bytes: Buffer, at: number): number {
     const end = Math.min(bytes.length, at + this.#left_bytes);
     this.#left_bytes -= end - at;
-    // Without chunks only the head can precede the data, and it was copied. An earlier chunk may still be in use.
+    // Without chunks only the head can precede the data, and it was copied. An earlier chunk may still be in
+    // use.
     const is_only_view = end === bytes.length && (at === 0 || this.#stage !== 'chunk');
     this.#listener.onBody(is_only_view ? takeRest(bytes, at) : bytes.subarray(at, end));
     if (this.#left_bytes > 0) return end;

@@ -2,8 +2,8 @@
  * One HTTP connection to the program, directly or through a tunnel. It serves a single client connection, one
  * request at a time: `send` makes it busy, and `release` idle again, until `close` or `upgrade`.
  *
- * Input is only ever attributed to the request in progress. Input on an idle connection closes it, and a reset never
- * completes a response.
+ * Input is only ever attributed to the request in progress. Input on an idle connection closes it, and a
+ * reset never completes a response.
  */
 import { ChannelStream } from './channel-stream.js';
 import type { Channel } from './channel.js';
@@ -108,7 +108,8 @@ export class HttpUpstream {
     // Input without a request must not pass for the next response.
     const listener = this.#listener;
     if (listener === undefined) {
-      // More may follow, and would make the kernel reset a closed socket. After a half-close, the reset is delayed.
+      // More may follow, and would make the kernel reset a closed socket. After a half-close, the reset is
+      // delayed.
       this.#end();
       return this.close();
     }

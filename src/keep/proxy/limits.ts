@@ -1,7 +1,7 @@
 /**
- * Bounds the connections and the buffered output of all proxy ports of one node. The program's output stays in
- * memory while it waits for replication or for a slow client. At a limit the proxy stops reading from the program,
- * and discards nothing. A connection beyond `max_connections` is refused.
+ * Bounds the connections and the buffered output of all proxy ports of one node. The program's output stays
+ * in memory while it waits for replication or for a slow client. At a limit the proxy stops reading from the
+ * program, and discards nothing. A connection beyond `max_connections` is refused.
  */
 
 /**

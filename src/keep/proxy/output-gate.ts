@@ -1,10 +1,10 @@
 /**
- * Buffers the program's output until the commits that preceded it are replicated, so that a client never sees a
- * write that a failover could undo (R4 in docs/design/replication.md).
+ * Buffers the program's output until the commits that preceded it are replicated, so that a client never sees
+ * a write that a failover could undo (R4 in docs/design/replication.md).
  *
- * The gate is only a numbered queue: `primary/state-machine.ts` decides up to which number it is released. Output
- * leaves in order and at most once. Numbers are never reused, even after `drop`, so a late release cannot apply to
- * newer output.
+ * The gate is only a numbered queue: `primary/state-machine.ts` decides up to which number it is released.
+ * Output leaves in order and at most once. Numbers are never reused, even after `drop`, so a late release
+ * cannot apply to newer output.
  */
 
 interface BufferedOutput {

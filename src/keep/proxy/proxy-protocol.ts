@@ -1,8 +1,8 @@
 /**
- * HAProxy's PROXY protocol, in which a header at the start of a connection carries the client's address. The proxy
- * writes it to the program (`--front-mode proxy-v1` or `proxy-v2`), and reads it from a load balancer
- * (`--front-accept-proxy`). Reading is bounded in size and time, and consumes no byte after the header. The caller
- * must check that the sender is trusted.
+ * HAProxy's PROXY protocol, in which a header at the start of a connection carries the client's address. The
+ * proxy writes it to the program (`--front-mode proxy-v1` or `proxy-v2`), and reads it from a load balancer
+ * (`--front-accept-proxy`). Reading is bounded in size and time, and consumes no byte after the header. The
+ * caller must check that the sender is trusted.
  */
 import { isIP, isIPv4, SocketAddress, type Socket } from 'node:net';
 import { addressBytes } from '../../common/address-bytes.js';

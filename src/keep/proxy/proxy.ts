@@ -1,25 +1,27 @@
 /**
  * The proxy ports (`--front`) of one node (docs/proxy.md).
  *
- * The program runs only on the primary, and responds as soon as it has written to its local files. A client that
- * received that response directly could see a write that a failover then undoes. Clients therefore connect to the
- * proxy on any node, and the primary buffers the program's output until the earlier writes are replicated.
+ * The program runs only on the primary, and responds as soon as it has written to its local files. A client
+ * that received that response directly could see a write that a failover then undoes. Clients therefore
+ * connect to the proxy on any node, and the primary buffers the program's output until the earlier writes are
+ * replicated.
  *
  * For example, a client reaches node B on a port in HTTP mode, while node A is the primary:
  *
  *     request:   client -> B: HttpProxy -> Router -> tunnel -> A: `#onStream` -> SocketChannel -> program
  *     response:  program -> A: SocketChannel -> output gate -> tunnel -> B: HttpProxy -> client
  *
- * B parses HTTP, and holds and retries requests, because it survives a crash of A. A only relays bytes. A client of
- * A itself needs no tunnel, and in the other modes `relay` takes the place of `HttpProxy`.
+ * B parses HTTP, and holds and retries requests, because it survives a crash of A. A only relays bytes. A
+ * client of A itself needs no tunnel, and in the other modes `relay` takes the place of `HttpProxy`.
  *
  * States:
  *
  * - Serving, after `open`. While there is no primary, new clients wait for up to `wait_ms`.
- * - Draining, during `drain`, before the primary stops its program. New clients wait on all nodes, and the HTTP
- *   requests in progress get `drain_ms` to finish. Drains can overlap, and the last one to end admits clients again.
- * - Closing, when this node stops. `beginClosing` makes the node not ready, `finish` waits for its HTTP requests,
- *   and `close` drops the remaining connections.
+ * - Draining, during `drain`, before the primary stops its program. New clients wait on all nodes, and the
+ *   HTTP requests in progress get `drain_ms` to finish. Drains can overlap, and the last one to end admits
+ *   clients again.
+ * - Closing, when this node stops. `beginClosing` makes the node not ready, `finish` waits for its HTTP
+ *   requests, and `close` drops the remaining connections.
  *
  * Invariants:
  *
@@ -51,8 +53,8 @@ import { TunnelServer, type StreamRequest, type TunnelStream } from './tunnel.js
 const WAIT_MS = 5;
 
 /**
- * A stopping node accepts requests until none has arrived for `QUIET_MS`, at most for `MAX_NOTICE_MS`. In that
- * time a load balancer notices that the node is not ready.
+ * A stopping node accepts requests until none has arrived for `QUIET_MS`, at most for `MAX_NOTICE_MS`. In
+ * that time a load balancer notices that the node is not ready.
  */
 const QUIET_MS = 1_000;
 const MAX_NOTICE_MS = 5_000;
@@ -155,7 +157,10 @@ export class ProgramProxy {
     });
   }
 
-  /** Any remote client can send forwarding headers, but a peer in a private network that does is probably a reverse proxy. */
+  /**
+   * Any remote client can send forwarding headers, but a peer in a private network that does is probably a
+   * reverse proxy.
+   */
   #onRequest(request: IncomingMessage, { address }: Endpoints): void {
     this.#arrival_ms = performance.now();
     if (this.#has_warned_untrusted || !hasForwardingHeader(request)) return;
@@ -253,8 +258,8 @@ export class ProgramProxy {
   }
 
   /**
-   * Makes new clients wait on all nodes, lets the HTTP requests in progress finish, and runs `action`. Clients
-   * are admitted again afterwards, if this node is still the primary.
+   * Makes new clients wait on all nodes, lets the HTTP requests in progress finish, and runs `action`.
+   * Clients are admitted again afterwards, if this node is still the primary.
    */
   async drain(action: () => Promise<void>): Promise<void> {
     const { local_drain } = this.#router;
@@ -357,8 +362,9 @@ export class ProgramProxy {
   }
 
   /**
-   * A paused program gets no new request, because a successor could still serve that. The stream waits here, because on
-   * slow machines the program runs only briefly between pauses, and a distant node's retries could miss all of them.
+   * A paused program gets no new request, because a successor could still serve that. The stream waits here,
+   * because on slow machines the program runs only briefly between pauses, and a distant node's retries could
+   * miss all of them.
    */
   #onStream(stream: TunnelStream, request: StreamRequest): void {
     const { listen, upstream, isPaused } = this.#options;
@@ -377,8 +383,8 @@ export class ProgramProxy {
 
   #serveStream(stream: TunnelStream, { front, epoch, is_http, client }: StreamRequest): void {
     const { modes } = this.#options;
-    // While `--front-mode` is being changed node by node, the forwarding node may relay a client's raw bytes. The
-    // primary then parses them itself, so that the program still gets no forged header.
+    // While `--front-mode` is being changed node by node, the forwarding node may relay a client's raw bytes.
+    // The primary then parses them itself, so that the program still gets no forged header.
     if (modes[front] === 'http' && !is_http) {
       stream.accept();
       return this.#http?.serve(new ChannelStream(stream), front, client);

@@ -1,13 +1,17 @@
 /**
- * Times the responses on one connection to the program, for the status. It works for any protocol, because it does
- * not parse: a response is the output that follows a client's input. Pipelined requests can therefore count as one.
+ * Times the responses on one connection to the program, for the status. It works for any protocol, because it
+ * does not parse: a response is the output that follows a client's input. Pipelined requests can therefore
+ * count as one.
  *
  * A program often writes the headers and the body separately, and they can leave the output gate in different
- * replication cycles. A response is reported once, when the gate has released all of it that has arrived. Later parts
- * of a download or an event stream are not timed. No decision depends on these times.
+ * replication cycles. A response is reported once, when the gate has released all of it that has arrived.
+ * Later parts of a download or an event stream are not timed. No decision depends on these times.
  */
 
-/** `total_ms` begins with the last byte of the request. `delay_ms` is the part of it that was spent in the gate. */
+/**
+ * `total_ms` begins with the last byte of the request. `delay_ms` is the part of it that was spent in the
+ * gate.
+ */
 export type OnResponse = (total_ms: number, delay_ms: number) => void;
 
 interface Response {

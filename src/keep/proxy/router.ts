@@ -5,25 +5,26 @@
  * `options.upstream` returns the destination that this node currently knows, with its epoch:
  *
  * - `here`: this node is the primary. The router connects to the program's local port.
- * - `tunnel`: another node is. The router opens a stream in its one tunnel to that node (`tunnel.ts`), whose router
- *   then runs `connectLocal`.
+ * - `tunnel`: another node is. The router opens a stream in its one tunnel to that node (`tunnel.ts`), whose
+ *   router then runs `connectLocal`.
  * - `there`: another node is, and does not support tunnels. The router connects to its proxy port.
  * - Undefined: no primary accepts connections.
  *
- * Normally the first attempt of `connect` succeeds. If the primary of epoch 4 has crashed, `connect` repeats the
- * attempt every `RETRY_MS`, for up to `wait_ms`. Once epoch 5 has an upstream, the router drops the old tunnel,
- * opens a new one and connects the waiting clients. Repeating is safe, because no byte of a client is sent before
- * `connect` has returned.
+ * Normally the first attempt of `connect` succeeds. If the primary of epoch 4 has crashed, `connect` repeats
+ * the attempt every `RETRY_MS`, for up to `wait_ms`. Once epoch 5 has an upstream, the router drops the old
+ * tunnel, opens a new one and connects the waiting clients. Repeating is safe, because no byte of a client is
+ * sent before `connect` has returned.
  *
  * Invariants:
  *
- * - Every connection to the local program has the output gate, which delays the program's output until the earlier
- *   writes are replicated (R4). Other connections have none, because the primary has applied its own.
- * - A local connection is used only if, after it was established, the epoch is the same and the listener belongs to
- *   the program. The writes of any other process on that port would not be replicated (R7).
- * - `#epoch` never decreases, and the remote connections of an earlier epoch are dropped. The caller ends the local
- *   ones with `resetConnections`.
- * - A stream goes only to the primary's port that `matchMappings` selects. Without one, the client is not forwarded.
+ * - Every connection to the local program has the output gate, which delays the program's output until the
+ *   earlier writes are replicated (R4). Other connections have none, because the primary has applied its own.
+ * - A local connection is used only if, after it was established, the epoch is the same and the listener
+ *   belongs to the program. The writes of any other process on that port would not be replicated (R7).
+ * - `#epoch` never decreases, and the remote connections of an earlier epoch are dropped. The caller ends the
+ *   local ones with `resetConnections`.
+ * - A stream goes only to the primary's port that `matchMappings` selects. Without one, the client is not
+ *   forwarded.
  * - `connect` returns no connection on a path that is being drained.
  */
 import type { Socket } from 'node:net';
@@ -234,8 +235,8 @@ export class Router {
   }
 
   /**
-   * Returns the current upstream, and advances `#epoch` to it. The primary of an earlier epoch may be off, so its
-   * connections are dropped without waiting for it.
+   * Returns the current upstream, and advances `#epoch` to it. The primary of an earlier epoch may be off, so
+   * its connections are dropped without waiting for it.
    */
   #upstream(front: number): Upstream | undefined {
     const upstream = this.#is_closed ? undefined : this.#options.upstream(front);
@@ -291,8 +292,8 @@ export class Router {
     const state = this.#dials[front];
     if (!state.is_reachable && performance.now() < state.next_ms) return undefined;
     state.next_ms = Infinity;
-    // This checks the process that accepted the connection, and not the current one: a slow client may reach the
-    // end of its response only after another run of the program has started.
+    // This checks the process that accepted the connection, and not the current one: a slow client may reach
+    // the end of its response only after another run of the program has started.
     const isServing = (): boolean => pid !== undefined && isRunning(pid) && this.#isCurrent(front, upstream);
     const gate = type === 'here' ? this.#gateFor(front, isServing, () => channel.abort()) : undefined;
     let pid: number | undefined = undefined;
@@ -323,8 +324,8 @@ export class Router {
   }
 
   /**
-   * Whether an upstream is still valid. The program may have exited during the connection attempt, and another
-   * process may have taken its port.
+   * Whether an upstream is still valid. The program may have exited during the connection attempt, and
+   * another process may have taken its port.
    */
   #isCurrent(front: number, { type, epoch }: Upstream): boolean {
     const now = this.#options.upstream(front);

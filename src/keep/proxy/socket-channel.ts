@@ -1,11 +1,13 @@
 /**
- * A `Channel` over a TCP socket, and the place where the program's output enters the output gate. The channel's
- * input is whatever it reads from the socket, so on a connection to the program it is the program's output.
+ * A `Channel` over a TCP socket, and the place where the program's output enters the output gate. The
+ * channel's input is whatever it reads from the socket, so on a connection to the program it is the program's
+ * output.
  *
- * A client must not learn of a write before it is replicated, and even a closed connection can signal success. With
- * a gate, data, the end of the stream and resets therefore all go through `#pass`, in order (R4). The socket is
- * private, so there is no other way to read from the program. Everything sent to the program is first reported to
- * `Gate.onInput`, because the primary must confirm its epoch after a request before it releases the response.
+ * A client must not learn of a write before it is replicated, and even a closed connection can signal
+ * success. With a gate, data, the end of the stream and resets therefore all go through `#pass`, in order
+ * (R4). The socket is private, so there is no other way to read from the program. Everything sent to the
+ * program is first reported to `Gate.onInput`, because the primary must confirm its epoch after a request
+ * before it releases the response.
  */
 import { connect, type OnReadOpts, type Socket } from 'node:net';
 import type { Address } from '../../core/types/address.js';
@@ -94,7 +96,8 @@ export class SocketChannel extends Channel {
     timeout_ms: number,
     gate?: Gate,
   ): { readonly channel: SocketChannel; readonly connected: Promise<boolean> } {
-    // Only connections to the program have a gate. It runs on this machine, so keep-alive probes would detect nothing.
+    // Only connections to the program have a gate. It runs on this machine, so keep-alive probes would detect
+    // nothing.
     const keepAlive = gate === undefined;
     const channel = new SocketChannel(
       (onread) => connect({ host: address, port: Number(port), ...SOCKET_OPTIONS, keepAlive, onread }),
@@ -135,7 +138,9 @@ export class SocketChannel extends Channel {
     return (has_capacity || socket.writableLength === 0) && !this.#is_pacing;
   }
 
-  /** Slows an upload to the speed of replication: queues a marker in the gate, and blocks until its release. */
+  /**
+   * Slows an upload to the speed of replication: queues a marker in the gate, and blocks until its release.
+   */
   #pace(bytes: number): void {
     this.#paced_bytes += bytes;
     if (this.#paced_bytes < PACED_BYTES || this.#is_pacing) return;
@@ -158,7 +163,10 @@ export class SocketChannel extends Channel {
     resetAfterOutput(this.#socket, this.#written_ms);
   }
 
-  /** The kernel delivers the output that it has, and then the end. This saves a half-close and the wait for its reply. */
+  /**
+   * The kernel delivers the output that it has, and then the end. This saves a half-close and the wait for
+   * its reply.
+   */
   protected override sendClose(): void {
     if (this.#socket.writableLength > 0) return super.sendClose();
     this.#gate?.onInput(false);
@@ -190,8 +198,8 @@ export class SocketChannel extends Channel {
   }
 
   /**
-   * Distinguishes a normal end from a reset. `wasReset` reads the socket's pending error, unless a failed write has
-   * consumed it. The error of that write is EPIPE if the stream had ended before the reset.
+   * Distinguishes a normal end from a reset. `wasReset` reads the socket's pending error, unless a failed
+   * write has consumed it. The error of that write is EPIPE if the stream had ended before the reset.
    */
   #onEnd(): void {
     const error = this.#write_error;

@@ -1,7 +1,7 @@
 /**
- * Works around the handling of TCP resets in Node.js and the kernel. The proxy must preserve how a connection ended:
- * a reset must not appear as a normal end, which would make a truncated response look complete, and should not
- * discard a response that preceded it.
+ * Works around the handling of TCP resets in Node.js and the kernel. The proxy must preserve how a connection
+ * ended: a reset must not appear as a normal end, which would make a truncated response look complete, and
+ * should not discard a response that preceded it.
  */
 
 // oxlint-disable-next-line no-restricted-imports -- it probes a socket

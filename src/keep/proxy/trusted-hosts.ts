@@ -1,6 +1,6 @@
 /**
- * The load balancers that may report a client's address (`--front-trust`), in forwarding headers or a PROXY header.
- * No host is trusted unless it is listed, including localhost.
+ * The load balancers that may report a client's address (`--front-trust`), in forwarding headers or a PROXY
+ * header. No host is trusted unless it is listed, including localhost.
  */
 import { BlockList, isIP } from 'node:net';
 

@@ -12,22 +12,23 @@
  *     Data 1, End 1                  -->
  *                                    <--  Data 1, End 1
  *
- * A tunnel is open from Hello until its socket closes. Before a switchover the primary sends Drain. The forwarding
- * node then starts no HTTP request, and sends Drained when none is in progress. Resume ends the drain. A retired
- * tunnel is drained and then closed, and never resumed.
+ * A tunnel is open from Hello until its socket closes. Before a switchover the primary sends Drain. The
+ * forwarding node then starts no HTTP request, and sends Drained when none is in progress. Resume ends the
+ * drain. A retired tunnel is drained and then closed, and never resumed.
  *
- * A partition closes no socket, and TCP retransmits for about 15 minutes. While a side has streams, it therefore
- * sends Ping, to which the other responds with Pong, and closes the tunnel if it receives nothing.
+ * A partition closes no socket, and TCP retransmits for about 15 minutes. While a side has streams, it
+ * therefore sends Ping, to which the other responds with Pong, and closes the tunnel if it receives nothing.
  *
  * Invariants:
  *
- * - A stream ends normally only with an End frame, and the loss of the tunnel resets all its streams. The kernel
- *   closes the sockets of a killed node normally, which must not make a truncated response look complete.
+ * - A stream ends normally only with an End frame, and the loss of the tunnel resets all its streams. The
+ *   kernel closes the sockets of a killed node normally, which must not make a truncated response look
+ *   complete.
  * - No data is sent before Accept, so a refused stream can be retried without executing a request twice.
  * - Stream numbers increase, so a late frame for a closed stream cannot reach another client.
  * - The shared socket is never paused, or one stalled client would block all others. Each stream has a window
- *   instead: the sender stops when its credit is used up, and the receiver returns Credit for the bytes that it has
- *   consumed. A stream that exceeds its window by more than `WINDOW_SLACK_BYTES` is reset.
+ *   instead: the sender stops when its credit is used up, and the receiver returns Credit for the bytes that
+ *   it has consumed. A stream that exceeds its window by more than `WINDOW_SLACK_BYTES` is reset.
  */
 import { isIP, type Socket } from 'node:net';
 import type { PortMapping } from '../../cluster/common/port-mappings.js';
@@ -193,7 +194,9 @@ abstract class Tunnel {
   readonly #max_silent_checks: number;
   protected readonly response_timeout_ms: number;
 
-  /** A pause that causes no failover must not reset clients either, so a long grace period extends the limits. */
+  /**
+   * A pause that causes no failover must not reset clients either, so a long grace period extends the limits.
+   */
   constructor(socket: Socket, grace_ms = 0) {
     this.response_timeout_ms = Math.max(RESPONSE_TIMEOUT_MS, grace_ms);
     this.#max_silent_checks = Math.max(MAX_SILENT_CHECKS, (2 * grace_ms) / PING_INTERVAL_MS);
@@ -310,7 +313,9 @@ export class TunnelClient extends Tunnel {
     return this.#has_hello && !this.is_closed;
   }
 
-  /** Resolves to undefined if the primary does not accept the stream. The program has then received nothing. */
+  /**
+   * Resolves to undefined if the primary does not accept the stream. The program has then received nothing.
+   */
   open(request: StreamRequest): Promise<TunnelStream | undefined> {
     if (!this.is_open) return Promise.resolve(undefined);
     const id = ++this.#last_id;
@@ -324,8 +329,8 @@ export class TunnelClient extends Tunnel {
         if (!is_accepted) stream.reset();
         resolve(is_accepted ? stream : undefined);
       };
-      // A tunnel that has received nothing at all is closed, so that the router replaces it. After a partition, a
-      // new connection succeeds long before TCP retransmits on the old one.
+      // A tunnel that has received nothing at all is closed, so that the router replaces it. After a
+      // partition, a new connection succeeds long before TCP retransmits on the old one.
       const timer = setTimeout(() => {
         const is_silent = reads === this.reads;
         if (is_silent) this.close();
@@ -389,7 +394,9 @@ export class TunnelServer extends Tunnel {
     if (!this.#is_retired) this.send(Frame.Resume);
   }
 
-  /** Accepts no more streams, and closes after the HTTP requests in progress. The other node then reconnects. */
+  /**
+   * Accepts no more streams, and closes after the HTTP requests in progress. The other node then reconnects.
+   */
   retire(timeout_ms: number): void {
     if (this.#is_retired) return;
     this.#is_retired = true;

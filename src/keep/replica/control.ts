@@ -1,7 +1,7 @@
 /**
- * The connection between a node and its replica process, for everything that is not a log entry: JSON lines on a Unix
- * socket, in a directory that only the node's user can enter. The node calls the `Methods`, and the replica process
- * also sends a `Notice` by itself. If the process exits, every pending request is rejected.
+ * The connection between a node and its replica process, for everything that is not a log entry: JSON lines
+ * on a Unix socket, in a directory that only the node's user can enter. The node calls the `Methods`, and the
+ * replica process also sends a `Notice` by itself. If the process exits, every pending request is rejected.
  */
 import { closeSync, mkdirSync, openSync, rmSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
@@ -24,7 +24,9 @@ export interface DirectorySettings {
   readonly private_paths: readonly string[];
   /** The databases that `--keep` names, as absolute paths with links resolved. */
   readonly databases: readonly string[];
-  /** Present if only the databases are replicated. The state directory then takes the place of the directory. */
+  /**
+   * Present if only the databases are replicated. The state directory then takes the place of the directory.
+   */
   readonly filter?: FilterSettings | undefined;
   /** Whether the marker in the state directory refers to a part of the log that this node has. */
   readonly is_own: boolean;
@@ -60,11 +62,16 @@ export interface Methods {
   follow(request: DirectorySettings): Promise<true>;
   /** Brings the directory up to date and starts to capture it. False if the replica is in another epoch. */
   promote(request: DirectorySettings & { readonly epoch: number }): Promise<boolean>;
-  /** Brings the databases up to date, before a directory that contains them is promoted. Returns as `promote`. */
+  /**
+   * Brings the databases up to date, before a directory that contains them is promoted. Returns as `promote`.
+   */
   restore(request: DirectorySettings & { readonly epoch: number }): Promise<boolean>;
   /** See `DatabaseFilter.inspect`. */
   inspect(request: { readonly pin: readonly number[] }): Promise<DatabaseState[]>;
-  /** Returns the store's files of each database of `--keep FILE`. Slow, because it completes their lazy copies. */
+  /**
+   * Returns the store's files of each database of `--keep FILE`. Slow, because it completes their lazy
+   * copies.
+   */
   storedFiles(request: object): Promise<(DatabaseFiles | null)[]>;
   cut(request: CutRequest): Promise<Cut>;
   /** Reports whether the program is paused because the log has not confirmed its epoch. */
@@ -167,7 +174,9 @@ export class ControlClient {
   readonly #pending = new Map<number, { resolve: (result: never) => void; reject: (error: Error) => void }>();
   #socket: Socket | undefined;
   #id = 0;
-  /** Set by a `changed` notice, and by a `status` request, which marks the files that change without events. */
+  /**
+   * Set by a `changed` notice, and by a `status` request, which marks the files that change without events.
+   */
   has_changes = false;
   onChanged: () => void = () => undefined;
   onBusy: (has_backlog: boolean) => void = () => undefined;

@@ -1,25 +1,27 @@
 /**
- * Executes the node's requests (`control.ts`) in the replica process, which owns the store and watches the program's
- * files. Changes flow in one direction at a time: on a replica from the store to the files, and on the primary from
- * the files to the log. A `Session` is one period of watching the files:
+ * Executes the node's requests (`control.ts`) in the replica process, which owns the store and watches the
+ * program's files. Changes flow in one direction at a time: on a replica from the store to the files, and on
+ * the primary from the files to the log. A `Session` is one period of watching the files:
  *
  *     no session ── follow ──► CheckoutScheduler ── promote ──► Capture ── next epoch, or release ──► no session
  *
- * A promotion retains the session's `Tree`, its record of which local files equal the store, so that a failover need
- * not read the whole directory. The first primary has no scheduler, because its files are to fill the store. When a
- * session ends, the files that are proven equal are remembered for the next one as the known files.
+ * A promotion retains the session's `Tree`, its record of which local files equal the store, so that a
+ * failover need not read the whole directory. The first primary has no scheduler, because its files are to
+ * fill the store. When a session ends, the files that are proven equal are remembered for the next one as the
+ * known files.
  *
- * With `--keep FILE`, the settings have a `filter`. The session then uses a `DatabaseTree`, a `DatabaseCheckout` and
- * a `DatabaseFilter`, and is otherwise the same.
+ * With `--keep FILE`, the settings have a `filter`. The session then uses a `DatabaseTree`, a
+ * `DatabaseCheckout` and a `DatabaseFilter`, and is otherwise the same.
  *
  * Invariants:
  *
- * - A session never has both a scheduler and a capture. If it had a scheduler, the capture starts only after the files
- *   equal the store, and while the replica is still in the epoch of the promotion.
- * - A cut compares the files with the store, so it starts only when the store has all chunks of the previous cuts.
+ * - A session never has both a scheduler and a capture. If it had a scheduler, the capture starts only after
+ *   the files equal the store, and while the replica is still in the epoch of the promotion.
+ * - A cut compares the files with the store, so it starts only when the store has all chunks of the previous
+ *   cuts.
  * - After a cut has failed, every later cut of the epoch fails too, so no further output is released.
- * - The directory marker lets a later checkout discard the files that changed while they were watched. It must not
- *   cover a file that may be the user's only copy, such as any file before the first commit.
+ * - The directory marker lets a later checkout discard the files that changed while they were watched. It
+ *   must not cover a file that may be the user's only copy, such as any file before the first commit.
  */
 import { mkdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -128,7 +130,9 @@ const TIMESTAMP_MS = 2_000;
 /** The marker is this far ahead while the program runs, because a crash can precede the event of a write. */
 const PROGRAM_LEASE_MS = 6_000;
 
-/** How long a cut waits for the local replica to apply the previous one before it returns without progress. */
+/**
+ * How long a cut waits for the local replica to apply the previous one before it returns without progress.
+ */
 const APPLY_MS = 50;
 const APPLYING = 'the replica process is saving a snapshot or applying earlier changes';
 
@@ -136,7 +140,9 @@ const APPLYING = 'the replica process is saving a snapshot or applying earlier c
 const CLOSE_MS = 3_000;
 const CLOSE_RETRY_MS = 20;
 
-/** How long a stopping replica may write its files. The node needs the rest of its time to save their state. */
+/**
+ * How long a stopping replica may write its files. The node needs the rest of its time to save their state.
+ */
 const FINISH_MS = 3_000;
 
 export class DirectoryService implements Methods, ReplicaListener {
@@ -197,7 +203,10 @@ export class DirectoryService implements Methods, ReplicaListener {
     this.#close();
   }
 
-  /** A disk can damage data without any event. This checks one stored file against its checksum and its local copy (D10). */
+  /**
+   * A disk can damage data without any event. This checks one stored file against its checksum and its local
+   * copy (D10).
+   */
   *#scrub(id: number, onUnverified: (error: unknown) => void): Work {
     yield* this.#options.replica.store.contents.verify(id);
     const { primary, scheduler } = this.#session ?? {};
@@ -265,7 +274,8 @@ export class DirectoryService implements Methods, ReplicaListener {
     const is_adopted = settings.is_source === true && is_promotion && this.#isInStore(settings);
     const is_replacing =
       is_adopted && settings.is_own && mayReplaceStore(tree, last, this.#options.replica, this.#log);
-    // The saved state allows files to be reused or discarded unread, so it is dropped unless it can be trusted.
+    // The saved state allows files to be reused or discarded unread, so it is dropped unless it can be
+    // trusted.
     const is_own = settings.is_own && !isLegacyMarker(last);
     if (!is_own) resetState(state_path);
     const found = readDirectoryMarker(state_path);
@@ -286,7 +296,10 @@ export class DirectoryService implements Methods, ReplicaListener {
     return { settings, tree, marker, displaced, users, owners, scheduler, primary: undefined, ...unsaved };
   }
 
-  /** The databases of `--keep FILE` may be on several file systems, and may have retired files before a migration. */
+  /**
+   * The databases of `--keep FILE` may be on several file systems, and may have retired files before a
+   * migration.
+   */
   #newUsers({ state_path, databases, filter }: DirectorySettings, tree: Tree): FileUsers {
     return new FileUsers({
       tree,
@@ -318,7 +331,9 @@ export class DirectoryService implements Methods, ReplicaListener {
     });
   }
 
-  /** Returns a session whose files are ready for the program, or undefined if the replica has left the epoch. */
+  /**
+   * Returns a session whose files are ready for the program, or undefined if the replica has left the epoch.
+   */
   async #checkOut(settings: DirectorySettings & { readonly epoch: number }): Promise<Session | undefined> {
     const { replica } = this.#options;
     const end_ms = performance.now() + CLOSE_MS;
@@ -457,7 +472,10 @@ export class DirectoryService implements Methods, ReplicaListener {
     }
   }
 
-  /** The capture's shortcuts need working timestamps and leases. If their test fails, it relies on neither (D13). */
+  /**
+   * The capture's shortcuts need working timestamps and leases. If their test fails, it relies on neither
+   * (D13).
+   */
   #testFileSystem({ path, state_path, databases }: DirectorySettings): Abilities {
     try {
       const directories = [...databases.map((one) => dirname(one)), state_path].filter((one) =>
@@ -471,7 +489,10 @@ export class DirectoryService implements Methods, ReplicaListener {
     }
   }
 
-  /** Completes the checkout for a promotion. A file without a watch may have changed unnoticed, so it is examined too. */
+  /**
+   * Completes the checkout for a promotion. A file without a watch may have changed unnoticed, so it is
+   * examined too.
+   */
   async #prepare(): Promise<void> {
     const { store } = this.#options.replica;
     const tree = this.#session?.tree;
@@ -557,7 +578,8 @@ export class DirectoryService implements Methods, ReplicaListener {
     if (session?.primary !== primary) return new Error('the epoch has ended');
     const text = `cannot replicate ${session.settings.configured_path}: ${describeError(error)}`;
     primary.failure ??= error instanceof KeepError ? error : new Error(text, { cause: error });
-    // A file that has taken the place of a database, or was moved in, is the user's. The rollback must retain it.
+    // A file that has taken the place of a database, or was moved in, is the user's. The rollback must retain
+    // it.
     const is_replaced =
       primary.filter !== undefined && error instanceof KeepError && !isDiskError(error.cause);
     if (is_replaced || (primary.capture.has_only_copies && this.#isInStore(session.settings))) {
@@ -604,7 +626,10 @@ export class DirectoryService implements Methods, ReplicaListener {
     });
   }
 
-  /** The periodic work of a session. The node requests the status every one to five seconds, so this needs no timer. */
+  /**
+   * The periodic work of a session. The node requests the status every one to five seconds, so this needs no
+   * timer.
+   */
   #maintain(session: Session, { pids, entry, is_serving }: Parameters<Methods['status']>[0]): void {
     const { store } = this.#options.replica;
     const { settings, tree, marker, primary } = session;
@@ -690,7 +715,10 @@ export class DirectoryService implements Methods, ReplicaListener {
     }
   }
 
-  /** After a failed flush, any file that a session has changed since its last one may lack acknowledged writes. */
+  /**
+   * After a failed flush, any file that a session has changed since its last one may lack acknowledged
+   * writes.
+   */
   #replaceUnflushed({ tree, flushed_ms }: Session, error: KeepError): void {
     this.#log('warn', 'keep-failed', error.message);
     const files = [...tree.files].filter(({ type, stamp, identity }) => {

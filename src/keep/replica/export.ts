@@ -1,7 +1,7 @@
 /**
- * Writes the directory of a replica to a path, for `paxosd restore`. The files are written and flushed under a
- * temporary name, and then moved into place. No existing file is replaced, and after an error the partial output is
- * removed, so that it cannot be taken for a complete restore.
+ * Writes the directory of a replica to a path, for `paxosd restore`. The files are written and flushed under
+ * a temporary name, and then moved into place. No existing file is replaced, and after an error the partial
+ * output is removed, so that it cannot be taken for a complete restore.
  */
 import { mkdirSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -20,9 +20,9 @@ import type { Replica } from './replica.js';
 import { isTree } from '../common/log-entries.js';
 
 /**
- * Writes the replicated directory to `target`, where nothing appears before all files are complete. An existing
- * `target` may be a mount point, so it is filled instead of replaced. `staging` is a new path on the same file
- * system. The replica must not change meanwhile.
+ * Writes the replicated directory to `target`, where nothing appears before all files are complete. An
+ * existing `target` may be a mount point, so it is filled instead of replaced. `staging` is a new path on the
+ * same file system. The replica must not change meanwhile.
  */
 export async function exportReplica(
   replica: Replica,
@@ -78,7 +78,10 @@ function moveEntries(from: string, to: string, published: string[]): void {
   }
 }
 
-/** The caller may still have to delete its temporary files there, and the top of a volume often belongs to root. */
+/**
+ * The caller may still have to delete its temporary files there, and the top of a volume often belongs to
+ * root.
+ */
 function setTopMode(top: string, mode: number): void {
   try {
     chmodDirectory(top, mode | 0o700);

@@ -31,7 +31,8 @@ atEveryTick(RELEASE_INTERVAL_MS, releaseFreeMemory);
 
 const [replica_dir = ''] = process.argv.slice(2);
 
-// The process is about to exit. A full volume is not a bug, so the log gets a remedy instead of a stack trace.
+// The process is about to exit. A full volume is not a bug, so the log gets a remedy instead of a stack
+// trace.
 process.on('uncaughtExceptionMonitor', (error) => {
   if (!isOutOfSpace(error)) return;
   const cause = describeError(error.cause ?? error);

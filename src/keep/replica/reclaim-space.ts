@@ -1,10 +1,10 @@
 /**
- * Deletes discarded files when their volume is nearly full. A rollback retains them only as a precaution, because the
- * log has all their acknowledged writes. They can be as large as the data itself, and must not keep the node from
- * serving it.
+ * Deletes discarded files when their volume is nearly full. A rollback retains them only as a precaution,
+ * because the log has all their acknowledged writes. They can be as large as the data itself, and must not
+ * keep the node from serving it.
  *
- * Only outdated versions of replicated files are deleted. A discarded file whose name the store lacks stays, because
- * it may have been moved in from another volume. The files in `before-N` are never touched.
+ * Only outdated versions of replicated files are deleted. A discarded file whose name the store lacks stays,
+ * because it may have been moved in from another volume. The files in `before-N` are never touched.
  */
 import { statfsSync, unlinkSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -45,7 +45,10 @@ export function reclaimSpace(
   }
 }
 
-/** Removes the files below `directory` that the store has at the same path below `parent`. Returns their number. */
+/**
+ * Removes the files below `directory` that the store has at the same path below `parent`. Returns their
+ * number.
+ */
 function removeSuperseded(directory: string, parent: number, table: InodeTable): number {
   let count = 0;
   for (const name of list(directory)) {

@@ -1,20 +1,20 @@
 /**
- * The state machine that every node, including the primary, builds from the log. It decides with `applyEntry` whether
- * an entry is accepted, and writes the accepted chunks to the store.
+ * The state machine that every node, including the primary, builds from the log. It decides with `applyEntry`
+ * whether an entry is accepted, and writes the accepted chunks to the store.
  *
- * A client is waiting for the response to each entry. `answer` therefore leaves the writing of file contents to
- * `finish`. That is safe because the entry is already durable in the log: each start of the process discards the store,
- * and rebuilds it from a snapshot and the log.
+ * A client is waiting for the response to each entry. `answer` therefore leaves the writing of file contents
+ * to `finish`. That is safe because the entry is already durable in the log: each start of the process
+ * discards the store, and rebuilds it from a snapshot and the log.
  *
- * The node learns of a promotion from the epoch file, which this class replaces when an epoch begins or the kind of
- * contents changes.
+ * The node learns of a promotion from the epoch file, which this class replaces when an epoch begins or the
+ * kind of contents changes.
  *
  * Invariants:
  *
  * - An entry is finished before the next one is applied, and before a snapshot is saved.
  * - An invalid chunk is rejected, and leaves the epoch state unchanged.
- * - After any other error, the store may have half of an entry. The epoch file is then removed and every later entry
- *   fails, until a snapshot is loaded, so that this node is not promoted with those files.
+ * - After any other error, the store may have half of an entry. The epoch file is then removed and every
+ *   later entry fails, until a snapshot is loaded, so that this node is not promoted with those files.
  */
 import {
   mkdirSync,
@@ -49,8 +49,8 @@ import { Store, type Commit } from '../store/store.js';
 import { convertedDatabases } from '../legacy/entry-format.js';
 
 /**
- * In a replica's directory: its epoch; absent while unknown. It has its own directory so that watchers are not
- * woken by every commit.
+ * In a replica's directory: its epoch; absent while unknown. It has its own directory so that watchers are
+ * not woken by every commit.
  */
 export const EPOCH_FILE = join('told', 'epoch.json');
 
@@ -135,8 +135,9 @@ export class Replica {
   }
 
   /**
-   * After an error the entry is partly applied. The caller may be a request that merely reports the error, so `finish`
-   * repeats it until a snapshot is loaded, and no later entry, snapshot or promotion builds on these files.
+   * After an error the entry is partly applied. The caller may be a request that merely reports the error, so
+   * `finish` repeats it until a snapshot is loaded, and no later entry, snapshot or promotion builds on these
+   * files.
    */
   #invalidateOnError<T>(act: () => T): T {
     try {
@@ -246,7 +247,10 @@ export interface ReplicaState {
   readonly version: string;
 }
 
-/** Returns the state last published by the replica in `replica_dir`, or undefined if there is none or it is unreadable. */
+/**
+ * Returns the state last published by the replica in `replica_dir`, or undefined if there is none or it is
+ * unreadable.
+ */
 export function readReplicaState(
   replica_dir: string,
   onError?: (error: unknown) => void,

@@ -1,10 +1,10 @@
 /**
- * Opens a database like an idle SQLite connection in WAL mode, without the SQLite library, by taking the same locks.
- * While it is attached, no other connection is the last one, so none deletes the WAL or leaves WAL mode. Reads, writes
- * and checkpoints continue.
+ * Opens a database like an idle SQLite connection in WAL mode, without the SQLite library, by taking the same
+ * locks. While it is attached, no other connection is the last one, so none deletes the WAL or leaves WAL
+ * mode. Reads, writes and checkpoints continue.
  *
- * SQLite trusts a wal-index (the `-shm` file) that another process has open. If `attach` is the first to open it, it
- * must therefore rebuild it from the WAL before it admits others.
+ * SQLite trusts a wal-index (the `-shm` file) that another process has open. If `attach` is the first to open
+ * it, it must therefore rebuild it from the WAL before it admits others.
  */
 import {
   closeSync,

@@ -1,9 +1,9 @@
 /**
- * Checkpoints a database and deletes its WAL, as SQLite's last connection does. While paxosd has a database open, the
- * program's connections leave that work undone, and the main file alone lacks the latest commits.
+ * Checkpoints a database and deletes its WAL, as SQLite's last connection does. While paxosd has a database
+ * open, the program's connections leave that work undone, and the main file alone lacks the latest commits.
  *
- * It writes only under the exclusive lock. The WAL is flushed before the main file changes, and deleted only after the
- * main file is flushed, so an interruption loses no commit.
+ * It writes only under the exclusive lock. The WAL is flushed before the main file changes, and deleted only
+ * after the main file is flushed, so an interruption loses no commit.
  */
 import { closeSync, constants, fdatasyncSync, fstatSync, ftruncateSync, rmSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -27,9 +27,13 @@ export async function checkpointIfClosed(path: string): Promise<void> {
   }
 }
 
-/** `db` stays locked until the caller closes it. Stops if another file replaces the database between two slices of work. */
+/**
+ * `db` stays locked until the caller closes it. Stops if another file replaces the database between two
+ * slices of work.
+ */
 async function checkpointIfLast(path: string, db: number): Promise<void> {
-  // SQLite discards the WAL of an empty file, so copying its frames would create a database that SQLite never had.
+  // SQLite discards the WAL of an empty file, so copying its frames would create a database that SQLite never
+  // had.
   const mayContinue = (): boolean => isAt(path, db) && fstatSync(db).size > 0;
   if (!mayContinue() || !tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) return;
   const wal = openToUse(`${path}-wal`, constants.O_RDONLY);

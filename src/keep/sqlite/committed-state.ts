@@ -1,9 +1,9 @@
 /**
- * Reads and compares the committed state of databases. That state is the main file, with each page replaced by its
- * latest committed frame in the WAL, so it is the same before and after a checkpoint.
+ * Reads and compares the committed state of databases. That state is the main file, with each page replaced
+ * by its latest committed frame in the WAL, so it is the same before and after a checkpoint.
  *
- * Nothing here takes a lock, changes a file or applies a rollback journal. The caller must keep the files from
- * changing, or detect that they have.
+ * Nothing here takes a lock, changes a file or applies a rollback journal. The caller must keep the files
+ * from changing, or detect that they have.
  */
 import { constants, fstatSync } from 'node:fs';
 import { readFullySync } from '../../common/file-io.js';
@@ -22,8 +22,8 @@ export interface DatabaseFiles {
 }
 
 /**
- * The committed frames of a WAL, which take precedence over the main file. `pages` has the page number of each frame,
- * and `size` is the size of the database in pages.
+ * The committed frames of a WAL, which take precedence over the main file. `pages` has the page number of
+ * each frame, and `size` is the size of the database in pages.
  */
 export type Overlay = Pick<CommittedFrames, 'page_size' | 'size' | 'pages'>;
 
@@ -32,8 +32,8 @@ export function filesAt(path: string): DatabaseFiles {
 }
 
 /**
- * Yields the database in blocks, as a full checkpoint would leave the main file. The buffer is reused. Without
- * `known`, it first searches the WAL for its commits, and yields empty blocks meanwhile.
+ * Yields the database in blocks, as a full checkpoint would leave the main file. The buffer is reused.
+ * Without `known`, it first searches the WAL for its commits, and yields empty blocks meanwhile.
  */
 export function* committedBlocks(files: DatabaseFiles, known?: Overlay): Generator<Buffer, undefined> {
   const db = openToUse(files.main, constants.O_RDONLY);
@@ -82,8 +82,8 @@ function* asEmptyBlocks<T>(work: Work<T>): Generator<Buffer, T> {
 }
 
 /**
- * Whether the database at `path` has the committed state of `other`. Unless `is_lenient`, its main file must also be
- * accounted for: it must equal either that state or the main file of `other`.
+ * Whether the database at `path` has the committed state of `other`. Unless `is_lenient`, its main file must
+ * also be accounted for: it must equal either that state or the main file of `other`.
  */
 export function* haveEqualCommits(path: string, other: DatabaseFiles, is_lenient = false): Work<boolean> {
   if (!(yield* areEqual(filesAt(path), other))) return false;

@@ -1,8 +1,8 @@
 /**
  * Opens and locks the main file of a SQLite database, and reads or switches the journal mode in its header.
  *
- * The only write is the switch to WAL mode. It requires the exclusive lock and the absence of a hot journal, so it
- * never affects a running or interrupted transaction.
+ * The only write is the switch to WAL mode. It requires the exclusive lock and the absence of a hot journal,
+ * so it never affects a running or interrupted transaction.
  */
 import { closeSync, constants, fdatasyncSync, fstatSync, openSync } from 'node:fs';
 import { describeError, hasCode } from '../../common/errors.js';
@@ -33,7 +33,9 @@ export function openDatabase(path: string): number {
   }
 }
 
-/** Closes the second file even if the first reports an error, because an open descriptor retains its locks. */
+/**
+ * Closes the second file even if the first reports an error, because an open descriptor retains its locks.
+ */
 export function closeBoth(first: number | undefined, second: number | undefined): void {
   try {
     if (first !== undefined) closeSync(first);

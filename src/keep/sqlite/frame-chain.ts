@@ -1,9 +1,11 @@
 /**
- * Verifies the checksums of a little-endian WAL as SQLite's recovery does, from consecutive pieces of the file.
+ * Verifies the checksums of a little-endian WAL as SQLite's recovery does, from consecutive pieces of the
+ * file.
  *
- * The capture reads a WAL without locks, so SQLite may overwrite it meanwhile. Each frame's checksum continues from
- * the previous one. If the chain is unbroken and ends in the checksum that the wal-index has published, the bytes that
- * were read are exactly the committed frames. A gap, a wrong salt or a wrong checksum makes `endsIn` false.
+ * The capture reads a WAL without locks, so SQLite may overwrite it meanwhile. Each frame's checksum
+ * continues from the previous one. If the chain is unbroken and ends in the checksum that the wal-index has
+ * published, the bytes that were read are exactly the committed frames. A gap, a wrong salt or a wrong
+ * checksum makes `endsIn` false.
  */
 import { FRAME, FRAME_HEADER_BYTES, frameOffset, WAL_HEADER_BYTES } from './wal-frames.js';
 import type { Sums } from './wal-index.js';

@@ -1,10 +1,10 @@
 /**
- * Reads from a rollback journal or a WAL which parts of its database SQLite may have written (fileformat2.html, "The
- * Rollback Journal" and "The Write-Ahead Log").
+ * Reads from a rollback journal or a WAL which parts of its database SQLite may have written
+ * (fileformat2.html, "The Rollback Journal" and "The Write-Ahead Log").
  *
- * The result must include every written page, and may include others. Checksums and salts are therefore ignored: a
- * stale or torn entry only adds a page. The file may grow during the reading. The caller must rule out that it was
- * reused for another transaction or generation, for which `useOf` provides the evidence.
+ * The result must include every written page, and may include others. Checksums and salts are therefore
+ * ignored: a stale or torn entry only adds a page. The file may grow during the reading. The caller must rule
+ * out that it was reused for another transaction or generation, for which `useOf` provides the evidence.
  */
 import { awaitWrite } from '../../common/holes.js';
 import { readFullySync } from '../../common/file-io.js';
@@ -49,7 +49,10 @@ function read(fd: number, offset: number, buffer = Buffer.alloc(WAL_HEADER_BYTES
   return buffer.fill(0, readFullySync(fd, buffer, offset));
 }
 
-/** Identifies the transaction of a rollback journal, or the generation of a WAL. Undefined without a valid header. */
+/**
+ * Identifies the transaction of a rollback journal, or the generation of a WAL. Undefined without a valid
+ * header.
+ */
 export function useOf(fd: number, suffix: JournalSuffix): string | undefined {
   const header = read(fd, 0);
   const magic = header.readBigUInt64BE();
@@ -62,7 +65,9 @@ export function listPages(fd: number, suffix: JournalSuffix, size: number): Work
   return suffix === '-wal' ? listFrames(fd, size) : listRecords(fd, size);
 }
 
-/** A checkpoint writes pages that have a frame, and truncates the database to the size in a commit frame (J5). */
+/**
+ * A checkpoint writes pages that have a frame, and truncates the database to the size in a commit frame (J5).
+ */
 function* listFrames(fd: number, size: number): Work<PageList | undefined> {
   const page_size = read(fd, 0).readUInt32BE(WAL_PAGE_SIZE_OFFSET);
   if (!isPageSize(page_size)) return undefined;
@@ -111,7 +116,10 @@ function* listRecords(fd: number, size: number): Work<PageList | undefined> {
   return { page_size, pages, tail_after };
 }
 
-/** A segment gets its magic and its count when it is synced. Until then it is the last, and extends to the end. */
+/**
+ * A segment gets its magic and its count when it is synced. Until then it is the last, and extends to the
+ * end.
+ */
 function countRecords(fd: number, offset: number): number {
   const is_synced = read(fd, offset).readBigUInt64BE() === SEGMENT_MAGIC;
   if (!is_synced) return Infinity;
@@ -121,8 +129,8 @@ function countRecords(fd: number, offset: number): number {
 }
 
 /**
- * SQLite reuses a freelist leaf without a record, but first journals the trunk page that lists it. Nothing marks a page
- * as a trunk, so every page whose first two numbers are possible counts as one.
+ * SQLite reuses a freelist leaf without a record, but first journals the trunk page that lists it. Nothing
+ * marks a page as a trunk, so every page whose first two numbers are possible counts as one.
  */
 function leavesOf(contents: Buffer, database_pages: number): number[] {
   const count = contents.readUInt32BE(TRUNK.count);

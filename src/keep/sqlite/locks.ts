@@ -1,6 +1,6 @@
 /**
- * The byte ranges that SQLite locks on Unix. paxosd coordinates with the program's connections by locking the same
- * ranges, so these numbers must equal SQLite's.
+ * The byte ranges that SQLite locks on Unix. paxosd coordinates with the program's connections by locking the
+ * same ranges, so these numbers must equal SQLite's.
  */
 import { libc } from '../../common/linux.js';
 import { tryLockRange, unlockRange, WHOLE_FILE, type ByteRange } from '../../journal/native-lock.js';
@@ -39,12 +39,17 @@ export function isCheckpointRunning(shm: number): boolean {
   return false;
 }
 
-/** Whether another process has the database `fd` in a transaction, or open in WAL mode. This takes no lock. */
+/**
+ * Whether another process has the database `fd` in a transaction, or open in WAL mode. This takes no lock.
+ */
 export function isDatabaseLocked(fd: number): boolean {
   return isRangeLocked(fd, SHARED);
 }
 
-/** Whether a range has a lock of either kind, including one from `tryLockRange` in this process. This takes no lock. */
+/**
+ * Whether a range has a lock of either kind, including one from `tryLockRange` in this process. This takes no
+ * lock.
+ */
 export function isRangeLocked(fd: number, range: ByteRange): boolean {
   return lockTypeOf(fd, range) !== F_UNLCK;
 }
@@ -54,12 +59,18 @@ export function hasForeignLock(fd: number): boolean {
   return lockTypeOf(fd, WHOLE_FILE, F_OFD_GETLK) !== F_UNLCK;
 }
 
-/** Whether a process has a shared lock from the first byte on, as a read-only DuckDB has. SQLite never takes one. */
+/**
+ * Whether a process has a shared lock from the first byte on, as a read-only DuckDB has. SQLite never takes
+ * one.
+ */
 export function hasWholeFileReader(fd: number): boolean {
   return lockTypeOf(fd, byte(0)) === F_RDLCK;
 }
 
-/** Whether a connection uses this wal-index. The first one's lock is exclusive until it has truncated the file. */
+/**
+ * Whether a connection uses this wal-index. The first one's lock is exclusive until it has truncated the
+ * file.
+ */
 export function hasConnection(shm: number): boolean {
   return lockTypeOf(shm, OPEN) === F_RDLCK;
 }

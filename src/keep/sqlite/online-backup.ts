@@ -1,28 +1,32 @@
 /**
  * Copies a SQLite database to a new, self-contained file while its program is running (`paxosd copy`).
  *
- * A plain `cp` misses the commits in the WAL, and can mix pages from before and after a write. This copy takes
- * SQLite's own locks instead, so that the pages that it reads cannot change. In WAL mode, the normal case, it:
+ * A plain `cp` misses the commits in the WAL, and can mix pages from before and after a write. This copy
+ * takes SQLite's own locks instead, so that the pages that it reads cannot change. In WAL mode, the normal
+ * case, it:
  *
  * 1. Takes the shared lock, which fixes the journal mode, and attaches like a connection.
- * 2. Takes the read lock that keeps checkpoints from writing to the main file, and notes which frames are committed
- *    (`holdCommits`). The program continues to commit, but only appends frames after those.
+ * 2. Takes the read lock that keeps checkpoints from writing to the main file, and notes which frames are
+ *    committed (`holdCommits`). The program continues to commit, but only appends frames after those.
  * 3. Writes the main file, overlaid with the noted frames, to `TARGET.paxosd-part`, and flushes it.
  * 4. Awaits the caller's confirmation, and gives the file its final name.
  *
- * With a rollback journal, the shared lock alone keeps writers out of the main file, so they cannot commit until the
- * copy ends. A journal that a crash has left causes an error, because the main file may then be partly written.
+ * With a rollback journal, the shared lock alone keeps writers out of the main file, so they cannot commit
+ * until the copy ends. A journal that a crash has left causes an error, because the main file may then be
+ * partly written.
  *
- * A program can disable these locks or use others, as with the VFS `unix-dotfile`. The copy then fails if it finds that
- * the pages have changed (`unlessChanged`). No file shows which locks the next connection will use, so the copy never
- * checkpoints, even as the last connection: it could overwrite a commit that its locks have not kept out.
+ * A program can disable these locks or use others, as with the VFS `unix-dotfile`. The copy then fails if it
+ * finds that the pages have changed (`unlessChanged`). No file shows which locks the next connection will
+ * use, so the copy never checkpoints, even as the last connection: it could overwrite a commit that its locks
+ * have not kept out.
  *
  * Invariants:
  *
  * - If the program uses the locks, the copy has exactly the transactions that were committed at one instant.
  * - `TARGET` appears only when it is complete, durable and confirmed. An existing file is not replaced.
  * - Only one backup at a time writes to `TARGET.paxosd-part`.
- * - The source's main file and journals are only read. The copy writes only the wal-index, which holds no data.
+ * - The source's main file and journals are only read. The copy writes only the wal-index, which holds no
+ *   data.
  */
 import {
   closeSync,
@@ -79,7 +83,8 @@ export async function backUpDatabase(
       const blocks = unlessChanged(path, db, versionOf(db), committedBlocks({ main: path }));
       return await writeNew(target, rights, blocks, confirm);
     }
-    // `attach` cannot switch the journal mode here: that needs the exclusive lock, which the lock on `db` prevents.
+    // `attach` cannot switch the journal mode here: that needs the exclusive lock, which the lock on `db`
+    // prevents.
     const connection = await withRetry(() => attach(path));
     attached = connection;
     const overlay = await withRetry(() => holdCommits(path, connection));
@@ -204,7 +209,9 @@ function publishFile(part: string, target: string): void {
   }
 }
 
-/** Makes the new name durable, unless the user may not read the directory or its file system cannot flush one. */
+/**
+ * Makes the new name durable, unless the user may not read the directory or its file system cannot flush one.
+ */
 function flushDirectory(path: string): void {
   const directory = unlessInaccessible(() => openSync(path, 'r'), undefined);
   if (directory === undefined) return;
@@ -218,8 +225,8 @@ function flushDirectory(path: string): void {
 }
 
 /**
- * Blocks checkpoints, and returns the frames that the main file may lack. While there are any, the WAL cannot be
- * reset.
+ * Blocks checkpoints, and returns the frames that the main file may lack. While there are any, the WAL cannot
+ * be reset.
  */
 function holdCommits(path: string, { shm, index }: Attached): Overlay {
   if (!tryLockRange(shm, READ_FILE, 'shared')) {

@@ -1,7 +1,7 @@
 /**
- * Resolves and identifies the files at database paths. SQLite puts its journals next to the target of a symbolic link,
- * so a path must pass `resolveLinks` before a suffix is added to it. Paths here are ordinary strings, and stamps have
- * another format than those of fs/paths.ts, so the two kinds must not be compared.
+ * Resolves and identifies the files at database paths. SQLite puts its journals next to the target of a
+ * symbolic link, so a path must pass `resolveLinks` before a suffix is added to it. Paths here are ordinary
+ * strings, and stamps have another format than those of fs/paths.ts, so the two kinds must not be compared.
  */
 import {
   fstatSync,

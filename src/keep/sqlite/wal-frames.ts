@@ -1,6 +1,6 @@
 /**
- * The layout of the WAL (fileformat2.html, "WAL File Format"): a header, and then frames, each with its own header and
- * one page. A frame whose `size` is not 0 commits a transaction. Numbers are big-endian.
+ * The layout of the WAL (fileformat2.html, "WAL File Format"): a header, and then frames, each with its own
+ * header and one page. A frame whose `size` is not 0 commits a transaction. Numbers are big-endian.
  */
 
 export const WAL_HEADER_BYTES = 32;

@@ -1,10 +1,10 @@
 /**
  * Finds the committed frames of a WAL, and builds a wal-index for them as SQLite's first connection would
- * (walformat.html, "Recovery"). SQLite skips that step if another process has the index open, so paxosd must do it
- * when it opens the index first.
+ * (walformat.html, "Recovery"). SQLite skips that step if another process has the index open, so paxosd must
+ * do it when it opens the index first.
  *
- * The scan ends at the first frame with a wrong salt or checksum. Only the frames up to the last commit before that
- * count, so a torn or unfinished transaction is never included.
+ * The scan ends at the first frame with a wrong salt or checksum. Only the frames up to the last commit
+ * before that count, so a torn or unfinished transaction is never included.
  */
 import { readFullySync } from '../../common/file-io.js';
 import { FRAME, FRAME_HEADER_BYTES, frameOffset, WAL_HEADER_BYTES } from './wal-frames.js';

@@ -1,10 +1,10 @@
 /**
- * Reads and builds the header of the wal-index (the `-shm` file), in which SQLite's connections publish how many
- * frames of the WAL are committed and checkpointed.
+ * Reads and builds the header of the wal-index (the `-shm` file), in which SQLite's connections publish how
+ * many frames of the WAL are committed and checkpointed.
  *
- * The header is read without a lock, while a writer may be changing it. SQLite stores its commit fields twice, and
- * only a copy with a valid checksum is used. The getters return the state at the last `refresh`, and are meaningful
- * only if that returned true.
+ * The header is read without a lock, while a writer may be changing it. SQLite stores its commit fields
+ * twice, and only a copy with a valid checksum is used. The getters return the state at the last `refresh`,
+ * and are meaningful only if that returned true.
  */
 import { readFullySync } from '../../common/file-io.js';
 import { KeepError } from '../common/errors.js';

@@ -1,9 +1,9 @@
 /**
- * Encodes and decodes chunks that may be attachments. A chunk is normally base64 text inside a log entry. In format 5,
- * the body of a large chunk is a separate file, and the entry has only its name.
+ * Encodes and decodes chunks that may be attachments. A chunk is normally base64 text inside a log entry. In
+ * format 5, the body of a large chunk is a separate file, and the entry has only its name.
  *
- * Both forms decode to the same records in the same order. If an attachment cannot be written, the records are encoded
- * as text, so none is lost.
+ * Both forms decode to the same records in the same order. If an attachment cannot be written, the records
+ * are encoded as text, so none is lost.
  */
 import { isAttachmentName, readAttachmentSync, writeDraft } from '../../snapshots/attachments.js';
 import {
@@ -19,8 +19,8 @@ import {
 const MIN_ATTACHED_BYTES = 128 * 1024;
 
 /**
- * Format 5: encodes records as chunks of up to `max_bytes`. A large chunk is the name of a draft attachment in
- * `data_dir`, which contains its body (spec.md, "Attachments").
+ * Format 5: encodes records as chunks of up to `max_bytes`. A large chunk is the name of a draft attachment
+ * in `data_dir`, which contains its body (spec.md, "Attachments").
  */
 export function* encodeAttached(
   records: readonly ChangeRecord[],
@@ -53,8 +53,8 @@ function encodeGroup(records: readonly ChangeRecord[], bytes: number, data_dir: 
 }
 
 /**
- * Decodes a chunk of the log. A missing or damaged attachment causes a JournalError, not a ChangesetError: the
- * chunk is valid on other replicas, so this one must exit instead of rejecting it.
+ * Decodes a chunk of the log. A missing or damaged attachment causes a JournalError, not a ChangesetError:
+ * the chunk is valid on other replicas, so this one must exit instead of rejecting it.
  */
 export function decodeChunk(chunk: string, data_dir: string): ChangeRecord[] {
   return isAttachmentName(chunk) ? decodeBody(readAttachmentSync(data_dir, chunk)) : decodeRecords(chunk);

@@ -1,24 +1,28 @@
 /**
- * The bytes of the store's files. Each inode has one file, which is named by its number, so no name from the log ever
- * becomes a path here (D9). Nothing is flushed, because a restart rebuilds the store from a snapshot and the log.
+ * The bytes of the store's files. Each inode has one file, which is named by its number, so no name from the
+ * log ever becomes a path here (D9). Nothing is flushed, because a restart rebuilds the store from a snapshot
+ * and the log.
  *
- * Checksums. A disk can damage a file silently, but hashing a whole file after each write would be too slow. Its
- * checksum is therefore the XOR of the hashes of its 4 KiB blocks. To overwrite a block, `write` reads it, removes its
- * hash from the checksum, and adds the hash of the new block. If the old block was damaged, the wrong hash is removed,
- * so `verify` still detects the damage after the overwrite (D10).
+ * Checksums. A disk can damage a file silently, but hashing a whole file after each write would be too slow.
+ * Its checksum is therefore the XOR of the hashes of its 4 KiB blocks. To overwrite a block, `write` reads
+ * it, removes its hash from the checksum, and adds the hash of the new block. If the old block was damaged,
+ * the wrong hash is removed, so `verify` still detects the damage after the overwrite (D10).
  *
- * Sharing. A snapshot copies no file, but takes a hard link to it (manifest.ts). A file is in one of three states:
+ * Sharing. A snapshot copies no file, but takes a hard link to it (manifest.ts). A file is in one of three
+ * states:
  *
  * - Private: `shared_bytes` is 0, and writes happen in place.
  * - Shared: its first `shared_bytes` belong to a snapshot. A write first calls `unshare`, except that with
  *   `may_extend_objects` it can append in place.
- * - Being copied: `unshare` has put a `LazyCopy` in its place. Reads take each piece from the file that has it, and
- *   writes first copy the pieces that they touch. The rest is copied in the background, and the file is then private.
+ * - Being copied: `unshare` has put a `LazyCopy` in its place. Reads take each piece from the file that has
+ *   it, and writes first copy the pieces that they touch. The rest is copied in the background, and the file
+ *   is then private.
  *
  * Invariants:
  *
  * - No byte that belongs to a snapshot ever changes.
- * - Every write and truncation updates the checksum, and the cursor of each verification that has passed the place.
+ * - Every write and truncation updates the checksum, and the cursor of each verification that has passed the
+ *   place.
  * - A file that is missing, too short or unreadable causes a DamagedReplicaError. It never reads as zeros.
  */
 import { closeSync, fstatSync, ftruncateSync, mkdirSync, openSync, readdirSync, rmSync } from 'node:fs';
@@ -78,7 +82,9 @@ export class Contents {
   #copying: NodeJS.Immediate | undefined;
   /** The log entry that is being applied. */
   entry = 0;
-  /** Whether a snapshot object may be a prefix of its file, so that an append needs no copy. Needs format 5. */
+  /**
+   * Whether a snapshot object may be a prefix of its file, so that an append needs no copy. Needs format 5.
+   */
   may_extend_objects = false;
   /** Called before a file is replaced or removed. */
   beforeUnlink: ((id: number) => void) | undefined;
@@ -88,7 +94,9 @@ export class Contents {
     mkdirSync(join(directory, 'store'), { recursive: true, mode: 0o700 });
   }
 
-  /** Returns the path of a file that the caller can read directly, because any lazy copy is completed first. */
+  /**
+   * Returns the path of a file that the caller can read directly, because any lazy copy is completed first.
+   */
   path(id: number): string {
     this.#finishCopy(id);
     return contentPath(this.#directory, id);
@@ -116,7 +124,10 @@ export class Contents {
     if (file_bytes > content.size) this.unshare(id);
   }
 
-  /** Returns a descriptor, creating the file if necessary. Only those of reserved inodes stay open indefinitely. */
+  /**
+   * Returns a descriptor, creating the file if necessary. Only those of reserved inodes stay open
+   * indefinitely.
+   */
   descriptor(id: number): number {
     this.#finishCopy(id);
     return this.#descriptor(id);
@@ -312,8 +323,8 @@ export class Contents {
         this.#advance(id);
         this.#copyInBackground();
       } catch {
-        // A piece counts as copied only after its write, so the next snapshot can repeat the step, and reports
-        // the error.
+        // A piece counts as copied only after its write, so the next snapshot can repeat the step, and
+        // reports the error.
       }
     });
   }
@@ -349,7 +360,9 @@ export class Contents {
     }
   }
 
-  /** Throws a DamagedReplicaError if a file does not match its checksum. The file may be written meanwhile. */
+  /**
+   * Throws a DamagedReplicaError if a file does not match its checksum. The file may be written meanwhile.
+   */
   *verify(id: number): Work {
     const content = this.#contents.get(id);
     if (content === undefined) return;

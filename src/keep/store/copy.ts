@@ -1,6 +1,7 @@
 /**
- * Copies files without filling their holes, so that the copy of a sparse file needs no more space than the original.
- * `copyFile` fills holes unless the file system has reflinks, so without those a sparse file is copied run by run.
+ * Copies files without filling their holes, so that the copy of a sparse file needs no more space than the
+ * original. `copyFile` fills holes unless the file system has reflinks, so without those a sparse file is
+ * copied run by run.
  */
 import {
   closeSync,

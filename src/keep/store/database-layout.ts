@@ -1,8 +1,9 @@
 /**
- * The layout of the store under `--keep FILE`. Paths differ between machines, so the top directory names the databases
- * by position: `0`, `0-wal`, `0-journal`, `1`, and so on.
+ * The layout of the store under `--keep FILE`. Paths differ between machines, so the top directory names the
+ * databases by position: `0`, `0-wal`, `0-journal`, `1`, and so on.
  *
- * The first ignore pattern in the log distinguishes this layout from `--keep DIR`, and has the number of databases.
+ * The first ignore pattern in the log distinguishes this layout from `--keep DIR`, and has the number of
+ * databases.
  */
 import type { DatabaseFiles } from '../sqlite/committed-state.js';
 import { ROOT } from './inode-table.js';

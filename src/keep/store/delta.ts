@@ -1,9 +1,10 @@
 /**
- * A delta describes a write by reference to bytes that the replicas already have. For example, a WAL frame usually
- * differs from the previous version of its page in a few bytes, so only those are logged.
+ * A delta describes a write by reference to bytes that the replicas already have. For example, a WAL frame
+ * usually differs from the previous version of its page in a few bytes, so only those are logged.
  *
- * A delta copies only from its own result and from bytes that were committed before its transaction, which are the
- * same on every replica. The result must have the primary's CRC, so damage in a source cannot spread unnoticed.
+ * A delta copies only from its own result and from bytes that were committed before its transaction, which
+ * are the same on every replica. The result must have the primary's CRC, so damage in a source cannot spread
+ * unnoticed.
  */
 import { crc32 } from 'node:zlib';
 import type { Contents } from './contents.js';
@@ -11,9 +12,9 @@ import type { InodeTable } from './inode-table.js';
 import { invalid, MAX_DATA_BYTES, MAX_FILE_BYTES, type DataRecord, type DeltaRecord } from './records.js';
 
 /**
- * A delta consists of the length and the CRC-32 of the result, and operations that are executed in order. Each
- * operation has a type, and a position and a length in the result. A literal adds its bytes, and a copy adds an inode
- * and an offset.
+ * A delta consists of the length and the CRC-32 of the result, and operations that are executed in order.
+ * Each operation has a type, and a position and a length in the result. A literal adds its bytes, and a copy
+ * adds an inode and an offset.
  */
 const OPERATION = { literal: 0, copy: 1 } as const;
 const LENGTH_BYTES = 3;

@@ -1,6 +1,7 @@
 /**
- * Makes many files durable at once. The kernel reports a failed writeback only once, and a second `fsync` can succeed
- * without writing the data. A failed `fsync` is therefore never retried here, and takes precedence over other errors.
+ * Makes many files durable at once. The kernel reports a failed writeback only once, and a second `fsync` can
+ * succeed without writing the data. A failed `fsync` is therefore never retried here, and takes precedence
+ * over other errors.
  */
 import { closeSync, fsyncSync, openSync } from 'node:fs';
 import { open } from 'node:fs/promises';

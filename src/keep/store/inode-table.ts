@@ -1,10 +1,10 @@
 /**
- * The committed names and attributes of a replicated directory, in memory. As in a file system, a directory maps names
- * to inode numbers, so a rename or a hard link moves no contents.
+ * The committed names and attributes of a replicated directory, in memory. As in a file system, a directory
+ * maps names to inode numbers, so a rename or a hard link moves no contents.
  *
- * The checkout builds paths from this table, so it must always be a tree: a directory has at most one name and is not
- * its own ancestor (D9). Files may have several names. `commit` checks a whole transaction before it changes anything,
- * and then deletes the inodes that have no name.
+ * The checkout builds paths from this table, so it must always be a tree: a directory has at most one name
+ * and is not its own ancestor (D9). Files may have several names. `commit` checks a whole transaction before
+ * it changes anything, and then deletes the inodes that have no name.
  */
 import { MAX_FILES } from '../common/log-entries.js';
 import { invalid, type Attributes, type InodeRecord, type NameRecord } from './records.js';
@@ -123,7 +123,10 @@ export class InodeTable {
     requireNoCycle(parents.keys(), parentOf);
   }
 
-  /** Deletes the candidates that have no name, and the descendants that thereby lose their last. Returns them all. */
+  /**
+   * Deletes the candidates that have no name, and the descendants that thereby lose their last. Returns them
+   * all.
+   */
   #collect(candidates: number[]): number[] {
     const removed: number[] = [];
     for (let id = candidates.pop(); id !== undefined; id = candidates.pop()) {

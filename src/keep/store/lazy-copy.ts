@@ -1,10 +1,10 @@
 /**
- * Copy-on-write for a file that the store shares with a snapshot. Copying a large file at once would delay the write
- * that needs the copy. The path therefore gets a sparse file of the right size, which is filled piece by piece from
- * the open original. Holes are preserved.
+ * Copy-on-write for a file that the store shares with a snapshot. Copying a large file at once would delay
+ * the write that needs the copy. The path therefore gets a sparse file of the right size, which is filled
+ * piece by piece from the open original. Holes are preserved.
  *
- * The original is never written to, and no piece is copied twice. The caller must call `fill` before it writes to a
- * range, because a later copy of that piece would undo the write.
+ * The original is never written to, and no piece is copied twice. The caller must call `fill` before it
+ * writes to a range, because a later copy of that piece would undo the write.
  */
 import {
   closeSync,

@@ -1,26 +1,28 @@
 /**
  * Saves and loads the snapshots of a store.
  *
- * Copying all files for each snapshot would take time and space in proportion to the data. A snapshot is therefore a
- * small *manifest*, and one *object* for each file that is not empty. An object is normally a hard link to the store's
- * file, and is named by inode, version, size and checksum. If one of 10,000 files has changed since the last snapshot,
- * only one object is added.
+ * Copying all files for each snapshot would take time and space in proportion to the data. A snapshot is
+ * therefore a small *manifest*, and one *object* for each file that is not empty. An object is normally a
+ * hard link to the store's file, and is named by inode, version, size and checksum. If one of 10,000 files
+ * has changed since the last snapshot, only one object is added.
  *
- * The manifest has these lines: a magic line, the object names, an empty line, the epoch state, the next inode number,
- * the table as chunks of records, an empty line, and the spooled chunks of the open transaction.
+ * The manifest has these lines: a magic line, the object names, an empty line, the epoch state, the next
+ * inode number, the table as chunks of records, an empty line, and the spooled chunks of the open
+ * transaction.
  *
  * Saving has two phases:
  *
- * 1. While no entry is applied, `saveManifest` copies the table and the spool, and marks the files as shared. From
- *    then on, `Contents` replaces a file with a copy instead of overwriting it.
- * 2. While entries are applied again, the files are linked into a work directory, flushed, and given their object
- *    names. The manifest is written last.
+ * 1. While no entry is applied, `saveManifest` copies the table and the spool, and marks the files as shared.
+ *    From then on, `Contents` replaces a file with a copy instead of overwriting it.
+ * 2. While entries are applied again, the files are linked into a work directory, flushed, and given their
+ *    object names. The manifest is written last.
  *
  * Invariants:
  *
- * - A snapshot has the store as it was at one log entry. A file that the store is about to replace or remove during
- *   phase 2 is therefore linked first.
- * - An object gets its name only when it is durable, because later snapshots reuse it without writing it again.
+ * - A snapshot has the store as it was at one log entry. A file that the store is about to replace or remove
+ *   during phase 2 is therefore linked first.
+ * - An object gets its name only when it is durable, because later snapshots reuse it without writing it
+ *   again.
  * - Replicas with the same state save the same manifest, byte for byte.
  */
 import { closeSync, openSync, readdirSync, rmdirSync, rmSync, statSync, unlinkSync } from 'node:fs';
@@ -71,8 +73,8 @@ interface Frozen {
 }
 
 /**
- * The store must not change until this resolves. The snapshot is complete when `written` resolves, and the store
- * may change meanwhile, so that responses wait for no flush.
+ * The store must not change until this resolves. The snapshot is complete when `written` resolves, and the
+ * store may change meanwhile, so that responses wait for no flush.
  */
 export async function saveManifest(path: string, store: Store, epochs: Epochs): Promise<BackgroundSave> {
   const { contents, table } = store;
@@ -120,8 +122,8 @@ export async function saveManifest(path: string, store: Store, epochs: Epochs): 
 }
 
 /**
- * Links the files of the objects that `directory` lacks into `work`, and returns these objects. A file that the
- * store is about to replace or remove is linked out of turn.
+ * Links the files of the objects that `directory` lacks into `work`, and returns these objects. A file that
+ * the store is about to replace or remove is linked out of turn.
  */
 async function linkObjects(
   { contents, has_root }: Store,
@@ -243,7 +245,8 @@ async function loadObject({ contents }: Store, from: string, name: string): Prom
     is_linked = tryLink(from, to);
     if (!is_linked) await copyWithHoles(from, to);
   }
-  // A linked file may belong to a backup, which even an append must not change, so all offsets count as shared.
+  // A linked file may belong to a backup, which even an append must not change, so all offsets count as
+  // shared.
   contents.adopt(
     id,
     { size, checksum, version, shared_bytes: is_linked ? Infinity : 0 },

@@ -1,6 +1,6 @@
 /**
- * The numeric user and group of an inode, from format 6 on. A directory has many files and few owners, so each owner
- * is one shared object, and owners can be compared with `===`.
+ * The numeric user and group of an inode, from format 6 on. A directory has many files and few owners, so
+ * each owner is one shared object, and owners can be compared with `===`.
  */
 
 export interface Owner {
@@ -17,7 +17,10 @@ export function ownerOf(uid: number, gid: number): Owner {
   return owner;
 }
 
-/** Recorded by a primary that is not root. No file can have these numbers, because `chown` takes them for "unchanged". */
+/**
+ * Recorded by a primary that is not root. No file can have these numbers, because `chown` takes them for
+ * "unchanged".
+ */
 export const UNKNOWN_OWNER = ownerOf(0xffff_ffff, 0xffff_ffff);
 
 /** False for an inode of an earlier format too. */

@@ -1,11 +1,11 @@
 /**
- * The records that describe changes to a directory, and their encoding as chunks (docs/design/replication.md). A chunk
- * has one byte for its encoding, and a body that may be deflated. Each record in the body has a kind, fixed fields,
- * and a payload with its length. Names and link targets are byte strings in `latin1`, because Linux does not require
- * them to be UTF-8.
+ * The records that describe changes to a directory, and their encoding as chunks
+ * (docs/design/replication.md). A chunk has one byte for its encoding, and a body that may be deflated. Each
+ * record in the body has a kind, fixed fields, and a payload with its length. Names and link targets are byte
+ * strings in `latin1`, because Linux does not require them to be UTF-8.
  *
- * This is a stored format. Whether a chunk is well-formed depends only on its bytes, so all replicas reject the same
- * chunks.
+ * This is a stored format. Whether a chunk is well-formed depends only on its bytes, so all replicas reject
+ * the same chunks.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { hasCode } from '../../common/errors.js';
@@ -64,7 +64,10 @@ export const MAX_CHUNK_BYTES = 675_000;
 export const MAX_FILE_BYTES = 2 ** 43;
 export const MAX_DATA_BYTES = 256 * 1024;
 export const PERMISSION_BITS = 0o777;
-/** The permissions with the setgid and sticky bits. Setuid, and setgid on a file, would let members create privileged programs. */
+/**
+ * The permissions with the setgid and sticky bits. Setuid, and setgid on a file, would let members create
+ * privileged programs.
+ */
 export const DIRECTORY_BITS = 0o3777;
 export const MAX_NAME_BYTES = 255;
 const MAX_TARGET_BYTES = 4_095;
@@ -112,7 +115,10 @@ export function encodedBytes(record: ChangeRecord): number {
   return headerBytes(record) + payloadOf(record).length;
 }
 
-/** This decides where a chunk ends, and a snapshot without owners must have the same bytes as in earlier releases. */
+/**
+ * This decides where a chunk ends, and a snapshot without owners must have the same bytes as in earlier
+ * releases.
+ */
 function headerBytes(record: ChangeRecord): number {
   return hasOwner(record) ? HEADER_BYTES + 2 * ID_BYTES : HEADER_BYTES;
 }
@@ -231,7 +237,9 @@ function readRecord(reader: FieldReader): ChangeRecord {
   return { kind, id, offset, bytes };
 }
 
-/** The checkout joins names into paths, so a name must be one component that cannot leave its directory (D9). */
+/**
+ * The checkout joins names into paths, so a name must be one component that cannot leave its directory (D9).
+ */
 function isName(name: string): boolean {
   return (
     name.length <= MAX_NAME_BYTES && !/^\.{0,2}$/.test(name) && !name.includes('/') && !name.includes('\0')

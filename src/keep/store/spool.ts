@@ -1,9 +1,11 @@
 /**
- * Holds the records that wait for the commit of their transaction. They may not fit into memory, so they are in a file,
- * as one batch for each staged chunk. A batch is not compressed: every replica writes and reads it while clients wait.
+ * Holds the records that wait for the commit of their transaction. They may not fit into memory, so they are
+ * in a file, as one batch for each staged chunk. A batch is not compressed: every replica writes and reads it
+ * while clients wait.
  *
- * A reader gets exactly the appended records, or an error. The checksums of the batches stay in memory for that
- * purpose. Without them, damaged data would enter the store under a valid checksum, where no scrub could find it.
+ * A reader gets exactly the appended records, or an error. The checksums of the batches stay in memory for
+ * that purpose. Without them, damaged data would enter the store under a valid checksum, where no scrub could
+ * find it.
  */
 import { appendFileSync, closeSync, openSync, rmSync } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
@@ -72,7 +74,10 @@ export class Spool {
     }
   }
 
-  /** Yields the records as a snapshot stores them. No chunk spans two batches, so loading and saving it changes nothing. */
+  /**
+   * Yields the records as a snapshot stores them. No chunk spans two batches, so loading and saving it
+   * changes nothing.
+   */
   *chunks(): Generator<string> {
     for (const records of this.#read(this.#batches)) yield* encodeRecords(records);
   }

@@ -1,28 +1,30 @@
 /**
- * A node's copy of the replicated files, built only from the log and its snapshots. The program never opens it. The
- * primary compares the program's directory with it to find changes, and a replica copies from it to its directory.
- * `table` has the names and attributes, and `contents` has the bytes.
+ * A node's copy of the replicated files, built only from the log and its snapshots. The program never opens
+ * it. The primary compares the program's directory with it to find changes, and a replica copies from it to
+ * its directory. `table` has the names and attributes, and `contents` has the bytes.
  *
- * A transaction can be far larger than a log entry, and its primary can fail before it is complete. It therefore
- * arrives as any number of chunks for `stage` and a final one for `commit`, and must take effect entirely or not at
- * all. For example, a transaction overwrites the first page of an 8 KiB file and appends 1 GiB:
+ * A transaction can be far larger than a log entry, and its primary can fail before it is complete. It
+ * therefore arrives as any number of chunks for `stage` and a final one for `commit`, and must take effect
+ * entirely or not at all. For example, a transaction overwrites the first page of an 8 KiB file and appends
+ * 1 GiB:
  *
- * 1. `stage` writes the appended bytes to the file on arrival, so that they are written only once. These *early*
- *    records are invisible, because the table still has the size 8 KiB.
- * 2. The first page would destroy committed bytes, so it waits in the spool, as do new sizes and names. These are the
- *    *late* records.
+ * 1. `stage` writes the appended bytes to the file on arrival, so that they are written only once. These
+ *    *early* records are invisible, because the table still has the size 8 KiB.
+ * 2. The first page would destroy committed bytes, so it waits in the spool, as do new sizes and names. These
+ *    are the *late* records.
  * 3. `commit` updates the table, and then writes the spooled page.
  *
  * If a new epoch starts before step 3, `begin` truncates the file to 8 KiB and drops the spool.
  *
- * `stage` and `commit` validate their chunk and return a function that does the writing, so that the replica can
- * respond first. The caller must run that function before it uses the store again.
+ * `stage` and `commit` validate their chunk and return a function that does the writing, so that the replica
+ * can respond first. The caller must run that function before it uses the store again.
  *
  * Invariants:
  *
  * - Staging changes neither the table nor a byte below a file's committed size (D5).
  * - An invalid chunk causes a ChangesetError on every replica, before any file or the table has changed.
- * - After a commit nothing is staged, each file has the size of its inode, and each inode but the root has a name.
+ * - After a commit nothing is staged, each file has the size of its inode, and each inode but the root has a
+ *   name.
  */
 import { dirname, join } from 'node:path';
 import { assertInvariant } from '../../core/state/invariants.js';
@@ -92,8 +94,8 @@ export class Store {
   }
 
   /**
-   * Starts an epoch, which drops the open transaction. `databases` is the number of databases that the first commit
-   * may convert (legacy/changeset-inodes.ts).
+   * Starts an epoch, which drops the open transaction. `databases` is the number of databases that the first
+   * commit may convert (legacy/changeset-inodes.ts).
    */
   begin(databases: number): void {
     this.#dropStaged();

@@ -19,7 +19,10 @@ export interface UnknownSender {
 /** Handles a greeting from an unknown sender. Returns whether it belongs or belonged to this cluster. */
 export type OnUnknownSender = (from: UnknownSender, greeting: Greeting) => boolean;
 
-/** Is notified of every greeting from an unknown address, whichever sender it names. It must only be displayed. */
+/**
+ * Is notified of every greeting from an unknown address, whichever sender it names. It must only be
+ * displayed.
+ */
 export type OnUnknownSource = (from: UnknownSender, greeting: Greeting) => void;
 
 /** Reads datagrams from addresses outside the member list. Everything but greetings is ignored. */

@@ -127,7 +127,9 @@ const FLUSH_TIMEOUT_MS = 5_000;
  */
 const LINGER_MS = 1_000;
 
-/** Bounds of the growing interval of `probeUntilClosed`, and its output: whitespace before the next message. */
+/**
+ * Bounds of the growing interval of `probeUntilClosed`, and its output: whitespace before the next message.
+ */
 const FIRST_PROBE_MS = 10;
 const MAX_PROBE_MS = 15_000;
 const PROBE = Buffer.from(' ');

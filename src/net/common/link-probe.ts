@@ -1,7 +1,7 @@
 /**
- * The TCP probe of the link checks (spec.md, "Link checks"). A connection alone proves too little: a path with a
- * wrong MTU completes the handshake and drops every full packet. The probe therefore sends more than one Ethernet frame
- * of white space, and succeeds when the peer closes the connection in response.
+ * The TCP probe of the link checks (spec.md, "Link checks"). A connection alone proves too little: a path
+ * with a wrong MTU completes the handshake and drops every full packet. The probe therefore sends more than
+ * one Ethernet frame of white space, and succeeds when the peer closes the connection in response.
  */
 import { connect } from 'node:net';
 import type { Address } from '../../core/types/address.js';

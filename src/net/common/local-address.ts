@@ -7,8 +7,8 @@ import { hasCode } from '../../common/errors.js';
 const UNUSABLE = ['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'ENETUNREACH', 'EHOSTUNREACH', 'EINVAL', 'EACCES'];
 
 /**
- * Returns the source address of packets to `host` from a socket that is bound to `from`, or undefined if there is no
- * route. Connecting a UDP socket selects a route without sending a packet.
+ * Returns the source address of packets to `host` from a socket that is bound to `from`, or undefined if
+ * there is no route. Connecting a UDP socket selects a route without sending a packet.
  */
 export async function sourceAddress(host: string, from?: string): Promise<string | undefined> {
   const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
@@ -26,8 +26,9 @@ export async function sourceAddress(host: string, from?: string): Promise<string
 }
 
 /**
- * Whether this machine has the IP address `host`. Rejects if the check fails. `os.networkInterfaces` omits links
- * without a carrier, and a bind alone proves nothing under `ip_nonlocal_bind`, which load balancers often need.
+ * Whether this machine has the IP address `host`. Rejects if the check fails. `os.networkInterfaces` omits
+ * links without a carrier, and a bind alone proves nothing under `ip_nonlocal_bind`, which load balancers
+ * often need.
  */
 export async function hasAddress(host: string): Promise<boolean> {
   if ((await sourceAddress(host, host)) === undefined) return false;

@@ -166,7 +166,9 @@ function assessLatency({ median_ms }: Plots): Assessment {
   return { severity: 'neutral', answer: `${duration(typical_ms)} per request`, detail };
 }
 
-/** Returns the warnings about the program's files, except for the databases, which are listed as a problem. */
+/**
+ * Returns the warnings about the program's files, except for the databases, which are listed as a problem.
+ */
 export function notesOnFiles(kept: KeptView): string[] {
   const databases = kept.unreplicated?.databases ?? [];
   return kept.unkept.filter((line) => !databases.some((path) => line.startsWith(`${path} `)));

@@ -129,8 +129,8 @@ export class NodeBackup {
   }
 
   /**
-   * Uploads now if the backup needs entries before a snapshot. The interval may be an hour, during which every member
-   * retains those entries or, if space is short, compacts them and causes a gap.
+   * Uploads now if the backup needs entries before a snapshot. The interval may be an hour, during which
+   * every member retains those entries or, if space is short, compacts them and causes a gap.
    */
   flushBefore(snapshot: Entry): void {
     if (this.#progress.needed < snapshot) this.flush();
@@ -272,7 +272,10 @@ export class NodeBackup {
     return this.#uploadWhile(() => state.proposer.term !== undefined && !this.#has_timeline);
   }
 
-  /** A bucket that was emptied accepts further segments, which no restore could use. A new uploader compares all again. */
+  /**
+   * A bucket that was emptied accepts further segments, which no restore could use. A new uploader compares
+   * all again.
+   */
   async #confirmTimeline(): Promise<void> {
     const uploader = this.#uploader;
     const { timeline, uploaded } = this.#progress;

@@ -3,7 +3,10 @@ import { hasCode } from '../../common/errors.js';
 import { readWholeFile } from '../../common/file-io.js';
 import { disk, unreadable } from '../../journal/storage.js';
 
-/** A node's record of its backup. Whether it may continue a timeline also depends on a comparison with its log. */
+/**
+ * A node's record of its backup. Whether it may continue a timeline also depends on a comparison with its
+ * log.
+ */
 export interface BackupNote {
   /** The store that this node has used; absent in a directory that `paxosd restore` has just created. */
   readonly url?: string | undefined;
@@ -18,8 +21,9 @@ export interface BackupNote {
   /** Whether entries were logged without timestamps since then. */
   readonly was_interrupted?: boolean;
   /**
-   * The first timeline of a cluster that an operator has restored or recovered replaces the backup in the store. This
-   * is false if the cluster has had its first timeline in another store, or if its note was damaged.
+   * The first timeline of a cluster that an operator has restored or recovered replaces the backup in the
+   * store. This is false if the cluster has had its first timeline in another store, or if its note was
+   * damaged.
    */
   readonly may_replace?: boolean;
 }

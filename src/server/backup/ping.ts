@@ -7,8 +7,8 @@ import { errorCode } from '../../common/errors.js';
 const TIMEOUT_MS = 10_000;
 
 /**
- * Requests the URL of `--backup-ping` without following redirects. Resolves to the cause of a failure, which omits
- * the URL because that usually contains a secret.
+ * Requests the URL of `--backup-ping` without following redirects. Resolves to the cause of a failure, which
+ * omits the URL because that usually contains a secret.
  */
 export function ping(url: string): Promise<string | undefined> {
   const signal = AbortSignal.timeout(TIMEOUT_MS);

@@ -14,9 +14,10 @@ const LOCAL_FILE_SYSTEMS = {
 };
 
 /**
- * Determines whether a backup would be lost together with this node. Any `--backup-to` that is not a URL is a valid
- * directory, so a mistyped bucket or a missing mount yields a working backup on the node's own machine. Resolves to
- * undefined for a bucket, another kind of file system, or an inaccessible directory, which the uploader reports.
+ * Determines whether a backup would be lost together with this node. Any `--backup-to` that is not a URL is a
+ * valid directory, so a mistyped bucket or a missing mount yields a working backup on the node's own machine.
+ * Resolves to undefined for a bucket, another kind of file system, or an inaccessible directory, which the
+ * uploader reports.
  */
 export async function placementOf(url: string, data_dir: string): Promise<BackupPlacement | undefined> {
   if (!isAbsolute(url)) return undefined;

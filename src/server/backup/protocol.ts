@@ -49,17 +49,22 @@ export interface UploadSource {
   /** Returns one batch of chosen entries in [`first`, `end`) as LogResponse lines. */
   read(first: number, end: number): Promise<Uint8Array>;
   /**
-   * Logs a unique entry and resolves when it is chosen, which proves that this node's log is current. `uploaded` is an
-   * entry that the backup is known to have reached, so that earlier log hashes may be discarded.
+   * Logs a unique entry and resolves when it is chosen, which proves that this node's log is current.
+   * `uploaded` is an entry that the backup is known to have reached, so that earlier log hashes may be
+   * discarded.
    */
   barrier(uploaded: number): Promise<void>;
-  /** Returns a log hash that only a log with this node's entries below `end` can have. May propose a barrier. */
+  /**
+   * Returns a log hash that only a log with this node's entries below `end` can have. May propose a barrier.
+   */
   logHash(end: number, uploaded: number): Promise<number>;
   /** The log hashes that this node retains, including those of compacted entries. */
   logHashes(): Promise<number[]>;
   /** Returns the newest snapshot later than `after`. With `may_save`, saves one if there is none. */
   snapshot(after: number, may_save: boolean): Promise<LocalSnapshot | undefined>;
-  /** Protects a snapshot from deletion until `release`, unless the upload stalls or the disk is nearly full. */
+  /**
+   * Protects a snapshot from deletion until `release`, unless the upload stalls or the disk is nearly full.
+   */
   hold(entry: number): Promise<void>;
   /** Ends the protection that `snapshot` or `hold` has started. */
   release(entry: number): Promise<void>;

@@ -22,7 +22,9 @@ export interface BackupStatus {
 /** Where a backup directory is, relative to the node's data directory. */
 export type BackupPlacement = 'same-device' | 'same-machine';
 
-/** The state of the backup for the overview. It has no absolute times, because a browser's clock may be wrong. */
+/**
+ * The state of the backup for the overview. It has no absolute times, because a browser's clock may be wrong.
+ */
 export interface BackupView extends Pick<BackupStatus, 'url' | 'lag_ms' | 'placement'> {
   readonly is_restorable: boolean;
   readonly is_healthy: boolean;

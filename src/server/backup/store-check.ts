@@ -8,8 +8,9 @@ const RETRY_MS = 30_000;
 const MISSING_TIMEOUT_MS = 5_000;
 
 /**
- * Tests on a node that does not upload whether it could continue the backup after a failover. It reads the description of
- * the leader's timeline, which needs working credentials and, for a directory, the same file system.
+ * Tests on a node that does not upload whether it could continue the backup after a failover. It reads the
+ * description of the leader's timeline, which needs working credentials and, for a directory, the same file
+ * system.
  */
 export class StoreCheck {
   /** The cause of the last failure; empty after a success. */

@@ -13,8 +13,8 @@ export function timestampEntry(time_ms: number): Decree {
 }
 
 /**
- * A time entry that also serves as a timestamp. The cluster time never decreases, so it stays ahead of `time_ms` after
- * the clocks were corrected, and the entry then records both.
+ * A time entry that also serves as a timestamp. The cluster time never decreases, so it stays ahead of
+ * `time_ms` after the clocks were corrected, and the entry then records both.
  */
 export function withTimestamp(time_entry: Decree, time_ms: number): Decree {
   if ((timestampOf(time_entry) ?? 0) <= time_ms) return time_entry;

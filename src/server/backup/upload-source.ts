@@ -71,7 +71,8 @@ export function uploadSource(
       return (await entries.readLines(entryOf(first), limit)).bytes;
     },
     barrier: (uploaded) => logAndAwait(node, uploaded),
-    // Responses may wait for the upload, so it does not wait for the barrier. One that is never chosen proves nothing.
+    // Responses may wait for the upload, so it does not wait for the barrier. One that is never chosen proves
+    // nothing.
     logHash: (end, uploaded) =>
       Promise.resolve(
         hashCovering(learner.log_hashes ?? [], end) ?? hashOfBarrier(proposeBarrier(node, uploaded)),
@@ -90,7 +91,10 @@ export function uploadSource(
   };
 }
 
-/** Call before a leader stops. Its last upload comes too late for a barrier, and needs room in the window of an earlier one. */
+/**
+ * Call before a leader stops. Its last upload comes too late for a barrier, and needs room in the window of
+ * an earlier one.
+ */
 export function reserveLogHashes(node: UploadSourceOptions, uploaded: number): void {
   const used = node.state.learner.log_hashes?.at(-1)?.hashes.length ?? WINDOW_ENTRIES;
   if (used > WINDOW_ENTRIES / 2) proposeBarrier(node, uploaded);

@@ -23,7 +23,9 @@ export interface UploaderCallbacks {
   onExit(cause: string): void;
 }
 
-/** One run of the uploader. It is a separate process, so that compression and hashing never stall the node. */
+/**
+ * One run of the uploader. It is a separate process, so that compression and hashing never stall the node.
+ */
 export class UploaderProcess {
   readonly #child: ChildProcess;
   readonly #watchdog: NodeJS.Timeout;

@@ -37,7 +37,10 @@ export interface HttpParts {
   readonly log: Log;
 }
 
-/** Starts the node's HTTP server if `--http` is set. Rejects with an HttpAddressError if the address is unavailable. */
+/**
+ * Starts the node's HTTP server if `--http` is set. Rejects with an HttpAddressError if the address is
+ * unavailable.
+ */
 export async function openHttp(parts: HttpParts): Promise<HttpServer | undefined> {
   const { options, security, monitor, status, max_connections, log } = parts;
   if (options.http === undefined) return undefined;

@@ -142,7 +142,9 @@ export interface SelfReport {
   readonly fronts?: readonly PortMapping[] | undefined;
   /** The shortest recent round trip to a majority of the voters; absent if unknown, and up to 0.6.0. */
   readonly majority_round_trip_ms?: number | undefined;
-  /** The members whose datagrams this node drops, because they come from another address than the member's. */
+  /**
+   * The members whose datagrams this node drops, because they come from another address than the member's.
+   */
   readonly wrong_sources?: readonly WrongSource[] | undefined;
   /** Per-second history as in `Plots`, plus the number of entries chosen in each second. */
   readonly seconds: Seconds;

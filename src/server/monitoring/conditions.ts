@@ -154,7 +154,10 @@ export function publicText({ code, text }: Condition): string {
   return PUBLIC_CODES.has(code) ? text : 'the reason requires a token: "paxosd status --as FILE"';
 }
 
-/** Whether the log has an active application version, and this node has neither `--app` nor a connected application. */
+/**
+ * Whether the log has an active application version, and this node has neither `--app` nor a connected
+ * application.
+ */
 export function lacksApplication({ config, learner }: AgentState, app: AppSummary): boolean {
   return (
     !config.has_app &&

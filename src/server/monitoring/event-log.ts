@@ -18,7 +18,9 @@ export interface NodeSample {
   readonly reason: string | undefined;
   /** Reachability of the other members, by ID; undefined unless this node leads. */
   readonly others: ReadonlyMap<number, boolean> | undefined;
-  /** The time since the last contact with a member. Its loss is dated then, so that it precedes the failover. */
+  /**
+   * The time since the last contact with a member. Its loss is dated then, so that it precedes the failover.
+   */
   readonly idleOf?: (member: number) => number | undefined;
   /** The slowest flush of this second, and the threshold for a slow flush. */
   readonly flush_ms: number;

@@ -1,4 +1,7 @@
-/** Explains where the program runs and why: recurring failovers, a slow service, and a primary far from the others. */
+/**
+ * Explains where the program runs and why: recurring failovers, a slow service, and a primary far from the
+ * others.
+ */
 import {
   causeText,
   isStall,
@@ -21,7 +24,10 @@ const RECURRING_MS = 3 * 24 * 3_600_000;
 /** They remain a problem for as long again as they took to occur, and at least for this long. */
 const MIN_REPORT_MS = 600_000;
 
-/** A primary is distant if its round trip to a majority exceeds another member's by both this factor and this time. */
+/**
+ * A primary is distant if its round trip to a majority exceeds another member's by both this factor and this
+ * time.
+ */
 const DISTANT_FACTOR = 3;
 const DISTANT_MS = 30;
 

@@ -44,8 +44,8 @@ type Check = (inputs: ProblemInputs, command: CommandLine) => readonly Problem[]
 
 /**
  * The checks by problem code, most severe first. `paxosd status`, the status page and `paxosd_problems` show
- * their results, and the alert `PaxosdProblem` fires for any code, so a new check needs no metric and no rule.
- * A released code keeps its meaning.
+ * their results, and the alert `PaxosdProblem` fires for any code, so a new check needs no metric and no
+ * rule. A released code keeps its meaning.
  */
 const CHECKS: Readonly<Record<string, Check>> = {
   'pair-unprotected': ({ list }) => pairProblem(list),
@@ -127,7 +127,10 @@ export function isDiskFull(disk: DiskSpace | null | undefined): boolean {
   return disk ? disk.size_bytes > 0 && disk.free_bytes < MIN_FREE_BYTES : false;
 }
 
-/** A voter with a full disk counts as reachable, but votes only for entries that fit into its preallocated journal. */
+/**
+ * A voter with a full disk counts as reachable, but votes only for entries that fit into its preallocated
+ * journal.
+ */
 function withoutSpace({ list, reports }: ProblemInputs): Problem[] {
   const voters = list.members.filter(({ role }) => role === 'voter');
   const full = voters
@@ -163,7 +166,10 @@ function failingCheck({ members }: MemberList): Problem[] {
     .map(({ id }) => ({ text: `The program’s last health check on node ${id} failed.`, advice }));
 }
 
-/** Returns the address from which the datagrams of a member arrive, if another member drops them for that reason. */
+/**
+ * Returns the address from which the datagrams of a member arrive, if another member drops them for that
+ * reason.
+ */
 function wrongSourceOf(id: number, { reports }: ProblemInputs): string | undefined {
   return [...reports.values()]
     .flatMap(({ wrong_sources = [] }) => wrong_sources)

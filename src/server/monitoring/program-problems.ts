@@ -66,7 +66,10 @@ function describeWait(programs: readonly MemberProgram[]): string {
   return `${wait}. If this persists, check the nodes’ logs.`;
 }
 
-/** Reports the sign of a mistyped `--keep DIR`. An empty directory alone is normal until the program's first write. */
+/**
+ * Reports the sign of a mistyped `--keep DIR`. An empty directory alone is normal until the program's first
+ * write.
+ */
 export function emptyDirectory(reports: Reports): Problem[] {
   return programsIn(reports).flatMap((program) => {
     const { member, file, unreplicated } = program;
@@ -93,8 +96,8 @@ function hasEmptyDirectory({ directory, bytes }: KeptStatus): boolean {
 }
 
 /**
- * The obvious remedy, a corrected `--keep`, makes the node replace the files at the new path with the replicated
- * ones. Restarting the primary first would move the program away from its only copy.
+ * The obvious remedy, a corrected `--keep`, makes the node replace the files at the new path with the
+ * replicated ones. Restarting the primary first would move the program away from its only copy.
  */
 function importAdvice(member: number): string {
   return (

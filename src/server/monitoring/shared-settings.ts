@@ -1,6 +1,7 @@
 /**
- * The settings on which members must agree, because otherwise a failover changes the service. The backup,
- * the tiebreaker, `--keep` and the application version are compared by their own components, which act on a difference.
+ * The settings on which members must agree, because otherwise a failover changes the service. The backup, the
+ * tiebreaker, `--keep` and the application version are compared by their own components, which act on a
+ * difference.
  */
 import { createHash } from 'node:crypto';
 import { MAX_PENDING_BYTES } from '../../app/time/pending-limit.js';
@@ -16,7 +17,9 @@ const MAX_VALUE_LENGTH = 100;
 
 export type SharedOptions = Pick<AgentOptions, 'calls' | 'once_calls' | 'max_pending_bytes'>;
 
-/** Returns the values by flag. A flag that has no effect on this node is omitted, and is then not compared. */
+/**
+ * Returns the values by flag. A flag that has no effect on this node is omitted, and is then not compared.
+ */
 export function sharedSettings(
   config: AgentState['config'],
   options: SharedOptions,
@@ -63,7 +66,9 @@ export function settingProblems(reports: Iterable<SelfReport>): Problem[] {
   ];
 }
 
-/** The numbers may differ, as on one machine. The order may not, because `--health-url` uses the first port. */
+/**
+ * The numbers may differ, as on one machine. The order may not, because `--health-url` uses the first port.
+ */
 function isSameOrder(one: readonly PortMapping[], other: readonly PortMapping[]): boolean {
   return matchMappings(one, other).every((index, position) => index === position);
 }

@@ -72,7 +72,9 @@ export class StatusCollector {
     return collection.text;
   }
 
-  /** Returns the problems of the same view. An unreachable member delays them by at most `REPORT_TIMEOUT_MS`. */
+  /**
+   * Returns the problems of the same view. An unreachable member delays them by at most `REPORT_TIMEOUT_MS`.
+   */
   async problems(): Promise<readonly Problem[]> {
     return (await this.#collection().view).troubles;
   }
@@ -214,8 +216,8 @@ function backupState(
 }
 
 /**
- * Combines the primary's statistics with the reporting node's own fields, such as its proxy ports. A witness has
- * none, and uses those of the leader.
+ * Combines the primary's statistics with the reporting node's own fields, such as its proxy ports. A witness
+ * has none, and uses those of the leader.
  */
 function keptView(reports: ReadonlyMap<number, SelfReport>, list: MemberList): KeptView | null {
   const { self, leader, members } = list;

@@ -1,7 +1,10 @@
 const ELECTION = 'another node started an election';
 const ELECTED = 'another node was elected';
 
-/** The core's reasons that name a rule of the protocol, as the laboratory needs them, and their meaning for an operator. */
+/**
+ * The core's reasons that name a rule of the protocol, as the laboratory needs them, and their meaning for an
+ * operator.
+ */
 export const STEP_DOWN_TEXTS: ReadonlyMap<string, string> = new Map([
   ['its own acceptor has promised a higher round', ELECTION],
   ['another agent has promised a higher round', ELECTION],

@@ -16,7 +16,9 @@ export class Timeline {
   /** By member, then by second of this node's clock. */
   readonly #members = new Map<number, Map<number, Second>>();
 
-  /** Merges a member's reported history. Without `chosen`, the responses of a lost member are not estimated. */
+  /**
+   * Merges a member's reported history. Without `chosen`, the responses of a lost member are not estimated.
+   */
   add(
     member: number,
     { answers, median_ms, p99_ms, chosen = answers }: Plots & Partial<Seconds>,

@@ -87,8 +87,8 @@ export function openingOf(type: MessageType, from: Address): string {
 }
 
 /**
- * One message as one line of JSON, without the newline. `from` is the sender's own address: agents put it into every
- * message, clients may leave it out.
+ * One message as one line of JSON, without the newline. `from` is the sender's own address: agents put it
+ * into every message, clients may leave it out.
  */
 export function encodeMessage(message: Message, from: Address | undefined): string {
   if (from === undefined && isPeerMessage(message)) {

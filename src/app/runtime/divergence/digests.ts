@@ -23,7 +23,8 @@ const BACKSLASH = 0x5c;
 
 /**
  * Returns the concatenated digests of up to `count` responses from entry `first`. The digest is 0 if the
- * entry has no response or it was evicted. `sent_responses` supplies the digests recorded by earlier incarnations.
+ * entry has no response or it was evicted. `sent_responses` supplies the digests recorded by earlier
+ * incarnations.
  */
 export function digestsOf(
   { cache, answered }: Pick<ResponsesState, 'cache' | 'answered'>,

@@ -72,8 +72,8 @@ export class ResponseCheck {
   }
 
   /**
-   * Checks the next response. `actions_digest` is the digest of its scheduled actions. Returns the verdict if there
-   * is a new one.
+   * Checks the next response. `actions_digest` is the digest of its scheduled actions. Returns the verdict if
+   * there is a new one.
    */
   verify(entry: Entry, answer: Value | undefined, actions_digest = 0): Verdict | undefined {
     if (entry >= this.sent_responses.end || this.#is_suppressed || this.#verdict === 'nondeterministic') {

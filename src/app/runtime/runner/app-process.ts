@@ -67,7 +67,8 @@ export interface AppProcessCallbacks extends AppClientCallbacks {
   /** The application disconnected. `expected`: it is being restarted, so responses will resume. */
   onDetached(expected: boolean): void;
   /**
-   * Delivers responses in entry order. `actions_digest` is the digest of the scheduled actions; 0 if there are none.
+   * Delivers responses in entry order. `actions_digest` is the digest of the scheduled actions; 0 if there
+   * are none.
    */
   onAnswer(entry: Entry, answer: Value, actions_digest: number): void;
   /** The entry was executed, but its response is too large to forward. */

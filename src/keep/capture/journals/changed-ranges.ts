@@ -1,6 +1,6 @@
 /**
- * The union of several lists of pages. A `VACUUM` can change the page size between two journals, so the unit is the
- * block in which files are compared. Every block that overlaps a listed page is included.
+ * The union of several lists of pages. A `VACUUM` can change the page size between two journals, so the unit
+ * is the block in which files are compared. Every block that overlaps a listed page is included.
  */
 import { BLOCK_BYTES } from '../../../common/block-checksum.js';
 import type { PageList } from '../../sqlite/journal-pages.js';

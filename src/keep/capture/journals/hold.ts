@@ -1,13 +1,14 @@
 /**
  * Opens a journal before SQLite deletes it, so that its list of pages stays readable (J1).
  *
- * One name refers to a new journal for each transaction, and an event does not identify the inode. A descriptor is
- * therefore useless unless its place among the events is known. Adding and removing a watch puts an `IN.ignored` with
- * a new watch number into the queue: the marker. The file had the name before and after that event, so it is the journal
- * whose creation precedes the marker and whose deletion follows it. This needs no lock, so any thread can do it.
+ * One name refers to a new journal for each transaction, and an event does not identify the inode. A
+ * descriptor is therefore useless unless its place among the events is known. Adding and removing a watch
+ * puts an `IN.ignored` with a new watch number into the queue: the marker. The file had the name before and
+ * after that event, so it is the journal whose creation precedes the marker and whose deletion follows it.
+ * This needs no lock, so any thread can do it.
  *
- * A restore can create a file of the same name, whose list says nothing about the writes that follow. Unlike SQLite,
- * it has no lock on the database meanwhile, so its file is not held.
+ * A restore can create a file of the same name, whose list says nothing about the writes that follow. Unlike
+ * SQLite, it has no lock on the database meanwhile, so its file is not held.
  */
 import { closeSync, constants, fstatSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
@@ -59,7 +60,10 @@ export function pathOfTarget({ directory_fd, name }: Target): string {
   return `/proc/self/fd/${directory_fd}/${name}`;
 }
 
-/** Returns undefined if the journal is gone, unused or unreadable. Otherwise the caller must close the descriptor. */
+/**
+ * Returns undefined if the journal is gone, unused or unreadable. Otherwise the caller must close the
+ * descriptor.
+ */
 export function holdJournal(
   queue_fd: number,
   target: Target,

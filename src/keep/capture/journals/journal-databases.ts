@@ -1,14 +1,16 @@
 /**
  * Gives each large SQLite database a `JournalTracker`, and delivers its events and its held journals.
  *
- * The tree's watches do not suffice, because a journal is gone before it gets one. This class therefore has a second
- * inotify queue, with a watch on each database and one on its directory that reports writes by name. The queue is
- * emptied together with the tree's, and wakes this thread only once a database has had a short-lived journal.
+ * The tree's watches do not suffice, because a journal is gone before it gets one. This class therefore has a
+ * second inotify queue, with a watch on each database and one on its directory that reports writes by name.
+ * The queue is emptied together with the tree's, and wakes this thread only once a database has had a
+ * short-lived journal.
  *
  * Invariants:
  *
- * - A tracker receives every event of its database and journals, in order, from before its first comparison, which is a
- *   full one. It is closed when that is in doubt: after an overflow, an error, a lost watch or a rename (J2).
+ * - A tracker receives every event of its database and journals, in order, from before its first comparison,
+ *   which is a full one. It is closed when that is in doubt: after an overflow, an error, a lost watch or a
+ *   rename (J2).
  * - No error of the tracking fails a cut. The database is compared in full instead.
  */
 import { closeSync, fstatSync } from 'node:fs';
@@ -29,11 +31,16 @@ import { FULL_CAUSES, hasSqliteMagic, JournalTracker, type FullCause } from './j
 
 /** A smaller database is compared about as fast as its journal is read. */
 const MIN_TRACKED_BYTES = 2 ** 20;
-/** Each database takes three watches, and descriptors. At the limit, a new one replaces one that has been idle. */
+/**
+ * Each database takes three watches, and descriptors. At the limit, a new one replaces one that has been
+ * idle.
+ */
 const MAX_DATABASES = 64;
 const IDLE_MS = 10_000;
 
-/** A busy program can create journals as fast as they are opened, so one `drain` opens them only this often. */
+/**
+ * A busy program can create journals as fast as they are opened, so one `drain` opens them only this often.
+ */
 const MAX_HOLD_ROUNDS = 3;
 
 const WRITES = IN.modify | IN.close_write;
@@ -81,7 +88,10 @@ export class JournalDatabases {
     return this.#tracked.get(file)?.tracker.is_narrowing === true;
   }
 
-  /** Returns the part of any file that must be compared now, or undefined for all of it. Call `compared` afterwards. */
+  /**
+   * Returns the part of any file that must be compared now, or undefined for all of it. Call `compared`
+   * afterwards.
+   */
   *changes(file: LocalFile, source: Source): Work<Extent | undefined> {
     let result: Extent | FullCause;
     try {
@@ -178,7 +188,10 @@ export class JournalDatabases {
     this.forget(file);
   }
 
-  /** Delivers the events of all system calls that have returned, and holds the journals that they have created. */
+  /**
+   * Delivers the events of all system calls that have returned, and holds the journals that they have
+   * created.
+   */
   drain(): void {
     const queue = this.#queue;
     if (queue === undefined) return;

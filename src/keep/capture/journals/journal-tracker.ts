@@ -1,11 +1,12 @@
 /**
- * Narrows the comparison of a SQLite database whose journal is deleted after each use (D16): a rollback journal, or the
- * WAL of a program that opens a connection per request. Otherwise each commit would cost a comparison of the whole file.
+ * Narrows the comparison of a SQLite database whose journal is deleted after each use (D16): a rollback
+ * journal, or the WAL of a program that opens a connection per request. Otherwise each commit would cost a
+ * comparison of the whole file.
  *
- * SQLite lists a page in its journal before it writes it to the database, and a descriptor that was opened in time keeps
- * that list readable. For example, a commit creates `app.db-journal`, adds pages 1 and 907, writes both to `app.db`, and
- * deletes the journal. The events show that all writes were within the lifetime of that journal, so `changes` returns
- * those two pages. The tracker takes no SQLite lock and changes no file.
+ * SQLite lists a page in its journal before it writes it to the database, and a descriptor that was opened in
+ * time keeps that list readable. For example, a commit creates `app.db-journal`, adds pages 1 and 907, writes
+ * both to `app.db`, and deletes the journal. The events show that all writes were within the lifetime of that
+ * journal, so `changes` returns those two pages. The tracker takes no SQLite lock and changes no file.
  *
  * Invariant: where the database differs from the results of the comparisons so far, one of these holds:
  *
@@ -49,8 +50,8 @@ export type FullCause = keyof typeof FULL_CAUSES;
 /** Limits the descriptors of one database. */
 const MAX_JOURNALS = 128;
 /**
- * Journals are read up to this share of the database, beyond which a full comparison is about as fast. The minimum
- * admits a WAL at its default checkpoint size, and the maximum limits memory.
+ * Journals are read up to this share of the database, beyond which a full comparison is about as fast. The
+ * minimum admits a WAL at its default checkpoint size, and the maximum limits memory.
  */
 const JOURNAL_BYTES = { share: 1 / 8, min: 8 * 2 ** 20, max: 64 * 2 ** 20 };
 /** Limits the memory for a list, since one freelist trunk adds many pages. */
@@ -162,7 +163,8 @@ export class JournalTracker {
     if ((mask & IN.modify) === 0) return;
     wal?.noteReopening();
     if (wal?.awaits_shutdown !== true) return;
-    // A first connection truncates the wal-index, so there may have been none when the database was written (J8).
+    // A first connection truncates the wal-index, so there may have been none when the database was written
+    // (J8).
     this.revoke('abandoned');
   }
 
@@ -197,7 +199,9 @@ export class JournalTracker {
     return this.#live.get(journal.suffix) === journal;
   }
 
-  /** A deleted journal occupies disk space while it is held. Call this regularly, because cuts can be blocked. */
+  /**
+   * A deleted journal occupies disk space while it is held. Call this regularly, because cuts can be blocked.
+   */
   limitSpace(): void {
     if (this.#areTooLarge(this.#written)) this.fail('large');
   }
@@ -267,7 +271,10 @@ export class JournalTracker {
     return undefined;
   }
 
-  /** Whether the database was written beside a WAL that no connection uses, as by a restore after a crash (J8). */
+  /**
+   * Whether the database was written beside a WAL that no connection uses, as by a restore after a crash
+   * (J8).
+   */
   #lacksConnection(fd: number): boolean {
     const wal = this.#live.get('-wal');
     if (wal === undefined || !this.#reading.has(wal) || isDatabaseLocked(fd)) return false;
@@ -277,8 +284,8 @@ export class JournalTracker {
   }
 
   /**
-   * Looks for a write without an event, as through a short memory mapping (J9). `journals` are those with a reported
-   * write between the two samples, in the order of these writes.
+   * Looks for a write without an event, as through a short memory mapping (J9). `journals` are those with a
+   * reported write between the two samples, in the order of these writes.
    */
   #hasUnreportedWrite(previous: Sample, current: Sample, journals: readonly Journal[]): boolean {
     if (journals.length === 0) return previous.stamp !== current.stamp;
@@ -289,7 +296,10 @@ export class JournalTracker {
     return commits > journals.length;
   }
 
-  /** From the deletion of one journal to the first write of the next, SQLite does not advance the database's ctime. */
+  /**
+   * From the deletion of one journal to the first write of the next, SQLite does not advance the database's
+   * ctime.
+   */
   #hasChangedBetweenJournals(previous: Sample, current: Sample, journals: readonly Journal[]): boolean {
     let explained_ns = previous.ctime_ns;
     for (const journal of journals) {

@@ -1,11 +1,15 @@
 /**
- * One lifetime of a rollback journal or a WAL, from its creation to its deletion, as the events of one inotify queue
- * show it. It decides whether the file lists the pages of the writes to the database that occurred in this time.
+ * One lifetime of a rollback journal or a WAL, from its creation to its deletion, as the events of one
+ * inotify queue show it. It decides whether the file lists the pages of the writes to the database that
+ * occurred in this time.
  *
- * The usual events are: create, modify, write to the database, close, delete. Two deviations make the list unreliable:
+ * The usual events are: create, modify, write to the database, close, delete. Two deviations make the list
+ * unreliable:
  *
- * - SQLite has reused the file, as with `journal_mode=PERSIST` or after a WAL reset, and overwritten entries (J4).
- * - No connection has the file open, as after a crash, so the write may come from a program such as `cp` (J6).
+ * - SQLite has reused the file, as with `journal_mode=PERSIST` or after a WAL reset, and overwritten entries
+ *   (J4).
+ * - No connection has the file open, as after a crash, so the write may come from a program such as `cp`
+ *   (J6).
  */
 import { closeSync, fstatSync } from 'node:fs';
 import type { Work } from '../../common/work.js';
@@ -21,13 +25,19 @@ export interface FirstWrite {
   readonly is_initial: boolean;
 }
 
-/** The markers of other databases arrive too, so a journal that cannot be opened would collect them without end. */
+/**
+ * The markers of other databases arrive too, so a journal that cannot be opened would collect them without
+ * end.
+ */
 const MAX_MARKERS = 64;
 
 export class Journal {
   readonly suffix: JournalSuffix;
   #fd: number | undefined;
-  /** The markers within this lifetime (see hold.ts), and whether each precedes the first write to the database. */
+  /**
+   * The markers within this lifetime (see hold.ts), and whether each precedes the first write to the
+   * database.
+   */
   readonly #markers = new Map<number, boolean>();
   #has_writes = false;
   #is_index_deleted = false;
@@ -38,11 +48,14 @@ export class Journal {
   /** Whether the database was written, and no writer has closed the journal since. */
   awaits_close = false;
   /**
-   * Whether the database was written, and this WAL has not been shut down since. SQLite's last connection does that by
-   * deleting the wal-index and then closing the WAL.
+   * Whether the database was written, and this WAL has not been shut down since. SQLite's last connection
+   * does that by deleting the wal-index and then closing the WAL.
    */
   awaits_shutdown = false;
-  /** The ctime of the database before the first write of this lifetime. Undefined if the journal was opened later. */
+  /**
+   * The ctime of the database before the first write of this lifetime. Undefined if the journal was opened
+   * later.
+   */
   ctime_before_writes_ns: bigint | undefined;
 
   constructor(suffix: JournalSuffix) {
@@ -62,7 +75,10 @@ export class Journal {
     return this.#fd === undefined ? 0n : fstatSync(this.#fd, { bigint: true }).ctimeNs;
   }
 
-  /** The transaction that created a rollback journal has ended with its close. A WAL is shared by all connections. */
+  /**
+   * The transaction that created a rollback journal has ended with its close. A WAL is shared by all
+   * connections.
+   */
   get is_abandoned(): boolean {
     return this.suffix === '-journal' && this.#was_closed;
   }
@@ -90,8 +106,8 @@ export class Journal {
   }
 
   /**
-   * A first connection may have opened this WAL after a time without any. A ctime from before that time would not show
-   * a write within it, so the WAL must be held again (J9). After a reported write, J8 fails instead.
+   * A first connection may have opened this WAL after a time without any. A ctime from before that time would
+   * not show a write within it, so the WAL must be held again (J9). After a reported write, J8 fails instead.
    */
   noteReopening(): void {
     if (!this.#was_closed || this.#has_writes) return;
@@ -114,12 +130,17 @@ export class Journal {
     return { use: this.#known_use, modifications: this.#modifications, is_initial };
   }
 
-  /** The first write of a lifetime replaces the ctime that would reveal an earlier one without an event (J9). */
+  /**
+   * The first write of a lifetime replaces the ctime that would reveal an earlier one without an event (J9).
+   */
   isHeldInTime({ is_initial }: FirstWrite): boolean {
     return is_initial ? this.ctime_before_writes_ns !== undefined : this.is_held;
   }
 
-  /** Reads the header for later writes. `drain` first reports the earlier ones, which may belong to another use. */
+  /**
+   * Reads the header for later writes. `drain` first reports the earlier ones, which may belong to another
+   * use.
+   */
   renewUse(drain: () => void): void {
     const use = this.#readUse();
     drain();
@@ -131,8 +152,8 @@ export class Journal {
   }
 
   /**
-   * Returns the pages of the writes from `first` up to this call, or undefined if the journal may have lost some (J4).
-   * The journal must not be released meanwhile.
+   * Returns the pages of the writes from `first` up to this call, or undefined if the journal may have lost
+   * some (J4). The journal must not be released meanwhile.
    */
   *list(first: FirstWrite, drain: () => void): Work<PageList | undefined> {
     const use = this.#readUse();
@@ -144,7 +165,10 @@ export class Journal {
     return first.modifications === this.#modifications ? list : undefined;
   }
 
-  /** Whether the database was written while no connection had this WAL open. Its events cannot show that yet (J6). */
+  /**
+   * Whether the database was written while no connection had this WAL open. Its events cannot show that yet
+   * (J6).
+   */
   lacksWriter(drain: () => void): boolean {
     if (this.suffix !== '-wal' || !this.awaits_close) return false;
     if (this.#fd !== undefined && tryLease(this.#fd) === 'writer') return false;

@@ -1,6 +1,7 @@
 /**
- * The thread of a `JournalOpener`. It has an inotify queue of its own that reports only new names, so it sleeps while
- * the program writes. It decides nothing: a journal that it misses only causes a full comparison.
+ * The thread of a `JournalOpener`. It has an inotify queue of its own that reports only new names, so it
+ * sleeps while the program writes. It decides nothing: a journal that it misses only causes a full
+ * comparison.
  */
 import { workerData } from 'node:worker_threads';
 import { IN, Inotify } from '../../fs/inotify.js';

@@ -1,8 +1,10 @@
 /**
- * Runs a thread (opener-thread.ts) that holds each new journal. A journal exists for about a millisecond, and the
- * replica process's own thread is often busy for longer. The thread takes about 10 MiB, so it starts only on demand.
+ * Runs a thread (opener-thread.ts) that holds each new journal. A journal exists for about a millisecond, and
+ * the replica process's own thread is often busy for longer. The thread takes about 10 MiB, so it starts only
+ * on demand.
  *
- * Descriptors belong to the process. Each one that the thread opens is either returned by `take` or closed here.
+ * Descriptors belong to the process. Each one that the thread opens is either returned by `take` or closed
+ * here.
  */
 import { closeSync } from 'node:fs';
 import { createRequire } from 'node:module';

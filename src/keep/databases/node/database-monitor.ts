@@ -1,28 +1,31 @@
 /**
- * The checks of `--keep FILE` that precede each cut, which is the capture of the files at one instant. The primary
- * has one monitor for each epoch. While `check` returns `Blocked`, no cut is taken, and so no output is released.
+ * The checks of `--keep FILE` that precede each cut, which is the capture of the files at one instant. The
+ * primary has one monitor for each epoch. While `check` returns `Blocked`, no cut is taken, and so no output
+ * is released.
  *
- * The first check pins new databases: the replica process switches each to WAL mode and holds it open, so that the
- * capture need read only new WAL frames. The second detects a wrong `--keep` path. If the program writes to another
- * database (a stray), every cut succeeds, but none of the program's data is replicated.
+ * The first check pins new databases: the replica process switches each to WAL mode and holds it open, so
+ * that the capture need read only new WAL frames. The second detects a wrong `--keep` path. If the program
+ * writes to another database (a stray), every cut succeeds, but none of the program's data is replicated.
  *
- * For example, with `--keep app.db` the program starts, creates app.db, migrates it and listens. Once its writes
- * pause, `check` requests the pin. It also finds app.db among the program's open files, and calls `onAllOpened`.
- * From then on there is nothing left to check.
+ * For example, with `--keep app.db` the program starts, creates app.db, migrates it and listens. Once its
+ * writes pause, `check` requests the pin. It also finds app.db among the program's open files, and calls
+ * `onAllOpened`. From then on there is nothing left to check.
  *
  * States of a database:
  *
  * - `unpinned`: it is missing or empty, or has not been pinned yet.
  * - `pinned`: the replica process holds it open.
- * - `foreign`: it is not recognizable as a database, and is replicated as an ordinary file. The pin is retried.
+ * - `foreign`: it is not recognizable as a database, and is replicated as an ordinary file. The pin is
+ *   retried.
  *
  * Invariants:
  *
  * - No cut is allowed while a database exists and is `unpinned`.
- * - Only use by the program sets `is_opened`. A migration command may use the right path while the program does not.
- * - Until the program has opened a database, waiting output first causes a search for a stray. Until it has opened all
- *   of them, the search is repeated at most once a second. A stray blocks the cut while the right database is missing,
- *   and ends the epoch if that exists.
+ * - Only use by the program sets `is_opened`. A migration command may use the right path while the program
+ *   does not.
+ * - Until the program has opened a database, waiting output first causes a search for a stray. Until it has
+ *   opened all of them, the search is repeated at most once a second. A stray blocks the cut while the right
+ *   database is missing, and ends the epoch if that exists.
  */
 import { openFilesOf } from '../../../process/processes.js';
 import { KeepError } from '../../common/errors.js';
@@ -38,8 +41,8 @@ import { SUFFIXES } from '../../store/database-layout.js';
 const INSPECT_MS = 1_000;
 
 /**
- * When to pin a database that the program has just created. That takes an exclusive lock for a moment, which makes
- * the migrations of a program without a busy timeout fail.
+ * When to pin a database that the program has just created. That takes an exclusive lock for a moment, which
+ * makes the migrations of a program without a busy timeout fail.
  */
 export type PinMode = 'later' | 'when-quiet' | 'now';
 
@@ -79,9 +82,10 @@ export class DatabaseMonitor {
   readonly #options: DatabaseMonitorOptions;
   readonly #databases: readonly Database[];
   /**
-   * A wrong `--keep` path is ruled out once the program has used the database. File events do not name a process, so
-   * they count only while no command (`--pre-start`, `paxosd exec`) is running. Starts at 1, so that events before
-   * the program's first start are ignored too: `PrimaryEpoch.beforeProgram` makes the matching `endCommand` call.
+   * A wrong `--keep` path is ruled out once the program has used the database. File events do not name a
+   * process, so they count only while no command (`--pre-start`, `paxosd exec`) is running. Starts at 1, so
+   * that events before the program's first start are ignored too: `PrimaryEpoch.beforeProgram` makes the
+   * matching `endCommand` call.
    */
   #running_commands = 1;
   #inspected_ms = -Infinity;
@@ -138,8 +142,8 @@ export class DatabaseMonitor {
   }
 
   /**
-   * Blocks the cut until every existing database can be pinned. Outside WAL mode, a transaction across databases
-   * uses a super-journal, a separate file that the cut could lack.
+   * Blocks the cut until every existing database can be pinned. Outside WAL mode, a transaction across
+   * databases uses a super-journal, a separate file that the cut could lack.
    */
   async #pinAll(mode: PinMode, is_due: boolean): Promise<Blocked | undefined> {
     const mayPin = ({ path }: Database): boolean =>
@@ -153,7 +157,9 @@ export class DatabaseMonitor {
     return to_pin.length > 0 || is_use_check_due ? this.#inspect(to_pin) : undefined;
   }
 
-  /** Asks the replica process to pin `to_pin`, and to report which databases were used since the last request. */
+  /**
+   * Asks the replica process to pin `to_pin`, and to report which databases were used since the last request.
+   */
   async #inspect(to_pin: readonly Database[]): Promise<Blocked | undefined> {
     const { control, pids, onAllOpened } = this.#options;
     const had_commands = this.#running_commands > 0;
@@ -161,7 +167,8 @@ export class DatabaseMonitor {
     const states = await control.request('inspect', {
       pin: to_pin.map((one) => this.#databases.indexOf(one)),
     });
-    // A connection that stays open and only reads causes no file event, so the program's descriptors count too.
+    // A connection that stays open and only reads causes no file event, so the program's descriptors count
+    // too.
     const open = pids().flatMap((pid) => openFilesOf(pid) ?? []);
     let blocked: Blocked | undefined;
     for (const [number, database] of this.#databases.entries()) {
@@ -175,7 +182,9 @@ export class DatabaseMonitor {
     return blocked;
   }
 
-  /** Applies the report of the replica process. An existing database that could not be pinned blocks the cut. */
+  /**
+   * Applies the report of the replica process. An existing database that could not be pinned blocks the cut.
+   */
   #updateState(database: Database, reported: Partial<DatabaseState>): Blocked | undefined {
     const { is_pinned = false, was_switched = false, error } = reported;
     const { path, is_new } = database;
@@ -191,7 +200,8 @@ export class DatabaseMonitor {
   }
 
   #findStray(): Stray | undefined {
-    // A program may create its file and fail to use it, so an open file counts only once it is pinned or foreign.
+    // A program may create its file and fail to use it, so an open file counts only once it is pinned or
+    // foreign.
     const unopened = this.#databases.filter(({ is_opened, state }) => !is_opened || state === 'unpinned');
     const paths = unopened.map(({ path }) => path);
     return paths.length === 0

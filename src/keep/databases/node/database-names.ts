@@ -1,8 +1,8 @@
 /**
- * Checks the `--keep` arguments against this node's earlier runs and against the other members. The log identifies
- * databases by position only, so a different order would swap them. Directories may differ between machines and
- * between runs, so only the shortest distinct ends of the paths are compared. Names are recorded only once they are
- * known to be right, so a mistake at the first start can still be corrected.
+ * Checks the `--keep` arguments against this node's earlier runs and against the other members. The log
+ * identifies databases by position only, so a different order would swap them. Directories may differ between
+ * machines and between runs, so only the shortest distinct ends of the paths are compared. Names are recorded
+ * only once they are known to be right, so a mistake at the first start can still be corrected.
  */
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -50,8 +50,8 @@ export class DatabaseNames {
   /** Returns why the node must not start with these names, or undefined. */
   get fault(): string | undefined {
     const recorded = this.#recorded;
-    // An empty record means that `--keep` named only a directory. While that directory is missing, its path is
-    // taken for a database, which is no reason to refuse the start.
+    // An empty record means that `--keep` named only a directory. While that directory is missing, its path
+    // is taken for a database, which is no reason to refuse the start.
     if (recorded === undefined || recorded.length === 0 || this.#is_confirmed) return undefined;
     return (
       `--keep names ${this.#names.join(', ')}, but this node has replicated ${recorded.join(', ')}, in that order. ` +

@@ -1,9 +1,10 @@
 /**
- * Tracks which databases of `--keep FILE` this machine has until the log has one, so that the first primary is a
- * member that has them. Members compare digests of the committed contents, which are computed in the background.
+ * Tracks which databases of `--keep FILE` this machine has until the log has one, so that the first primary
+ * is a member that has them. Members compare digests of the committed contents, which are computed in the
+ * background.
  *
- * An empty digest means that the database does not exist here. One that is changing or unreadable is never reported
- * as absent, and a reading is discarded when a poll finds that the files have changed.
+ * An empty digest means that the database does not exist here. One that is changing or unreadable is never
+ * reported as absent, and a reading is discarded when a poll finds that the files have changed.
  */
 import { createHash } from 'node:crypto';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -74,8 +75,8 @@ export class InitialDatabases {
         now_ms,
       );
     } catch (error) {
-      // A database that cannot be examined is reported as present. Otherwise the cluster would start without a
-      // database that only this machine has.
+      // A database that cannot be examined is reported as present. Otherwise the cluster would start without
+      // a database that only this machine has.
       this.stop();
       this.#stamps = undefined;
       this.digests = paths.map(() => CHANGING).join();

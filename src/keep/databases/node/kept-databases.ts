@@ -1,11 +1,11 @@
 /**
- * The node's side of `--keep FILE`. The replica process reads and writes the databases; this class sends it the
- * requests to do so, and maintains the locks and the role markers (`program/marker.ts`) beside them.
+ * The node's side of `--keep FILE`. The replica process reads and writes the databases; this class sends it
+ * the requests to do so, and maintains the locks and the role markers (`program/marker.ts`) beside them.
  *
- * The marker of the first database is also the start lock, and only its holder may change the files. On the primary,
- * the program's processes inherit it, so it is held until the last of them exits. On a replica, the node holds it
- * while the files follow the store. If several nodes on one machine share the path, no replica maintains the files,
- * and they are written only at a promotion.
+ * The marker of the first database is also the start lock, and only its holder may change the files. On the
+ * primary, the program's processes inherit it, so it is held until the last of them exits. On a replica, the
+ * node holds it while the files follow the store. If several nodes on one machine share the path, no replica
+ * maintains the files, and they are written only at a promotion.
  *
  * A user may edit a database while the cluster is stopped, and the next checkout would replace it. A shutdown
  * therefore records the state of the files in the markers, and `check` refuses to start after such an edit.
@@ -58,7 +58,10 @@ const MAX_SHOWN_MARKER = 60;
 export class KeptDatabases implements KeptData {
   readonly #options: KeptDatabasesOptions;
   readonly #copies: CopyMonitor;
-  /** Held by every node that runs with this path. Only a node that has the path to itself maintains a copy there. */
+  /**
+   * Held by every node that runs with this path. Only a node that has the path to itself maintains a copy
+   * there.
+   */
   #users: SharedLock | undefined;
   #is_path_shared: boolean;
   /** The start lock, while this node is a replica. */
@@ -114,7 +117,9 @@ export class KeptDatabases implements KeptData {
     return undefined;
   }
 
-  /** Whether a database was edited in place after its node shut down as the primary of `epoch` or a later one. */
+  /**
+   * Whether a database was edited in place after its node shut down as the primary of `epoch` or a later one.
+   */
   async #wasEditedOffline(path: string, number: number, epoch: number): Promise<boolean> {
     const marker = readMarker(path);
     if (marker?.state !== 'stopped' || (marker.epoch < epoch && !marker.is_only_copy)) return false;
@@ -202,7 +207,10 @@ export class KeptDatabases implements KeptData {
     this.#unlock();
   }
 
-  /** Records in the markers whether the files have the cluster's current data. `copies` are those in the store. */
+  /**
+   * Records in the markers whether the files have the cluster's current data. `copies` are those in the
+   * store.
+   */
   record(state: EpochState, copies: readonly (DatabaseFiles | null)[] = []): void {
     const { cluster, epoch, isAlone, is_shared } = this.#options;
     const is_only_copy = is_shared || isAlone();
@@ -239,7 +247,10 @@ export class KeptDatabases implements KeptData {
     }
   }
 
-  /** The program may have outlived the replica process, so the node extends the directory marker to its last writes. */
+  /**
+   * The program may have outlived the replica process, so the node extends the directory marker to its last
+   * writes.
+   */
   #markSuperseded(): void {
     this.#status &&= { ...this.#status, is_ready: false };
     if (this.#epoch_state_path !== undefined) extendDirectoryMarker(this.#epoch_state_path);
@@ -302,7 +313,10 @@ export class KeptDatabases implements KeptData {
     return this.#lock !== undefined;
   }
 
-  /** A marker may have been deleted, or a link changed. Without one, `paxosd copy` would export a replica's copy. */
+  /**
+   * A marker may have been deleted, or a link changed. Without one, `paxosd copy` would export a replica's
+   * copy.
+   */
   #dropStaleLock(): void {
     if (this.#lock === undefined) return;
     const is_marked = this.paths.every((path) => readMarker(path)?.state === 'replica');

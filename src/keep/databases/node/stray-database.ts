@@ -1,11 +1,12 @@
 /**
- * Finds a stray: a database that the program writes in place of a replicated one, as happens with a wrong `--keep`
- * path or working directory. The bounded search covers the program's open files, its working directory, and the
- * directories of `--keep` and of the paths in `--run`.
+ * Finds a stray: a database that the program writes in place of a replicated one, as happens with a wrong
+ * `--keep` path or working directory. The bounded search covers the program's open files, its working
+ * directory, and the directories of `--keep` and of the paths in `--run`.
  *
- * `DatabaseMonitor` withholds responses for a stray, so a cache or a backup should not count as one. The file must
- * have been written since the program started. If the replicated database exists, the stray must have most of its
- * tables. If it is missing or empty, the stray must have been written since clients were first admitted.
+ * `DatabaseMonitor` withholds responses for a stray, so a cache or a backup should not count as one. The file
+ * must have been written since the program started. If the replicated database exists, the stray must have
+ * most of its tables. If it is missing or empty, the stray must have been written since clients were first
+ * admitted.
  */
 import { closeSync, openSync, readdirSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -26,7 +27,10 @@ const SCHEMA_BYTES = 256 * 1024;
 /** File timestamps come from a coarser clock than `Date.now`. */
 const CLOCK_TICK_MS = 20;
 
-/** Once the program has opened one of its databases, the list of other databases is refreshed at this interval. */
+/**
+ * Once the program has opened one of its databases, the list of other databases is refreshed at this
+ * interval.
+ */
 const SEARCH_MS = 1_000;
 
 /** These look like regular files, but reading them can fail or block. */
@@ -55,7 +59,10 @@ export interface Stray {
 
 export class StrayDatabases {
   readonly #options: StrayDatabasesOptions;
-  /** Unix times of the first start and the first client since all databases were last open. They outlive an epoch. */
+  /**
+   * Unix times of the first start and the first client since all databases were last open. They outlive an
+   * epoch.
+   */
   #started_ms: number | undefined;
   #served_ms: number | undefined;
   #others: readonly string[] = [];
@@ -64,13 +71,13 @@ export class StrayDatabases {
   #searched_ms = -Infinity;
   #commands = 0;
   /**
-   * The strays found in place of a missing database. Responses are being withheld for them, so they still count
-   * during and after a later command.
+   * The strays found in place of a missing database. Responses are being withheld for them, so they still
+   * count during and after a later command.
    */
   readonly #found = new Set<string>();
   /**
-   * The databases that other nodes on this machine have used. They are remembered because a node that crashes leaves
-   * writes that its marker file does not cover, which would then look like writes of this program.
+   * The databases that other nodes on this machine have used. They are remembered because a node that crashes
+   * leaves writes that its marker file does not cover, which would then look like writes of this program.
    */
   readonly #other_databases = new Set<string>();
 
@@ -82,7 +89,9 @@ export class StrayDatabases {
     this.#started_ms ??= Date.now() - CLOCK_TICK_MS;
   }
 
-  /** Files that are written while a command runs, such as a backup, count only if the program has them open. */
+  /**
+   * Files that are written while a command runs, such as a backup, count only if the program has them open.
+   */
   commandStarted(): void {
     this.#commands++;
   }
@@ -156,8 +165,8 @@ export class StrayDatabases {
 }
 
 /**
- * Throws if a file that was written since `started_ms` cannot be read, because it may be the program's database. An
- * older one, such as a damaged database that was set aside, must not stop the program.
+ * Throws if a file that was written since `started_ms` cannot be read, because it may be the program's
+ * database. An older one, such as a damaged database that was set aside, must not stop the program.
  */
 function isDatabase(path: string, started_ms: number): boolean {
   try {

@@ -138,8 +138,8 @@ export class RequestHandler implements RequestRoutes {
   }
 
   /**
-   * Applies the cross-site checks. A request with a verified token cannot come from another site's page, so its
-   * host name is not checked.
+   * Applies the cross-site checks. A request with a verified token cannot come from another site's page, so
+   * its host name is not checked.
    */
   #denialOf({ headers }: IncomingMessage, has_token: boolean): string | undefined {
     const names = has_token ? undefined : this.#options.names();
@@ -229,7 +229,8 @@ async function watch(
   }
   try {
     const first = await all.next();
-    // A generator that has not started, such as that of `mapUpdates`, does not pass `return` on to its source.
+    // A generator that has not started, such as that of `mapUpdates`, does not pass `return` on to its
+    // source.
     addAbortListener(signal, () => void all.return().catch(() => undefined));
     if (first.done === true) {
       return signal.aborted

@@ -12,8 +12,8 @@ export interface OpenStreamsOptions {
 }
 
 /**
- * Limits the event streams of a node, and ends them when it has lost the cluster. The client library behind
- * a stream would retry forever, so its client would keep an old value instead of reconnecting to another node.
+ * Limits the event streams of a node, and ends them when it has lost the cluster. The client library behind a
+ * stream would retry forever, so its client would keep an old value instead of reconnecting to another node.
  */
 export class OpenStreams {
   readonly #options: OpenStreamsOptions;

@@ -15,8 +15,8 @@ export interface Answered {
 export interface Refused {
   readonly status: number;
   /**
-   * A code from spec.md, "Errors", from the client library, or one specific to HTTP (docs/openapi.json). The latter
-   * are definite except `other-application`, which a put can return after it was logged.
+   * A code from spec.md, "Errors", from the client library, or one specific to HTTP (docs/openapi.json). The
+   * latter are definite except `other-application`, which a put can return after it was logged.
    */
   readonly code: string;
   readonly text: string;
