@@ -187,6 +187,34 @@ describe('keep, candidates for primary', () => {
     expect(new Candidates(peers, () => undefined).eligible(epochs).map(({ node }) => node)).to.eql([3, 1, 2]);
   });
 
+  it('gives the other members 10 s to become ready after a restart of all nodes, before it promotes a last resort', () => {
+    const member = (node: number, report: object) => ({ ...PRIMARY, node, idle_ms: 0, runs: 0, ...report });
+    const members = [member(1, { is_last_resort: true }), member(2, { is_failing: true })];
+    const peers = { self: 1, leads: true, leader_timeout_ms: 400, voters: 3, members };
+    const epochs = { ...NO_EPOCH, node: 2, has_files: true, is_directory: true } as const;
+    const newCandidates = () => new Candidates(peers as unknown as ReplicationPeers, () => undefined);
+    const waitsAt = (candidates: Candidates, now_ms: number) => {
+      performance.now = () => now_ms;
+      try {
+        return candidates.membersEvent(epochs, true).awaits_primary;
+      } finally {
+        Reflect.deleteProperty(performance, 'now');
+      }
+    };
+
+    const restarted = newCandidates();
+    expect([0, 9_900, 10_000].map((now_ms) => waitsAt(restarted, now_ms))).to.eql([true, true, false]);
+
+    members[1] = member(2, { runs: 3 });
+    const running = newCandidates();
+    running.followPrimary(epochs);
+    members[1] = member(2, { is_failing: true });
+    expect(waitsAt(running, 0), 'an ordinary failover').to.equal(false);
+
+    members[1] = member(2, { session: clientId(10) });
+    expect(waitsAt(newCandidates(), 0), 'another member is ready').to.equal(false);
+  });
+
   it('prefers a member of 0.4.0 while one can take over, and excludes it once the log has the new layout', () => {
     const members = [1, 2, 3].map((node) => ({ ...PRIMARY, node, idle_ms: 0 }));
     const supports = (node: number, format: number): boolean => node === 1 || format <= DIRECTORY_FORMAT;

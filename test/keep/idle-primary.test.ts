@@ -78,7 +78,7 @@ class Primary {
         timer,
         after(after_ms, () => this.dispatch({ type: 'timer', timer })),
       );
-    }
+    } else if (effect.type === 'clear-timer') this.#timers.get(effect.timer)?.();
   }
 }
 

@@ -52,6 +52,7 @@ class Replica {
       is_rejected: false,
       is_isolated: false,
       is_slow: false,
+      flush_ms: 0,
       silent_peers: is_silent ? [1] : [],
     });
     const voters = [
@@ -98,6 +99,10 @@ describe('keep, when the primary is replaced', () => {
     [
       'cannot commit because another disk is slow',
       { report: { is_stalled: true }, third: { is_slow: true } },
+    ],
+    [
+      'cannot commit while another voter reports a long flush',
+      { report: { is_stalled: true }, third: { flush_ms: 3_000 } },
     ],
     ['is silent like all others', { is_silent: true, third: { idle_ms: 500 } }],
     ['lacks only its link to this replica', { is_silent: true, third: { silent_peers: [] } }],

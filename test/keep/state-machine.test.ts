@@ -6,6 +6,7 @@ import {
   isAbandoned,
   isFailing,
   isLeaving,
+  STALL_MS,
   step,
 } from '../../src/keep/primary/state-machine.js';
 import { newProgramState, type ProgramState } from '../../src/keep/primary/state.js';
@@ -397,6 +398,37 @@ describe('keep, the state machine of the primary', () => {
     expect(isStalledAfter(upload, ...expire)).to.equal(false);
     expect(isStalledAfter(responded(), output(2), captured(1), ...expire)).to.equal(true);
     expect(isStalledAfter(responded())).to.equal(false);
+  });
+
+  it('reports a stall if the log does not accept the first request of its epoch', () => {
+    const state = newProgramState(1);
+    apply(state, { type: 'session', session: 7 }, { type: 'epoch', epochs: MINE });
+    expect(step(state, { type: 'prepared', epoch: 1 })).to.deep.include({
+      type: 'set-timer',
+      timer: 'stall',
+      after_ms: STALL_MS - state.freeze_ms,
+    });
+    apply(state, captured(), { type: 'timer', timer: 'stall' });
+    expect(state.primary!.is_stalled).to.equal(true);
+    apply(state, responded(), output(1), captured(1), { type: 'timer', timer: 'stall' });
+    expect(state.primary!.is_stalled).to.equal(false);
+  });
+
+  it('reports a stall once a single chunk of an upload has been pending for five minutes', () => {
+    const state = running();
+    const upload = { type: 'captured', chunks: 2, is_latest: false, is_large: true } as const;
+    apply(state, output(1), (request_id) => ({ ...upload, request_id }));
+    const waitFor = (ms: number): boolean => {
+      apply(state, { type: 'timer', timer: 'freeze' });
+      for (let waited_ms = 0; waited_ms < ms; waited_ms += STALL_MS - state.freeze_ms) {
+        apply(state, { type: 'timer', timer: 'stall' });
+      }
+      return state.primary!.is_stalled;
+    };
+    expect(waitFor(290_000)).to.equal(false);
+    apply(state, responded());
+    expect(waitFor(290_000)).to.equal(false);
+    expect(waitFor(20_000)).to.equal(true);
   });
 
   it('as the leader, promotes another member after the primary has been missing for the failover delay', () => {

@@ -270,15 +270,22 @@ export class Peers {
   }
 
   /**
+   * The time that a flush takes on a member, which may be this node, by its last report; 0 for a fast disk.
+   */
+  flushOf_ms(member: AgentIndex): number {
+    const { state, flush_times } = this.#options;
+    return member === state.config.self ? flush_times.flush_ms : (this.#reported.get(member)?.flush_ms ?? 0);
+  }
+
+  /**
    * The time in which the fastest `count` voters that are running complete a flush; 0 if their disks are
    * fast.
    */
   flush_ms(count = quorumSize(this.#options.state.learner.membership.voters.length)): number {
-    const { state, flush_times } = this.#options;
-    const flushes_ms = state.learner.membership.voters.flatMap((voter) => {
-      if (voter === state.config.self) return [flush_times.flush_ms];
-      return PEER_TRAITS[this.statusOf(voter)].is_present ? [this.#reported.get(voter)?.flush_ms ?? 0] : [];
-    });
+    const { config, learner } = this.#options.state;
+    const flushes_ms = learner.membership.voters
+      .filter((voter) => voter === config.self || PEER_TRAITS[this.statusOf(voter)].is_present)
+      .map((voter) => this.flushOf_ms(voter));
     return quorumFlush_ms(flushes_ms, count);
   }
 

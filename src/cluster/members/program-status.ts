@@ -46,6 +46,8 @@ export interface VoterContact {
   /** Whether it lacks working links to a majority. In a pair: whether this node cannot connect to it. */
   readonly is_isolated: boolean;
   readonly is_slow: boolean;
+  /** How long its journal's flushes take now; 0 for a fast disk. This is known seconds before `is_slow`. */
+  readonly flush_ms: number;
   /** The voters from which it receives nothing, by its own report. */
   readonly silent_peers: readonly number[];
 }

@@ -50,7 +50,10 @@ export type { PortStatus };
 export interface ReplicationPeersOptions {
   readonly state: AgentState;
   readonly driver: InProcessDriver & Pick<Driver, 'dispatch'>;
-  readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'journalOf' | 'whyNotAll' | 'linkReportOf'>;
+  readonly peers: Pick<
+    Peers,
+    'peerState' | 'flushOf_ms' | 'greetAll' | 'journalOf' | 'whyNotAll' | 'linkReportOf'
+  >;
   readonly attachments: Pick<AttachmentStore, 'release' | 'releaseAll'>;
   /** The name of this node's journal. */
   readonly journal: string;
@@ -225,6 +228,7 @@ export class ReplicationPeers {
         is_rejected: !is_self && refusal !== undefined,
         is_isolated: exclusion === 'isolated' || (this.is_pair && checks?.own_fault === 'tcp'),
         is_slow: pace === 'slow',
+        flush_ms: peers.flushOf_ms(voter),
         silent_peers: [...faults].filter(([, fault]) => fault === 'down').map(([peer]) => peer + 1),
       };
     });

@@ -43,6 +43,11 @@ const STALL_MS = 2_000;
  */
 const GONE_MS = 1_000;
 
+/**
+ * After a restart of all nodes, the others get this long to become ready before a last resort is promoted.
+ */
+const LAST_RESORT_WAIT_MS = 10_000;
+
 export class Candidates {
   readonly #peers: ReplicationPeers;
   readonly #log: Log;
@@ -54,6 +59,8 @@ export class Candidates {
   readonly #first_start: WaitLog;
   /** The last message that named the primary. */
   #primary = '';
+  /** When this node, as the leader, could first have promoted a last resort. */
+  #last_resort_ms: number | undefined;
   /** When the primary was last seen copying its directory in a migration. */
   copying_ms = -Infinity;
   readonly legacy: MixedCluster;
@@ -82,7 +89,20 @@ export class Candidates {
   /** Returns the `members` event for the state machine. `is_replaced`: `PrimaryMonitor` has a verdict. */
   membersEvent(epochs: Epochs, is_replaced: boolean): MembersEvent {
     const is_reachable = this.#reachable().some(({ node }) => node === epochs.node);
-    return membersEvent(this.#peers.leads, this.eligible(epochs), epochs, { is_replaced, is_reachable });
+    const { leads } = this.#peers;
+    const event = membersEvent(leads, this.eligible(epochs), epochs, { is_replaced, is_reachable });
+    return leads && this.#awaitsOtherThan(event.eligible[0]) ? { ...event, awaits_primary: true } : event;
+  }
+
+  /**
+   * Whether `best` is a last resort that may merely have started first. That is possible until this node has
+   * seen a primary. Later failovers do not wait.
+   */
+  #awaitsOtherThan(best: Member | undefined): boolean {
+    if (this.#primary !== '') return false;
+    if (this.#peers.members.find(({ node }) => node === best?.node)?.is_last_resort !== true) return false;
+    this.#last_resort_ms ??= performance.now();
+    return performance.now() - this.#last_resort_ms < LAST_RESORT_WAIT_MS;
   }
 
   /** Whether enough voters are up for the log to respond. */

@@ -23,8 +23,8 @@ export type ProgramEvent =
   /**
    * Whether this node is the leader, or the list of eligible members, has changed. The list includes this
    * node, and has the best member first (`Candidates.eligible`). It omits a primary that is to be replaced.
-   * With `awaits_primary`, it omits one that is unreachable, but still within its grace period
-   * (`PrimaryMonitor`).
+   * With `awaits_primary`, no member is promoted yet: the primary is unreachable but within its grace period
+   * (`PrimaryMonitor`), or the best member is a last resort that may merely have started first.
    */
   | {
       readonly type: 'members';

@@ -21,6 +21,7 @@ import type { VoterContact } from '../../cluster/members/program-status.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { Epochs } from '../common/log-entries.js';
 import type { Member, MembersEvent } from './events.js';
+import { STALL_MS } from './state-machine.js';
 
 /** Longer than the usual pause of a virtual machine for a snapshot or a migration. */
 export const DEFAULT_GRACE_MS = 5_000;
@@ -57,6 +58,11 @@ const LINK_FAULT_MS = 3_000;
 
 /** By this time every voter that receives nothing from the primary has reported that. */
 const SILENCE_REPORT_MS = 2_000;
+
+/**
+ * A request may wait for several flushes in a row, so a disk this slow can block any primary for `STALL_MS`.
+ */
+const BLOCKING_FLUSH_MS = STALL_MS / 4;
 
 export type PrimaryHealth =
   | { readonly type: 'working' }
@@ -129,7 +135,8 @@ function isOnlyOwnLinkBroken(sample: ClusterSample, times: MonitorTimes): boolea
  */
 function isReplaceable(sample: ClusterSample, times: MonitorTimes, health: PrimaryHealth): boolean {
   const is_blocked = health.type === 'stalled' && health.cause === 'blocked';
-  const able = activeOthers(sample, times).filter(({ is_slow }) => !(is_blocked && is_slow));
+  const mayBlock = ({ is_slow, flush_ms }: VoterContact): boolean => is_slow || flush_ms >= BLOCKING_FLUSH_MS;
+  const able = activeOthers(sample, times).filter((voter) => !(is_blocked && mayBlock(voter)));
   return able.length >= (sample.is_pair ? 1 : quorumSize(sample.voters.length));
 }
 

@@ -62,6 +62,12 @@ export const FAILOVER_DELAY_MS = 200;
 /** A primary reports a stall if the log has accepted none of its requests for this long. */
 export const STALL_MS = 2_000;
 
+/**
+ * The same for one chunk of an upload, which has up to 12 MiB and goes to every other member. A link would
+ * have to be slower than 1 Mbit/s to need this long.
+ */
+const UPLOAD_STALL_MS = 300_000;
+
 /** After this many failures within `STEADY_MS`, the program fails over or its restart is delayed. */
 const MAX_FAILURES = 3;
 const STEADY_MS = 60_000;
@@ -104,7 +110,8 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
       if (primary?.stage !== 'preparing' || primary.epoch !== event.epoch) return;
       primary.stage = 'confirming';
       state.is_unprepared = false;
-      return;
+      // No `freeze` timer runs before the first request is accepted.
+      return setStallTimer(state, out);
     case 'unprepared':
       if (primary?.stage !== 'preparing' || primary.epoch !== event.epoch) return;
       primary.stage = 'unprepared';
@@ -181,7 +188,9 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     is_reading: false,
     input_check: undefined,
     is_frozen: false,
+    is_confirmed: false,
     is_stalled: false,
+    upload_wait_ms: 0,
     target: undefined,
     is_shutdown: false,
   };
@@ -384,9 +393,12 @@ function onAccepted(
 ): void {
   const grace_ms = primary.cycle?.is_idle === true ? IDLE_GRACE_MS : 0;
   out.push({ type: 'set-timer', timer: 'freeze', after_ms: state.freeze_ms + grace_ms });
+  if (!primary.is_confirmed) out.push({ type: 'clear-timer', timer: 'stall' });
+  primary.is_confirmed = true;
+  primary.is_stalled = false;
+  primary.upload_wait_ms = 0;
   if (primary.is_frozen) {
     primary.is_frozen = false;
-    primary.is_stalled = false;
     if (state.program === 'frozen') state.program = 'running';
     out.push({ type: 'thaw' });
   }
@@ -417,18 +429,26 @@ function freeze(state: ProgramState, out: ProgramEffect[], primary: PrimaryState
  * The timer starts with the freeze, so a pause of this process, which the others see as silence, is not
  * counted twice.
  */
-function setStallTimer({ freeze_ms }: ProgramState, out: ProgramEffect[]): void {
-  out.push({ type: 'set-timer', timer: 'stall', after_ms: Math.max(STALL_MS - freeze_ms, freeze_ms) });
+function setStallTimer(state: ProgramState, out: ProgramEffect[]): void {
+  out.push({ type: 'set-timer', timer: 'stall', after_ms: stallInterval_ms(state) });
+}
+
+function stallInterval_ms({ freeze_ms }: ProgramState): number {
+  return Math.max(STALL_MS - freeze_ms, freeze_ms);
 }
 
 /**
  * A long capture or a large upload is the program's own work, which would take as long on the next primary.
  */
 function checkStall(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
-  const { cycle, is_frozen } = primary;
-  if (!is_frozen) return;
-  if (cycle === undefined || cycle.type === 'capture' || cycle.is_large) setStallTimer(state, out);
-  else primary.is_stalled = true;
+  const { cycle, is_frozen, is_confirmed } = primary;
+  if (is_confirmed && !is_frozen) return;
+  if (cycle === undefined || cycle.type === 'capture') return setStallTimer(state, out);
+  if (cycle.is_large) {
+    primary.upload_wait_ms += stallInterval_ms(state);
+    if (primary.upload_wait_ms < UPLOAD_STALL_MS) return setStallTimer(state, out);
+  }
+  primary.is_stalled = true;
 }
 
 function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer): void {

@@ -71,10 +71,12 @@ export interface PrimaryState {
   input_check: EarlyCheck;
   /** Whether `freeze` is in effect. It also applies to commands that run while the program does not. */
   is_frozen: boolean;
-  /**
-   * Whether a small request was still pending when the `stall` timer expired, and none was accepted since.
-   */
+  /** Whether the log has accepted a request in this epoch. */
+  is_confirmed: boolean;
+  /** Whether a request was overdue when the `stall` timer expired, and none was accepted since. */
   is_stalled: boolean;
+  /** How long the pending chunk of an upload has waited, in steps of the `stall` timer. */
+  upload_wait_ms: number;
   /** The target of a requested switchover. */
   target: Member | undefined;
   /** Whether the node stops without a successor. */
@@ -119,7 +121,7 @@ export interface ProgramState {
   last_primary_epoch: number;
   leads: boolean;
   eligible: readonly Member[];
-  /** Whether the primary is missing from `eligible`, but still within its grace period. */
+  /** Whether the primary is missing from `eligible`, but no successor is to be promoted yet. */
   awaits_primary: boolean;
   /** Defined while this node considers itself the primary. */
   primary: PrimaryState | undefined;

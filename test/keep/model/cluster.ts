@@ -232,6 +232,7 @@ export class ModelCluster implements World {
       is_rejected: false,
       is_isolated: false,
       is_slow: greeting?.is_slow === true,
+      flush_ms: 0,
       silent_peers: greeting?.silent_peers ?? [],
     }));
   }
