@@ -24,7 +24,7 @@ export const DIRECTORY_MUTANTS = {
   ],
   missed_frames_unnoticed: [
     'D7: checkpointed pages are taken from the frames that were seen, although some were missed.',
-    ['keep/capture/wal-tracker', 'if (!is_gapless', 'if (!$on) $&'],
+    ['keep/capture/journals/wal-tracker', 'if (!is_gapless', 'if (!$on) $&'],
   ],
   rollback_by_stamp: [
     'D8: a file with an unchanged stamp is reused although the store has a later version.',

@@ -13,10 +13,10 @@
  *
  * 1. Examine the marked names (scanner.ts).
  * 2. Take the stamps of the files that may have a writer, and mark those that have changed (open-files.ts).
- * 3. Compare the checkpointed pages of SQLite databases (wal-tracker.ts).
+ * 3. Compare the checkpointed pages of SQLite databases (journals/wal-tracker.ts).
  * 4. Read the program's mappings to find the silent files.
  * 5. Compare the other marked files with the store: in full, or the pages that their journals list
- *    (journals/).
+ *    (journals/journal-tracker.ts).
  * 6. Compare the new frames of each WAL.
  * 7. Unless the program is stopped, compare the files with racy stamps a second time.
  *
@@ -32,7 +32,7 @@
  */
 import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import type { Work } from '../common/work.js';
-import type { Database, WalDatabases } from './wal-databases.js';
+import type { Database, WalDatabases } from './journals/wal-databases.js';
 import type { FileReader, Source } from './file-reader.js';
 import { tryLease, writeProtect, type Abilities } from '../fs/file-system.js';
 import { mayBecomeSharedMemory } from '../fs/ignore.js';
@@ -45,7 +45,7 @@ import type { Mappings } from './program-files.js';
 import type { Scanner } from './scanner.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
 import type { Verifier } from './verifier.js';
-import type { Compare, Extent } from './wal-tracker.js';
+import type { Compare, Extent } from './journals/wal-tracker.js';
 
 /** One comparison of a file with the store. */
 export interface Reading {

@@ -79,7 +79,7 @@ import { Patches } from './patches.js';
 import { hasBlockedThread, readMappings, stopStamp } from './program-files.js';
 import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
 import { Verifier } from './verifier.js';
-import { WalDatabases } from './wal-databases.js';
+import { WalDatabases } from './journals/wal-databases.js';
 
 export interface CutRequest {
   /** Whether output waits for this cut. */

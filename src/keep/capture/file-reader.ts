@@ -17,7 +17,7 @@ import type { Store } from '../store/store.js';
 import type { CutCheck } from './cut-check.js';
 import type { Patches } from './patches.js';
 import { accessing, readAt, shown } from '../fs/paths.js';
-import type { Extent, Range } from './wal-tracker.js';
+import type { Extent, Range } from './journals/wal-tracker.js';
 
 const MALLOC_HEADER_BYTES = 16;
 const ZEROS = Buffer.alloc(PIECE_BYTES);

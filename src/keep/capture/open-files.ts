@@ -31,7 +31,7 @@ import { chmodSync, closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import type { Work } from '../common/work.js';
 import type { JournalDatabases } from './journals/journal-databases.js';
-import type { WalDatabases } from './wal-databases.js';
+import type { WalDatabases } from './journals/wal-databases.js';
 import { awaitTick, coarseClock, hasNoWriter, isTrusted, type Abilities } from '../fs/file-system.js';
 import { accessing, ctimeOf, identityOf, openFile, raw, stampOf } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';

@@ -21,7 +21,7 @@ import { openFile, readAt } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
 import { PIECE_BYTES } from '../store/contents.js';
 import type { Store } from '../store/store.js';
-import type { Extent } from './wal-tracker.js';
+import type { Extent } from './journals/wal-tracker.js';
 
 /**
  * A write is visible before its event is queued. A cut must begin this much later to count as having missed

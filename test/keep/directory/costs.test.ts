@@ -6,7 +6,7 @@ import { libc } from '../../../src/common/linux.js';
 import { adviceFor } from '../../../src/keep/capture/cost-advice.js';
 import { Costs } from '../../../src/keep/capture/costs.js';
 import { FileReader } from '../../../src/keep/capture/file-reader.js';
-import { FrameHeaders } from '../../../src/keep/capture/frame-headers.js';
+import { FrameHeaders } from '../../../src/keep/capture/journals/frame-headers.js';
 import { awaitTick } from '../../../src/keep/fs/file-system.js';
 import { needsPython } from '../../support/python.js';
 import { describeTree, usePair, type Pair } from './support.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { FileReader } from '../../../src/keep/capture/file-reader.js';
 import { stopStamp } from '../../../src/keep/capture/program-files.js';
 import { Verifier } from '../../../src/keep/capture/verifier.js';
-import { WalTracker } from '../../../src/keep/capture/wal-tracker.js';
+import { WalTracker } from '../../../src/keep/capture/journals/wal-tracker.js';
 import { FrameChain } from '../../../src/keep/sqlite/frame-chain.js';
 import { WalIndex } from '../../../src/keep/sqlite/wal-index.js';
 import { eventually } from '../../support/process.js';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { createHash } from 'node:crypto';
-import { WalDelta } from '../../../src/keep/capture/wal-delta.js';
+import { WalDelta } from '../../../src/keep/capture/journals/wal-delta.js';
 import { DamagedReplicaError } from '../../../src/keep/store/contents.js';
 import { DeltaWriter, expandDelta, type DeltaBase } from '../../../src/keep/store/delta.js';
 import type { Inode } from '../../../src/keep/store/inode-table.js';

@@ -4,7 +4,7 @@
  */
 import { BLOCK_BYTES } from '../../../common/block-checksum.js';
 import type { PageList } from '../../sqlite/journal-pages.js';
-import type { Extent } from '../wal-tracker.js';
+import type { Extent } from './wal-tracker.js';
 
 export class ChangedRanges {
   readonly #blocks = new Set<number>();

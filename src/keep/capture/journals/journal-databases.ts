@@ -24,7 +24,7 @@ import { lstat, shown, sizeOfStamp } from '../../fs/paths.js';
 import type { LocalFile, Tree } from '../../fs/tree.js';
 import { JOURNAL_SUFFIXES } from '../../sqlite/journal-pages.js';
 import type { Source } from '../file-reader.js';
-import type { Extent } from '../wal-tracker.js';
+import type { Extent } from './wal-tracker.js';
 import { closeTarget, holdJournal, openTarget, pathOfTarget, type HeldJournal, type Target } from './hold.js';
 import { JournalOpener } from './opener.js';
 import { FULL_CAUSES, hasSqliteMagic, JournalTracker, type FullCause } from './journal-tracker.js';

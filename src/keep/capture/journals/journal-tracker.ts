@@ -26,7 +26,7 @@ import { readAt, stampOf } from '../../fs/paths.js';
 import { MAGIC } from '../../sqlite/database-file.js';
 import type { JournalSuffix } from '../../sqlite/journal-pages.js';
 import { isDatabaseLocked } from '../../sqlite/locks.js';
-import type { Extent } from '../wal-tracker.js';
+import type { Extent } from './wal-tracker.js';
 import { ChangedRanges } from './changed-ranges.js';
 import type { HeldJournal } from './hold.js';
 import { Journal, type FirstWrite } from './journal.js';

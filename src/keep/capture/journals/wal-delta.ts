@@ -7,10 +7,10 @@
  * SQLite writes a whole page to the WAL even if a few bytes have changed, so a delta is usually much smaller.
  */
 import { crc32 } from 'node:zlib';
-import { FRAME, FRAME_HEADER_BYTES, WAL_HEADER_BYTES } from '../sqlite/wal-frames.js';
-import { DeltaWriter, expandDelta, RESULT, type CopySource, type DeltaBase } from '../store/delta.js';
-import { MAX_DATA_BYTES, type DataRecord, type DeltaRecord } from '../store/records.js';
-import { differences } from './patches.js';
+import { FRAME, FRAME_HEADER_BYTES, WAL_HEADER_BYTES } from '../../sqlite/wal-frames.js';
+import { DeltaWriter, expandDelta, RESULT, type CopySource, type DeltaBase } from '../../store/delta.js';
+import { MAX_DATA_BYTES, type DataRecord, type DeltaRecord } from '../../store/records.js';
+import { differences } from '../patches.js';
 
 /** The offset of the page size in the header of a WAL. */
 const PAGE_SIZE_OFFSET = 8;

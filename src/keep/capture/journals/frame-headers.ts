@@ -6,9 +6,9 @@
  * A header can thus be older than the call that returns it, but never older than this object. Use one for
  * each walk.
  */
-import { readAt } from '../fs/paths.js';
-import { FRAME_HEADER_BYTES } from '../sqlite/wal-frames.js';
-import { PIECE_BYTES } from '../store/contents.js';
+import { readAt } from '../../fs/paths.js';
+import { FRAME_HEADER_BYTES } from '../../sqlite/wal-frames.js';
+import { PIECE_BYTES } from '../../store/contents.js';
 
 /** A walk is long after this many frames. */
 const SINGLE_READS = 64;

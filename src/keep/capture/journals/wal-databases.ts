@@ -5,8 +5,8 @@
  * A tracker's state is valid only for the two inodes that it has read. If either is replaced, the pair gets a
  * new tracker, which has seen no frames.
  */
-import type { Abilities } from '../fs/file-system.js';
-import type { LocalFile, Tree } from '../fs/tree.js';
+import type { Abilities } from '../../fs/file-system.js';
+import type { LocalFile, Tree } from '../../fs/tree.js';
 import { WalDelta } from './wal-delta.js';
 import { WalTracker } from './wal-tracker.js';
 

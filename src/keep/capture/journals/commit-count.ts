@@ -6,9 +6,9 @@
  * The count may be too low, which costs a full comparison. It is never too high, because a surplus could
  * offset a transaction that the tracker has missed.
  */
-import type { Work } from '../common/work.js';
-import { readAt } from '../fs/paths.js';
-import { FRAME, FRAME_HEADER_BYTES, frameOffset } from '../sqlite/wal-frames.js';
+import type { Work } from '../../common/work.js';
+import { readAt } from '../../fs/paths.js';
+import { FRAME, FRAME_HEADER_BYTES, frameOffset } from '../../sqlite/wal-frames.js';
 
 /**
  * `commit_frames` are the ascending numbers of commit frames. The caller must check afterwards that no reset

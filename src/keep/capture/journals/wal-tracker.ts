@@ -32,19 +32,19 @@
  *   receives `noteClose` after it.
  */
 import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
-import type { Work } from '../common/work.js';
-import { FrameChain } from '../sqlite/frame-chain.js';
-import { hasConnection } from '../sqlite/locks.js';
+import type { Work } from '../../common/work.js';
+import { FrameChain } from '../../sqlite/frame-chain.js';
+import { hasConnection } from '../../sqlite/locks.js';
 import {
   FRAME,
   FRAME_HEADER_BYTES,
   frameOffset,
   isPageSize,
   WAL_HEADER_BYTES,
-} from '../sqlite/wal-frames.js';
-import { WalIndex, type Sums } from '../sqlite/wal-index.js';
-import { awaitTick, coarseClock, isTrusted, type Abilities } from '../fs/file-system.js';
-import { openFile, readAt, stampOf } from '../fs/paths.js';
+} from '../../sqlite/wal-frames.js';
+import { WalIndex, type Sums } from '../../sqlite/wal-index.js';
+import { awaitTick, coarseClock, isTrusted, type Abilities } from '../../fs/file-system.js';
+import { openFile, readAt, stampOf } from '../../fs/paths.js';
 import { countCommits } from './commit-count.js';
 import { FrameHeaders } from './frame-headers.js';
 
