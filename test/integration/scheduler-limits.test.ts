@@ -57,7 +57,7 @@ describe('integration: limits of alarms and of the log time', function () {
     await node.kill();
     await node.start();
     await node.process.logged('time-ahead');
-    await untilProblem(node, 'The log time is 24 hours ahead of the clocks.');
+    await untilProblem(node, 'The log time is 24 h ahead of the clocks.');
     expect(await scrape(node)).to.match(/^paxosd_log_time_ahead_seconds 86[34]\d\d/m);
   });
 });

@@ -36,7 +36,7 @@ describe('the log time of an application (spec.md, "Time")', function () {
     const page = async (): Promise<string | undefined> => {
       const { body } = await first!.get('/cluster');
       const { troubles } = body as { troubles?: readonly { readonly text: string }[] };
-      return troubles?.find(({ text }) => text.startsWith('The clock of node 3 is 1 day'))?.text;
+      return troubles?.find(({ text }) => text.startsWith('The clock of node 3 is 24 h'))?.text;
     };
     await eventually('a report of the wrong clock', page);
     await (await all.leader()).kill();

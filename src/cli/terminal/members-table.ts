@@ -1,3 +1,4 @@
+import { durationText } from '../../core/types/duration.js';
 import {
   foreignClusters,
   pairText,
@@ -8,7 +9,6 @@ import { list as listed } from '../../cluster/members/plan.js';
 import { commandsVia } from '../../cluster/members/commands.js';
 import { conditionText } from '../../cluster/members/program-status.js';
 import { versionLines } from '../../cluster/members/version-lines.js';
-import { agoText } from './ago.js';
 import { table } from './columns.js';
 
 const HEADINGS = ['ID', 'ADDRESS', 'ROLE', 'STATE', 'BEHIND', 'HEARD', 'RELEASE'];
@@ -34,7 +34,7 @@ function rowOf(member: MemberStatus): string[] {
     member.demoted === true ? 'demoted' : role,
     shown,
     lag,
-    agoText(last_heard_ms_ago),
+    lastHeardText(last_heard_ms_ago),
     release ?? '?',
   ];
 }
@@ -84,4 +84,12 @@ function chances({ members, answering, may_fail }: MemberList): string {
   }
   if (may_fail === 0) return `${found}: the cluster tolerates no failure.`;
   return `${found}: no quorum until ${-may_fail} more ${may_fail === -1 ? 'is' : 'are'} back.`;
+}
+
+/** Members send a greeting at least once per second, so a healthy one is always shown as "now". */
+const NOW_MS = 1_500;
+
+function lastHeardText(ms_ago: number | null): string {
+  if (ms_ago === null) return 'never';
+  return ms_ago < NOW_MS ? 'now' : durationText(ms_ago);
 }

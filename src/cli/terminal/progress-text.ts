@@ -1,3 +1,4 @@
+import { durationText } from '../../core/types/duration.js';
 import { amountText, type Task } from './task.js';
 
 export interface Progress {
@@ -52,12 +53,6 @@ function bar(share: number, length: number): string {
 /** Estimates the remaining time at the average rate so far. Falls back to the elapsed time. */
 function timeText({ task: { done, total }, from, elapsed_ms }: Progress): string {
   if (done === undefined || total === undefined || done <= from) return `${durationText(elapsed_ms)} so far`;
-  return `${durationText((elapsed_ms * Math.max(0, total - done)) / (done - from))} left`;
-}
-
-export function durationText(ms: number): string {
-  const seconds = Math.ceil(ms / 1000);
-  if (seconds < 120) return `${seconds} s`;
-  const minutes = Math.round(seconds / 60);
-  return minutes < 120 ? `${minutes} min` : `${Math.round(minutes / 60)} h`;
+  const left_ms = (elapsed_ms * Math.max(0, total - done)) / (done - from);
+  return `${durationText(Math.ceil(left_ms / 1000) * 1000)} left`;
 }

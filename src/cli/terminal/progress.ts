@@ -1,5 +1,6 @@
+import { durationText } from '../../core/types/duration.js';
 import type { Log } from '../../index.js';
-import { durationText, progressLine, progressText, type Progress } from './progress-text.js';
+import { progressLine, progressText, type Progress } from './progress-text.js';
 import type { Task } from './task.js';
 import { atNextTick } from '../../common/ticks.js';
 

@@ -1,11 +1,10 @@
+import { durationText } from '../../core/types/duration.js';
 import type { AgentStatus, AppSummary } from '../../index.js';
 import { backupText, type BackupStatus } from '../../server/backup/status.js';
 import type { ClusterView } from '../../server/monitoring/cluster-view.js';
 import { conditionText, type KeptStatus } from '../../cluster/members/program-status.js';
 import { pairText } from '../../cluster/members/member-list.js';
-import { span } from '../../pages/live/format.js';
 import { paragraph, table } from './columns.js';
-import { durationText } from './progress-text.js';
 import { amountText, sizeText, taskOf } from './task.js';
 
 /** The fields that release 0.2.0 does not report. */
@@ -143,7 +142,7 @@ function processRows(node: AgentStatus): string[][] {
 function programRows({ kept }: AgentStatus): string[][] {
   if (kept === undefined) return [];
   const { runs_on, epoch, since_ms, bytes, file } = kept;
-  const since = since_ms === null ? '-' : span(since_ms);
+  const since = since_ms === null ? '-' : durationText(since_ms);
   return [[runs_on ?? 'none', String(epoch), since, bytes === 0 ? '-' : sizeText(bytes), file]];
 }
 

@@ -1,9 +1,10 @@
+import { durationText } from '../../core/types/duration.js';
 import type { AgentStatus } from '../../index.js';
 import { backupView } from '../../server/backup/status.js';
 import type { KeptView, MemberView, Problem } from '../../server/monitoring/cluster-view.js';
 import { conditionText } from '../../cluster/members/program-status.js';
 import { printable } from '../../common/logging.js';
-import { number, span } from '../../pages/live/format.js';
+import { number } from '../../pages/live/format.js';
 import { remarkOf, roleOf } from '../../pages/live/member-role.js';
 import { notesOnFiles, overviewOf } from '../../pages/live/overview.js';
 import { verdictOf } from '../../pages/live/verdict.js';
@@ -59,7 +60,7 @@ function stateOf({ presence, exclusion, last_heard_ms_ago, behind, keeps_up, rep
   if (presence === 'refused') return 'rejected';
   if (exclusion !== undefined) return `excluded (${exclusion})`;
   if (presence !== 'here') {
-    return last_heard_ms_ago === null ? 'never seen' : `unreachable for ${span(last_heard_ms_ago)}`;
+    return last_heard_ms_ago === null ? 'never seen' : `unreachable for ${durationText(last_heard_ms_ago)}`;
   }
   if (behind !== null && !keeps_up) return 'catching up';
   if (report === null) return 'reachable';
@@ -90,7 +91,7 @@ function fieldsOf({ kept, alarms = '', calls = '' }: ShownView, nodes: readonly 
 
 function programFields(kept: KeptView): Field[] {
   const { member, since_ms, health, primary, file, bytes, url = '' } = kept;
-  const since = since_ms === null ? '' : ` for ${span(since_ms)}`;
+  const since = since_ms === null ? '' : ` for ${durationText(since_ms)}`;
   const stopped = health === undefined ? '' : ` (${conditionText(kept)}, on ${primary ?? 'the primary'})`;
   return [
     [

@@ -1,18 +1,7 @@
-const MINUTE_S = 60;
-const HOUR_S = 60 * MINUTE_S;
-const DAY_S = 24 * HOUR_S;
-
-/** Formats a duration in the largest suitable unit. */
-export function span(ms: number): string {
-  const seconds = Math.round(ms / 1000);
-  if (seconds < MINUTE_S) return `${seconds} s`;
-  if (seconds < HOUR_S) return `${Math.floor(seconds / MINUTE_S)} min`;
-  if (seconds < 2 * DAY_S) return `${Math.floor(seconds / HOUR_S)} h`;
-  return `${Math.floor(seconds / DAY_S)} days`;
-}
+import { durationText } from '../../core/types/duration.js';
 
 export function ago(ms: number): string {
-  return ms < 1000 ? 'now' : `${span(ms)} ago`;
+  return ms < 1000 ? 'now' : `${durationText(ms)} ago`;
 }
 
 export function size(bytes: number): string {
@@ -24,10 +13,4 @@ export function size(bytes: number): string {
 
 export function number(value: number): string {
   return value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 });
-}
-
-export function duration(ms: number): string {
-  return ms < 1000
-    ? `${ms.toLocaleString('en', { maximumSignificantDigits: 2 })} ms`
-    : `${number(ms / 1000)} s`;
 }

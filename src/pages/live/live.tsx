@@ -1,5 +1,6 @@
 import type { JSX } from 'preact';
 import { useCallback, useEffect, useState } from 'preact/hooks';
+import { latencyText } from '../../core/types/duration.js';
 import type { ClusterView } from '../../server/monitoring/cluster-view.js';
 import { fetchCluster, type ClusterResponse } from './api.js';
 import { Command } from './command.js';
@@ -7,7 +8,7 @@ import { Members } from './members.js';
 import { Plot } from './plot.js';
 import { Program } from './program.js';
 import { SignIn } from './sign-in.js';
-import { ago, duration, number } from './format.js';
+import { ago, number } from './format.js';
 import { notesOnFiles, overviewOf } from './overview.js';
 import { UseTls } from './use-tls.js';
 import { verdictOf } from './verdict.js';
@@ -137,7 +138,7 @@ function Plots({ view }: { view: ClusterView }): JSX.Element {
           { name: 'p50', values: median_ms, style: 'plain' },
           { name: 'p99', values: p99_ms, style: 'faint' },
         ]}
-        format={duration}
+        format={latencyText}
         scale="powers"
         {...shared}
       />

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
+import { durationText } from '../../core/types/duration.js';
 import type { ClusterView, MemberView } from '../../server/monitoring/cluster-view.js';
-import { ago, number, size, span } from './format.js';
+import { ago, number, size } from './format.js';
 import { remarkOf, roleOf } from './member-role.js';
 
 function styleOf({ leads, presence, report }: MemberView): string {
@@ -30,7 +31,7 @@ function Member({ member, view }: { member: MemberView; view: ClusterView }): JS
           ['clients', number(report.connections)],
           ['log', size(report.journal_bytes)],
           ...(report.disk === null ? [] : [['free', size(report.disk.free_bytes)] as const]),
-          ['uptime', span(report.uptime_ms)],
+          ['uptime', durationText(report.uptime_ms)],
         ];
   return (
     <li class={`member ${styleOf(member)}`}>

@@ -1,7 +1,7 @@
+import { durationText, latencyText } from '../../core/types/duration.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { BackupPlacement } from '../../server/backup/status.js';
 import type { ClusterView, KeptView, MemberView, Plots } from '../../server/monitoring/cluster-view.js';
-import { duration, span } from './format.js';
 
 /** A node of an earlier release omits `kept` or `backup_state`. */
 type OverviewInputs = Pick<ClusterView, 'voters' | 'may_fail' | 'members' | 'troubles' | 'plots'> &
@@ -118,8 +118,9 @@ function assessBackup({ backup_state: backup }: OverviewInputs): Assessment {
     };
   }
   const { url, lag_ms, is_restorable, is_healthy, verified_ms_ago, placement } = backup;
-  const lag = lag_ms === 0 ? 'up to date' : `${span(Math.max(lag_ms, 1000))} behind`;
-  const verified = verified_ms_ago === null ? 'not verified yet' : `verified ${span(verified_ms_ago)} ago`;
+  const lag = lag_ms === 0 ? 'up to date' : `${durationText(Math.max(lag_ms, 1000))} behind`;
+  const verified =
+    verified_ms_ago === null ? 'not verified yet' : `verified ${durationText(verified_ms_ago)} ago`;
   const detail = `${url} is ${is_restorable ? `${lag}, ${verified}` : 'not restorable yet'}.`;
   if (placement !== undefined) {
     const advice = 'One failure can destroy both. Give --backup-to an s3:// URL or a network mount.';
@@ -149,12 +150,12 @@ function assessDelay(kept: KeptView, members: readonly MemberView[]): Assessment
     };
   }
   if (delay === null) return NO_REQUESTS;
-  const total = response_time ? `, out of ${duration(response_time.p50_ms)} in total` : '';
+  const total = response_time ? `, out of ${latencyText(response_time.p50_ms)} in total` : '';
   const cause = costly.length === 0 ? '' : ' The notes name the cause.';
   return {
     severity: costly.length === 0 ? 'neutral' : 'fair',
-    answer: `${duration(delay.p50_ms)} per response`,
-    detail: `Median wait for replication${total}; p99 ${duration(delay.p99_ms)}.${cause}`,
+    answer: `${latencyText(delay.p50_ms)} per response`,
+    detail: `Median wait for replication${total}; p99 ${latencyText(delay.p99_ms)}.${cause}`,
   };
 }
 
@@ -163,7 +164,7 @@ function assessLatency({ median_ms }: Plots): Assessment {
   const typical_ms = medians.sort((a, b) => a - b)[Math.floor(medians.length / 2)];
   if (typical_ms === undefined) return NO_REQUESTS;
   const detail = 'Typical for the last minute, including replication.';
-  return { severity: 'neutral', answer: `${duration(typical_ms)} per request`, detail };
+  return { severity: 'neutral', answer: `${latencyText(typical_ms)} per request`, detail };
 }
 
 /**

@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
+import { durationText } from '../../core/types/duration.js';
 import type { KeptView } from '../../server/monitoring/cluster-view.js';
 import type { ProgramCondition } from '../../cluster/members/program-status.js';
-import { number, size, span } from './format.js';
+import { number, size } from './format.js';
 
 const CONDITIONS: Readonly<Record<ProgramCondition, string>> = {
   'pre-start': 'The pre-start command is running',
@@ -33,7 +34,7 @@ export function Program({ kept }: { kept: KeptView }): JSX.Element {
         <h3>
           <span class="dot" aria-hidden="true" />{' '}
           {member === null ? 'Not running' : `Running on node ${member}`}
-          {since_ms !== null && <span class="quiet"> · for {span(since_ms)}</span>}
+          {since_ms !== null && <span class="quiet"> · for {durationText(since_ms)}</span>}
         </h3>
         {health !== undefined && (
           <p class="state">

@@ -1,5 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { isAbsolute, join, resolve } from 'node:path';
+import { durationText } from '../../core/types/duration.js';
 import { createStoreDirectory } from '../../object-store/directory-store.js';
 import { noRequests, type Operation } from '../../object-store/object-store.js';
 import { openStore } from '../../object-store/open-store.js';
@@ -24,7 +25,7 @@ import type { BackupOptions } from '../../cluster/common/backup-options.js';
 import { ping } from './ping.js';
 import { placementOf } from './placement.js';
 import { VERIFICATION_DIRECTORY, type BackupProgress, type UploaderReport } from './protocol.js';
-import { DAY_MS, spanText, TIMELINE_PROBLEMS, type BackupProblem, type BackupStatus } from './status.js';
+import { DAY_MS, TIMELINE_PROBLEMS, type BackupProblem, type BackupStatus } from './status.js';
 import { StoreCheck } from './store-check.js';
 import { timestampEntry, withTimestamp } from './timestamp.js';
 import { reserveLogHashes, uploadSource, type UploadSourceOptions } from './upload-source.js';
@@ -503,14 +504,14 @@ export class NodeBackup {
     const lag_ms = this.#lag.lag_ms(now_ms());
     if (lag_ms > Math.max(MAX_LAG_MS, 2 * this.#interval_ms)) {
       found.set('lag', {
-        text: `The backup is ${spanText(lag_ms)} behind.`,
+        text: `The backup is ${durationText(lag_ms)} behind.`,
         advice: "Check the store, and the leader's log and network.",
       });
     }
     const unverified_ms = started_ms === 0 ? 0 : time_ms() - (verified_ms || started_ms);
     if (unverified_ms > MAX_UNVERIFIED_MS) {
       found.set('unverified', {
-        text: `The backup has not been verified for ${spanText(unverified_ms)}.`,
+        text: `The backup has not been verified for ${durationText(unverified_ms)}.`,
         advice: 'Old objects are not deleted meanwhile. Run "paxosd backup --check".',
       });
     }

@@ -1,3 +1,4 @@
+import { durationText } from '../../core/types/duration.js';
 import type { RequestCounts } from '../../object-store/object-store.js';
 
 /** The state of the continuous backup, as one node sees it. Times ending in `_at_ms` are Unix times. */
@@ -38,21 +39,13 @@ export interface BackupProblem {
 
 export const DAY_MS = 24 * 3_600_000;
 
-/** Formats a duration in its largest useful unit. */
-export function spanText(ms: number): string {
-  const s = Math.max(0, Math.round(ms / 1000));
-  if (s < 120) return `${s} s`;
-  if (s < 7_200) return `${Math.round(s / 60)} min`;
-  return ms < 2 * DAY_MS ? `${Math.round(s / 3_600)} h` : `${Math.round(ms / DAY_MS)} days`;
-}
-
 /** Formats a time in a form that `--at` accepts. */
 export function utcText(time_ms: number): string {
   return `${new Date(time_ms).toISOString().slice(0, -1).replace('T', ' ')} UTC`;
 }
 
 function lagText({ lag_ms }: BackupStatus): string {
-  return lag_ms === 0 ? 'up to date' : `${spanText(Math.max(lag_ms, 1000))} behind`;
+  return lag_ms === 0 ? 'up to date' : `${durationText(Math.max(lag_ms, 1000))} behind`;
 }
 
 export function backupView(status: BackupStatus, now_ms: number): BackupView {
@@ -73,7 +66,7 @@ export function backupText(status: BackupStatus, now_ms: number): string {
   return [
     `Backup to ${url}: ${lagText(status)}.`,
     from_ms === null ? 'Not restorable yet.' : `Restorable from ${utcText(from_ms)}.`,
-    verified_ms === null ? 'Not verified yet.' : `Verified ${spanText(now_ms - verified_ms)} ago.`,
+    verified_ms === null ? 'Not verified yet.' : `Verified ${durationText(now_ms - verified_ms)} ago.`,
     `${requests.put.toLocaleString('en')} PUTs by this node.`,
   ].join(' ');
 }

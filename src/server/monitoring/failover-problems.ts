@@ -2,6 +2,7 @@
  * Explains where the program runs and why: recurring failovers, a slow service, and a primary far from the
  * others.
  */
+import { durationText } from '../../core/types/duration.js';
 import {
   causeText,
   isStall,
@@ -13,7 +14,6 @@ import type { MemberList } from '../../cluster/members/member-list.js';
 import { list as listed } from '../../cluster/members/plan.js';
 import { phaseOf } from '../../cluster/members/program-phase.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import { span } from './span.js';
 import type { Problem, SelfReport } from './cluster-view.js';
 
 type Reports = ReadonlyMap<number, SelfReport>;
@@ -35,7 +35,7 @@ const DISTANT_MS = 30;
 export function failoverText(failover: Failover, time_ms: number): string {
   const { to, at_ms, outage_ms } = failover;
   const outage = outage_ms === undefined ? '' : ` The outage was ${secondsText(outage_ms)}.`;
-  return `to node ${to}, ${span(Math.max(0, time_ms - at_ms))} ago, because ${causeText(failover)}.${outage}`;
+  return `to node ${to}, ${durationText(time_ms - at_ms)} ago, because ${causeText(failover)}.${outage}`;
 }
 
 export function recurringFailovers(failovers: readonly Failover[], time_ms: number): Problem[] {
@@ -45,7 +45,7 @@ export function recurringFailovers(failovers: readonly Failover[], time_ms: numb
   const period_ms = Math.max(0, last.at_ms - first.at_ms);
   if (period_ms > RECURRING_MS || time_ms - last.at_ms > Math.max(period_ms, MIN_REPORT_MS)) return [];
   const causes = failovers.map(causeText).join('; ');
-  const text = `The last ${failovers.length} failovers happened within ${span(Math.max(period_ms, 1_000))}: ${causes}.`;
+  const text = `The last ${failovers.length} failovers happened within ${durationText(Math.max(period_ms, 1_000))}: ${causes}.`;
   return [{ text, advice: failoverAdvice(failovers) }];
 }
 

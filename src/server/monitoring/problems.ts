@@ -1,3 +1,4 @@
+import { durationText } from '../../core/types/duration.js';
 import {
   CAUGHT_UP_ENTRIES,
   foreignClusters,
@@ -14,7 +15,6 @@ import type { DiskSpace, SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
 import { emptyDirectory, unreplicatedDatabases, withoutProgram } from './program-problems.js';
-import { span } from './span.js';
 import { settingProblems } from './shared-settings.js';
 import type { BrokenLink } from '../../cluster/members/link-monitor.js';
 import { phaseOf } from '../../cluster/members/program-phase.js';
@@ -308,7 +308,9 @@ function clocks({ members }: MemberList): Problem[] {
     const direction = clock_ahead_ms > 0 ? 'ahead' : 'behind';
     const advice =
       'The cluster uses the clocks of a majority. Correct this clock and synchronize it with NTP.';
-    return [{ text: `The clock of node ${id} is ${span(Math.abs(clock_ahead_ms))} ${direction}.`, advice }];
+    return [
+      { text: `The clock of node ${id} is ${durationText(Math.abs(clock_ahead_ms))} ${direction}.`, advice },
+    ];
   });
 }
 
@@ -316,8 +318,8 @@ function logTime(ahead_ms: number | undefined): Problem[] {
   if (ahead_ms === undefined) return [];
   const advice =
     'A majority of the clocks was wrong. The log time cannot go back, so it advances at half speed ' +
-    `and alarms take twice as long for the next ${span(2 * ahead_ms)}.`;
-  return [{ text: `The log time is ${span(ahead_ms)} ahead of the clocks.`, advice }];
+    `and alarms take twice as long for the next ${durationText(2 * ahead_ms)}.`;
+  return [{ text: `The log time is ${durationText(ahead_ms)} ahead of the clocks.`, advice }];
 }
 
 function fullDisks({ reports }: ProblemInputs): Problem[] {

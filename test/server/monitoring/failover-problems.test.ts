@@ -45,7 +45,7 @@ describe('the history of failovers', () => {
     other.merge(promoter.text);
     expect(other.records.map(({ epoch }) => epoch)).to.eql([3, 4, 5]);
     expect(failoverText(other.records[2]!, 9_000)).to.equal(
-      'to node 2, 7 seconds ago, because node 1 did not respond for 5.1 s. The outage was 6.0 s.',
+      'to node 2, 7 s ago, because node 1 did not respond for 5.1 s. The outage was 6.0 s.',
     );
   });
 
