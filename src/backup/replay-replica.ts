@@ -1,6 +1,6 @@
 import { mkdir, symlink } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describeError } from '../common/errors.js';
 import { wasExecuted } from '../core/safety/learner.js';
 import { entry as entryOf, NO_CLIENT } from '../core/types/ids.js';
@@ -58,7 +58,7 @@ async function applyBackup(replica: Replica, backup: RecoverySource, onProgress?
       if (performance.now() < slice_end_ms) continue;
       onProgress?.(entry - first, learner.committed - first);
       // Signals are handled only between two turns of the event loop.
-      await turn();
+      await nextTurn();
       slice_end_ms = performance.now() + SLICE_MS;
     }
   }

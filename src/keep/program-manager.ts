@@ -25,7 +25,7 @@
  */
 import { closeSync, type FSWatcher } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { describeError, isDiskError } from '../common/errors.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
@@ -606,7 +606,7 @@ export class ProgramManager {
     const epoch = this.#epoch;
     const chunks = await epoch?.poll();
     // Read the output that has arrived in the meantime, so that this cycle can cover it.
-    await turn();
+    await nextTurn();
     if (chunks === undefined || epoch === undefined || epoch !== this.#epoch) return;
     const { is_partial } = epoch.capture;
     this.#withLatest(!is_partial, (is_latest) => {
@@ -628,7 +628,7 @@ export class ProgramManager {
       return this.#await(request_id, this.#client?.request(formatChunk({ epoch, no, is_last, content })));
     }
     this.#options.log('debug', 'keep-unsent', `chunk ${chunk} is no longer available`);
-    await turn();
+    await nextTurn();
     if (this.#state.primary?.epoch === epoch) this.#dispatch({ type: 'lost-track' });
   }
 

@@ -20,7 +20,7 @@ import {
   writeNodePart,
 } from './files.js';
 import { IncomingSnapshot } from './incoming-snapshot.js';
-import { OpenFiles } from './open-files.js';
+import { OutgoingSnapshot } from './outgoing-snapshot.js';
 import { objectName, objectsNamed, type SnapshotObject } from './objects.js';
 import { SnapshotObjects, type ObjectFetch } from './snapshot-objects.js';
 import type { Contents, ObjectTotals } from './text.js';
@@ -439,14 +439,14 @@ export class Snapshots {
    * Opens a snapshot for sending to a peer: the named one, or else the newest, provided that it is at `entry`
    * or later.
    */
-  async open(name: string, entry: Entry): Promise<OpenFiles | undefined> {
+  async open(name: string, entry: Entry): Promise<OutgoingSnapshot | undefined> {
     const stored = this.usable.find((one) => one.name === name) ?? this.newest;
     if (stored === undefined || stored.entry < entry) return undefined;
     // A file with an object list is small, so it can be verified before the first chunk is due.
     if (stored.objects !== undefined && !(await this.#isIntact(stored.name))) return this.open(name, entry);
     if (stored.objects === undefined && stored.name === this.#last_sent) void this.#recheck(stored.name);
     this.#last_sent = stored.name;
-    return OpenFiles.open(this.options.storage, this.options.directory, stored);
+    return OutgoingSnapshot.open(this.options.storage, this.options.directory, stored);
   }
 
   /**

@@ -11,7 +11,7 @@ class Source implements InputSource {
     readonly handled: string[],
   ) {}
 
-  handOut(): number {
+  handleNext(): number {
     this.waiting--;
     this.handled.push(this.name);
     return this.bytes;
@@ -128,7 +128,7 @@ describe('net, admission control (spec.md, "Limits")', () => {
   it('stops within one source when its messages reach the limit of open requests', () => {
     const { handled, offer, source, state } = setUp();
     const eager = source('eager');
-    eager.handOut = () => {
+    eager.handleNext = () => {
       eager.waiting--;
       handled.push('eager');
       state.open += 1_000;

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { literalCost } from '../../src/core/types/limits.js';
-import { LONG_BYTES, Scanner, scan } from '../../src/wire/bytes/scan.js';
+import { LONG_BYTES, StringScanner, scan } from '../../src/wire/bytes/scan.js';
 
 /** Characters for the contents of string literals as JSON.stringify writes them. */
 const unit = fc.constantFrom(...Array.from('abc ~!/<>&"\\\n\t\r\b\f\x7f\x80é߿ࠀ漢'), '😀');
@@ -15,8 +15,8 @@ const literal = fc.array(parts, { maxLength: 5 }).map((texts) => JSON.stringify(
 const stop = fc.constantFrom('"', '\n', '\u0000', '\u001f', '\\x', '\\u0041');
 
 for (const [how, scanner] of [
-  ['many bytes at a time', new Scanner()],
-  ['one by one, without WebAssembly', new Scanner(null)],
+  ['many bytes at a time', new StringScanner()],
+  ['one by one, without WebAssembly', new StringScanner(null)],
 ] as const) {
   describe(`scanning long strings ${how}`, () => {
     it('stops at the first byte that is not allowed in the literal', () => {

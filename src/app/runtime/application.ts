@@ -566,7 +566,7 @@ export class Application {
     this.#leads = true;
     this.#run();
     this.#process?.skipRestartDelay();
-    this.#divergence?.turn();
+    this.#divergence?.reassess();
     this.#checkState();
     this.#batcher.now();
   }
@@ -591,7 +591,7 @@ export class Application {
    */
   follow(): void {
     this.#leads = false;
-    this.#divergence?.turn();
+    this.#divergence?.reassess();
     this.#batcher.now();
     this.#run();
   }

@@ -178,7 +178,7 @@ class TextPages {
   /** Copies a text and returns its offset. */
   put(raw: RawValue): number {
     const { length } = raw;
-    if (this.#end + LENGTH_BYTES + length > PAGE_BYTES) this.#turn();
+    if (this.#end + LENGTH_BYTES + length > PAGE_BYTES) this.#startPage();
     const at = this.#end;
     const { bytes } = this.#current;
     bytes[at] = length;
@@ -214,7 +214,7 @@ class TextPages {
     return [page.bytes, place % PAGE_BYTES, page];
   }
 
-  #turn(): void {
+  #startPage(): void {
     if (this.#no >= 0 && this.#current.texts === 0) this.#free.push(this.#no);
     const no = this.#free.pop() ?? this.#pages.length;
     this.#pages[no] ??= { bytes: new Uint8Array(PAGE_BYTES), texts: 0 };

@@ -34,7 +34,7 @@
  */
 import type { BigIntStats } from 'node:fs';
 import { basename } from 'node:path';
-import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { hasCode, isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { assertInvariant } from '../../core/state/invariants.js';
@@ -586,7 +586,7 @@ export class Capture {
       // Other requests must find the cut in progress.
       const cut = this.#ensureProgress();
       if (isFull() || performance.now() > end_ms) return undefined;
-      await turn();
+      await nextTurn();
       // A file that is marked again during its comparison invalidates the attempt. If it is large, request a
       // pause now instead of reading it to the end.
       const is_futile = attempt.current !== undefined && this.#tree.dirty_files.has(attempt.current);

@@ -7,7 +7,7 @@
  * discard files. It is extended to the whole directory only after a pass has checked every name, because
  * until then a file may be the user's only copy.
  */
-import { setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describeError, isOutOfSpace } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced, type Work } from '../common/work.js';
@@ -131,12 +131,12 @@ export class CheckoutScheduler {
   async #update(): Promise<void> {
     const { tree, marker, known, onDamaged } = this.#options;
     const wait = async (): Promise<void> => {
-      await turn();
+      await nextTurn();
       marker.touch();
     };
     const began_ms = Date.now();
     try {
-      await turn();
+      await nextTurn();
       tree.watches.drain();
       this.#stopped.signal.throwIfAborted();
       if (!this.checkout.is_current) marker.touch();

@@ -263,7 +263,7 @@ export function applyEntry(epochs: Epochs, value: string, session: number): Appl
 export function respondToEpochCheck(epochs: Epochs, value: string): string {
   const [checked_epoch] = numbersOf(EPOCH_CHECK, value) ?? [];
   if (checked_epoch === undefined) return FOREIGN;
-  return checked_epoch === epochs.epoch ? counts(epochs) : over(epochs);
+  return checked_epoch === epochs.epoch ? acknowledgement(epochs) : rejection(epochs);
 }
 
 /**
@@ -276,11 +276,13 @@ function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
   const is_directory = promotion.entry_format === 'tree';
   const files = is_directory ? epochs.files : (promotion.files ?? 1);
   const is_retry = epoch === epochs.epoch && node === epochs.node && session === epochs.session;
-  if (is_retry) return unchanged(epochs, counts(epochs));
+  if (is_retry) return unchanged(epochs, acknowledgement(epochs));
   const is_next = epoch === epochs.epoch + 1;
   const has_same_databases = epochs.epoch === 0 || files === epochs.files;
   const { has_files, has_tree } = epochs;
-  if (!is_next || !has_same_databases || (has_tree && !is_directory)) return unchanged(epochs, over(epochs));
+  if (!is_next || !has_same_databases || (has_tree && !is_directory)) {
+    return unchanged(epochs, rejection(epochs));
+  }
   const started = {
     epoch,
     node,
@@ -291,7 +293,7 @@ function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
     files,
     ...flagsOf({ is_directory, has_tree }),
   };
-  return { epochs: started, answer: counts(started), action: { type: 'begin' } };
+  return { epochs: started, answer: acknowledgement(started), action: { type: 'begin' } };
 }
 
 /**
@@ -300,12 +302,12 @@ function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
  */
 function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
   const { epoch, no, is_last, content, file = 0 } = part;
-  if (file >= (epochs.is_directory ? 1 : epochs.files)) return unchanged(epochs, over(epochs));
+  if (file >= (epochs.is_directory ? 1 : epochs.files)) return unchanged(epochs, rejection(epochs));
   if (!epochs.is_directory && isAttachmentName(content)) return unchanged(epochs, FOREIGN);
-  if (epoch !== epochs.epoch || session !== epochs.session) return unchanged(epochs, over(epochs));
+  if (epoch !== epochs.epoch || session !== epochs.session) return unchanged(epochs, rejection(epochs));
   // A retry of the last accepted chunk, whose response was lost.
-  if (no === epochs.no) return unchanged(epochs, counts(epochs));
-  if (no !== epochs.no + 1) return unchanged(epochs, over(epochs));
+  if (no === epochs.no) return unchanged(epochs, acknowledgement(epochs));
+  if (no !== epochs.no + 1) return unchanged(epochs, rejection(epochs));
   const next = {
     ...epochs,
     no: epochs.no + 1,
@@ -314,7 +316,11 @@ function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
     // This can only set the flag, because `flagsOf` omits a false one.
     ...flagsOf({ has_tree: epochs.is_directory && is_last }),
   };
-  return { epochs: next, answer: counts(next), action: { type: is_last ? 'apply' : 'keep', content, file } };
+  return {
+    epochs: next,
+    answer: acknowledgement(next),
+    action: { type: is_last ? 'apply' : 'keep', content, file },
+  };
 }
 
 /** The flags are absent unless true, because a snapshot of changesets has no such fields. */
@@ -332,11 +338,11 @@ function unchanged(epochs: Epochs, answer: string): Applied {
   return { epochs, answer, action: undefined };
 }
 
-function counts({ epoch }: Epochs): string {
+function acknowledgement({ epoch }: Epochs): string {
   return `{"counts":${epoch}}`;
 }
 
-function over({ epoch, node }: Epochs): string {
+function rejection({ epoch, node }: Epochs): string {
   return `{"over":${epoch},"node":${node}}`;
 }
 

@@ -3,7 +3,7 @@
  * several times cheaper than one promise per call, and other events still run between slices. Work is
  * interrupted only at a `yield`: there, other code may change shared state, and the work may be cancelled.
  */
-import { setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 
 export type Work<T = void> = Generator<undefined, T, undefined>;
 
@@ -23,7 +23,7 @@ export function runSlice<T>(work: Work<T>, isEnough?: () => boolean): IteratorRe
 export async function runSliced<T>(
   work: Work<T>,
   signal?: AbortSignal,
-  wait: () => Promise<unknown> = turn,
+  wait: () => Promise<unknown> = nextTurn,
 ): Promise<T> {
   for (;;) {
     if (signal?.aborted === true) {

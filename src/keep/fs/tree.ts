@@ -31,7 +31,7 @@ import type { FileType } from '../store/records.js';
 import type { IgnoreRules } from './ignore.js';
 import { IN } from './inotify.js';
 import { identityOf, isRealDirectory, lstat, shown, stampOf, testBirthTimes, typeOf } from './paths.js';
-import { Watches } from './watches.js';
+import { InotifyWatches } from './watches.js';
 
 /** A file, directory or link in the local directory, as last seen. */
 export class LocalFile {
@@ -100,7 +100,7 @@ export class Tree {
   readonly dirty_files = new Set<LocalFile>();
   /** The directories that must be watched and listed again. */
   readonly unlisted = new Set<LocalFile>();
-  readonly watches: Watches<LocalFile>;
+  readonly watches: InotifyWatches<LocalFile>;
   /**
    * Collected only for a capture: the files that were opened, with true for those that a writer has closed or
    * whose events may be missing.
@@ -132,7 +132,7 @@ export class Tree {
     this.ignore = ignore;
     this.device = stats.dev;
     this.root = this.add(ROOT, stats);
-    this.watches = new Watches((file, mask, name) => this.note(file, mask, name));
+    this.watches = new InotifyWatches((file, mask, name) => this.note(file, mask, name));
   }
 
   /** Changes if the paths lead to other files than those that a marker covers. */

@@ -39,7 +39,7 @@ class WatchLimitError extends KeepError {
   }
 }
 
-export class Watches<File extends Watched> {
+export class InotifyWatches<File extends Watched> {
   readonly #queue: Inotify;
   readonly #files = new Map<number, File>();
   readonly #onEvent: (file: File | undefined, mask: number, name: string) => void;

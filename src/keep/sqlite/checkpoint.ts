@@ -6,7 +6,7 @@
  * after the main file is flushed, so an interruption loses no commit.
  */
 import { closeSync, constants, fdatasyncSync, fstatSync, ftruncateSync, rmSync } from 'node:fs';
-import { setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { writeFullySync } from '../../common/file-io.js';
 import { tryLockRange } from '../../journal/native-lock.js';
 import { runSlice, type Work } from '../common/work.js';
@@ -43,7 +43,7 @@ async function checkpointIfLast(path: string, db: number): Promise<void> {
     while (mayContinue()) {
       const { done } = runSlice(work);
       if (done === true) break;
-      await turn();
+      await nextTurn();
     }
   } finally {
     closeSync(wal);

@@ -28,7 +28,7 @@
 import { closeSync, openSync, readdirSync, rmdirSync, rmSync, statSync, unlinkSync } from 'node:fs';
 import { mkdir, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BackgroundSave } from 'paxosd/client';
 import { describeError } from '../../common/errors.js';
 import { pathExists, readFullySync } from '../../common/file-io.js';
@@ -110,7 +110,7 @@ export async function saveManifest(path: string, store: Store, epochs: Epochs): 
       );
     });
     for (const [i, object] of added.entries()) {
-      if (i % FILES_PER_TURN === 0) await turn();
+      if (i % FILES_PER_TURN === 0) await nextTurn();
       const from = `${work}/${object.id}`;
       const to = `${directory}/${objectName(object)}`;
       if (!tryLink(from, to)) await copyObject(from, to, object.size);
@@ -145,7 +145,7 @@ async function linkObjects(
   contents.beforeUnlink = link;
   try {
     for (const [i, { id }] of objects.entries()) {
-      if (i % FILES_PER_TURN === 0) await turn();
+      if (i % FILES_PER_TURN === 0) await nextTurn();
       link(id);
     }
     return added;
@@ -207,7 +207,7 @@ export async function loadManifest(path: string, store: Store): Promise<Epochs> 
     for (let name = next(); name !== ''; name = next()) {
       await loadObject(store, join(objectsDirectory(path), name), name);
       count++;
-      if (count % FILES_PER_TURN === 0) await turn();
+      if (count % FILES_PER_TURN === 0) await nextTurn();
     }
     const epochs = loadEpochs(next());
     store.table.next_id = Number(next());

@@ -59,7 +59,7 @@ export class SendQueue {
   readonly #lanes: Lane[] = [];
   #waiting = 0;
   /** Round-robin position. */
-  #turn = 0;
+  #next_lane = 0;
 
   constructor({ socket, onError }: SendQueueOptions) {
     this.#socket = socket;
@@ -112,8 +112,8 @@ export class SendQueue {
   /** Sends queued datagrams round-robin until the kernel buffer is full. */
   #sendQueued(): void {
     while (this.#waiting > 0 && this.#isTaking()) {
-      const lane = this.#lanes[this.#turn % this.#lanes.length];
-      this.#turn++;
+      const lane = this.#lanes[this.#next_lane % this.#lanes.length];
+      this.#next_lane++;
       const next = lane?.waiting.shift();
       if (lane === undefined || next === undefined) continue;
       this.#waiting--;

@@ -34,7 +34,7 @@ export interface InputSource {
   /** Number of waiting messages. */
   readonly waiting: number;
   /** Handles the oldest message and returns its length. */
-  handOut(): number;
+  handleNext(): number;
 }
 
 export interface AdmissionControlOptions<Source> {
@@ -142,7 +142,7 @@ export class AdmissionControl<Source extends InputSource> {
     for (let texts = 0; source.waiting > 0; texts++) {
       if (texts >= share_texts || this.#left_bytes <= 0) return false;
       if (this.#isFull() && !this.#options.isExempt(source)) return false;
-      this.#left_bytes -= source.handOut() + TEXT_OVERHEAD_BYTES;
+      this.#left_bytes -= source.handleNext() + TEXT_OVERHEAD_BYTES;
     }
     return true;
   }

@@ -20,7 +20,7 @@ import type { Encoded, MessageWriter } from '../../wire/bytes/message-writer.js'
 import type { Access } from '../common/access.js';
 import { afterPolling } from '../common/after-polling.js';
 import type { AdmissionControl, InputSource } from './admission-control.js';
-import type { LargeMessageLimiter, TextSource } from './large-message-limiter.js';
+import type { LargeMessageLimiter, LargeMessageSource } from './large-message-limiter.js';
 import { isLocal, remoteOf } from '../common/hosts.js';
 import { isTunnelRequest } from '../common/tunnel.js';
 import { errorCode } from '../../common/errors.js';
@@ -85,13 +85,13 @@ export interface ConnectionContext {
   readonly handlers: ConnectionHandlers;
   readonly budget: OutputBudget;
   readonly admission: AdmissionControl<ClientConnection>;
-  readonly large_texts: LargeMessageLimiter<ClientConnection>;
+  readonly large_messages: LargeMessageLimiter<ClientConnection>;
   /** Storage for request values that stay in memory. */
-  readonly kept: Slab;
+  readonly request_slab: Slab;
   /** Shared buffer for outgoing lines. */
   readonly write_buffer: WriteBuffer;
   readonly log: Log;
-  readonly turn: Tick;
+  readonly tick: Tick;
   readonly now_ms: () => number;
   /**
    * Decides on the first complete line whether the connection is admitted; `message` is undefined if the line
@@ -116,7 +116,7 @@ const DRAINED_AT_BYTES = 64 * 1024;
 const WRITE_NOW_BYTES = 64 * 1024;
 
 /** Number of unprocessed messages at which the socket is paused. */
-const MAX_WAITING_TEXTS = 64;
+const MAX_WAITING_MESSAGES = 64;
 
 /** Time for a closing connection to flush its output. */
 const FLUSH_TIMEOUT_MS = 5_000;
@@ -143,7 +143,7 @@ const MAX_TIMER_MS = 2 ** 31 - 1;
  * Output is written once per tick. A half-closed connection still receives all its responses. No remote
  * behaviour can cause an exception or memory use beyond the limits.
  */
-export class ClientConnection implements InputSource, TextSource, TickListener {
+export class ClientConnection implements InputSource, LargeMessageSource, TickListener {
   readonly id: ConnectionId;
   /** The remote `ADDRESS:PORT`. */
   readonly remote: string;
@@ -182,7 +182,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.is_local = isLocal(socket);
     this.#active_ms = context.now_ms();
     context.budget.join();
-    this.#input = new MessageReader({ max_line_bytes: context.limits.max_line_bytes }, context.kept);
+    this.#input = new MessageReader({ max_line_bytes: context.limits.max_line_bytes }, context.request_slab);
     this.#listen(context);
     this.#watchIdle(context.limits.idle_ms);
   }
@@ -280,8 +280,8 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   /** Writes queued output without waiting for the end of the tick. */
   flush(): void {
     if (this.#state !== 'open' || this.#pending.length === 0) return;
-    const { limits, budget, write_buffer: capacity } = this.#context;
-    const lines = capacity.lines(this.#pending);
+    const { limits, budget, write_buffer } = this.#context;
+    const lines = write_buffer.lines(this.#pending);
     const bytes = lines.length;
     if (bytes > this.#pending_bytes) {
       budget.hold(bytes - this.#pending_bytes);
@@ -294,7 +294,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.#pending = [];
     this.#pending_bytes = 0;
     this.#written_bytes += bytes;
-    capacity.send(this.#socket, lines, (error) => this.#written(bytes, error));
+    write_buffer.send(this.#socket, lines, (error) => this.#written(bytes, error));
   }
 
   #written(bytes: number, error: Error | null | undefined): void {
@@ -363,14 +363,14 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
       }
       this.#input.put(chunk);
       this.#offer();
-      this.#held_up = this.#state === 'open' && !context.large_texts.mayReadOn(this);
+      this.#held_up = this.#state === 'open' && !context.large_messages.mayContinueReading(this);
       if (this.#held_up) this.#socket.pause();
       if (this.#pre_auth !== undefined) this.#limitPreAuthInput(this.#pre_auth);
     };
     const onEnd = (): void => {
       this.#input_over = true;
       this.#input.end();
-      context.large_texts.mayReadOn(this);
+      context.large_messages.mayContinueReading(this);
       this.#offer();
       if (this.waiting === 0) this.#inputEnded();
     };
@@ -385,12 +385,12 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     return this.waiting > 0 || this.#context.handlers.isBusy?.(this) === true;
   }
 
-  readOn(): void {
+  resumeReading(): void {
     this.#held_up = false;
     if (this.waiting === 0) this.#socket.resume();
   }
 
-  endSlowText(timeout_ms: number): void {
+  closeForSlowMessage(timeout_ms: number): void {
     this.refuse('idle', `a large message must arrive within ${timeout_ms} ms; reconnect`);
     this.close();
   }
@@ -406,7 +406,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   }
 
   /** Handles the oldest waiting message and returns its length. */
-  handOut(): number {
+  handleNext(): number {
     const taken = this.#input.take();
     if (taken === undefined) return 0;
     this.#fresh = false;
@@ -433,18 +433,18 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     if (this.#state !== 'open') return this.#input.clear();
     if (this.waiting === 0) return;
     this.#context.admission.offer(this);
-    if (this.waiting > MAX_WAITING_TEXTS) this.#socket.pause();
+    if (this.waiting > MAX_WAITING_MESSAGES) this.#socket.pause();
   }
 
   #dropInput(): void {
     this.#input.clear();
     this.#context.admission.leave(this);
-    this.#context.large_texts.leave(this);
+    this.#context.large_messages.leave(this);
   }
 
   #receive(decoded: Decoded): void {
     if (this.#state !== 'open') return;
-    this.#active_ms = this.#context.turn.now_ms();
+    this.#active_ms = this.#context.tick.now_ms();
     if (!this.#admitted(decoded.ok ? decoded.message : undefined)) return;
     if (!decoded.ok) this.refuse(decoded.code, decoded.text, decoded.request);
     else if (this.#authorize(decoded.message)) this.#route(decoded.message);
@@ -534,7 +534,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   #scheduleFlush(): void {
     if (this.#awaits_end) return;
     this.#awaits_end = true;
-    this.#context.turn.atEnd(this);
+    this.#context.tick.atEnd(this);
   }
 
   onTickEnd(): void {

@@ -101,8 +101,8 @@ class Listener implements ClientListener {
   readonly #budget: OutputBudget;
   readonly #tick: Tick;
   readonly #admission: AdmissionControl<ClientConnection>;
-  readonly #large_texts: LargeMessageLimiter<ClientConnection>;
-  readonly #kept = new Slab();
+  readonly #large_messages: LargeMessageLimiter<ClientConnection>;
+  readonly #request_slab = new Slab();
   readonly #write_buffer = new WriteBuffer();
   /** Admitted connections and their slot kinds. */
   readonly #slots = new Map<ClientConnection, SlotKind>();
@@ -148,7 +148,7 @@ class Listener implements ClientListener {
     });
     // Without admission options, every connection is an application. Unauthenticated connections have their
     // own budget.
-    this.#large_texts = new LargeMessageLimiter(
+    this.#large_messages = new LargeMessageLimiter(
       (connection) => !connection.isKnown || options.admission?.isExempt(connection) !== false,
     );
     this.#authentication = options.guard && new Authentication(this.#authenticationOptions(options.guard));
@@ -216,7 +216,7 @@ class Listener implements ClientListener {
   }
 
   wake(): void {
-    this.#large_texts.wake();
+    this.#large_messages.wake();
     this.#admission.wake();
   }
 
@@ -429,10 +429,10 @@ class Listener implements ClientListener {
       handlers,
       budget: this.#budget,
       admission: this.#admission,
-      large_texts: this.#large_texts,
-      kept: this.#kept,
+      large_messages: this.#large_messages,
+      request_slab: this.#request_slab,
       write_buffer: this.#write_buffer,
-      turn: this.#tick,
+      tick: this.#tick,
       log: this.#log,
       now_ms: this.#now_ms,
       ...more,

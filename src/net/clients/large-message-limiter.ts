@@ -8,15 +8,15 @@ const SLOTS = 16;
 const TIMEOUT_MS = 30_000;
 
 /** The part of a connection that the limiter uses. */
-export interface TextSource {
+export interface LargeMessageSource {
   /** Bytes received of an incomplete message. */
   readonly unfinished_bytes: number;
   /** Whether any of its messages is unhandled or unanswered. */
   readonly isAwaited: boolean;
   /** Resumes reading after a slot was granted. */
-  readOn(): void;
+  resumeReading(): void;
   /** Closes a connection that did not complete its message in time. */
-  endSlowText(timeout_ms: number): void;
+  closeForSlowMessage(timeout_ms: number): void;
 }
 
 /**
@@ -24,7 +24,7 @@ export interface TextSource {
  * from the moment its incomplete message exceeds LARGE_MESSAGE_BYTES until the response is sent. Connections
  * without a slot are paused, which applies TCP backpressure. Small messages are unaffected.
  */
-export class LargeMessageLimiter<Source extends TextSource> {
+export class LargeMessageLimiter<Source extends LargeMessageSource> {
   /** Slot holders and their timeouts. The timeout is undefined once the message is complete. */
   readonly #slots = new Map<Source, NodeJS.Timeout | undefined>();
   /** In arrival order. */
@@ -36,8 +36,8 @@ export class LargeMessageLimiter<Source extends TextSource> {
     this.#isExempt = isExempt;
   }
 
-  /** Call after receiving data. On false, the source must pause until `readOn` is called. */
-  mayReadOn(source: Source): boolean {
+  /** Call after receiving data. On false, the source must pause until `resumeReading` is called. */
+  mayContinueReading(source: Source): boolean {
     const timer = this.#slots.get(source);
     if (source.unfinished_bytes <= LARGE_MESSAGE_BYTES) {
       if (timer !== undefined) {
@@ -58,7 +58,7 @@ export class LargeMessageLimiter<Source extends TextSource> {
     for (const [source, timer] of this.#slots) {
       if (timer === undefined && !source.isAwaited) this.#slots.delete(source);
     }
-    for (const source of this.#assignSlots()) source.readOn();
+    for (const source of this.#assignSlots()) source.resumeReading();
   }
 
   /** Forgets a closed connection. */
@@ -77,7 +77,7 @@ export class LargeMessageLimiter<Source extends TextSource> {
       this.#waiting.delete(source);
       this.#slots.set(
         source,
-        setTimeout(() => source.endSlowText(TIMEOUT_MS), TIMEOUT_MS),
+        setTimeout(() => source.closeForSlowMessage(TIMEOUT_MS), TIMEOUT_MS),
       );
       authenticated.push(source);
     }

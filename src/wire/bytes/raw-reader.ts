@@ -46,10 +46,10 @@ const NEWLINE = 0x0a;
 export class RawReader<Type extends RawType = RawType> {
   readonly #cursor = new Cursor();
 
-  /** `kept` receives copies of messages that outlive their input buffer. */
+  /** `slab` receives copies of messages that outlive their input buffer. */
   constructor(
     private readonly template: MessageTemplate<Type>,
-    private readonly kept?: Slab,
+    private readonly slab?: Slab,
   ) {}
 
   /** Parses the message at `start`. If `end` is given, the message must end there. */
@@ -104,11 +104,11 @@ export class RawReader<Type extends RawType = RawType> {
     round: number,
   ): RawValue {
     const { at: end, cost } = this.#cursor;
-    if (this.kept === undefined) {
+    if (this.slab === undefined) {
       return new RawValue(bytes, value_start, value_end, cost, start, end, this.template, entry, round);
     }
     // Include the following byte, so that adjacent messages stay contiguous.
-    const { bytes: held, at } = this.kept.keep(bytes, start, Math.min(end + 1, bytes.length));
+    const { bytes: held, at } = this.slab.keep(bytes, start, Math.min(end + 1, bytes.length));
     const moved = at - start;
     return new RawValue(held, value_start + moved, value_end + moved, cost, at, end + moved);
   }
@@ -161,10 +161,10 @@ function messageOf(
 export class InputReader {
   readonly #readers: readonly RawReader<TypeToNode>[];
 
-  /** `kept` stores the requests, most of which enter the log and stay in memory for some time. */
-  constructor(kept = new Slab()) {
+  /** `slab` stores the requests, most of which enter the log and stay in memory for some time. */
+  constructor(slab = new Slab()) {
     this.#readers = TEMPLATES_TO_NODE.map(
-      (template) => new RawReader(template, template.type === MessageType.ClientRequest ? kept : undefined),
+      (template) => new RawReader(template, template.type === MessageType.ClientRequest ? slab : undefined),
     );
   }
 

@@ -49,7 +49,7 @@ const { WebAssembly } = globalThis as unknown as { readonly WebAssembly?: Assemb
  * Scans long strings with the SIMD code in `scan.wat`. Falls back to JavaScript if WebAssembly is
  * unavailable, as with --jitless or a small address space.
  */
-export class Scanner {
+export class StringScanner {
   readonly #memory: Buffer;
   /** The results of the last run: the cost, and whether any byte was not ASCII. */
   readonly #found: Int32Array;
@@ -128,10 +128,10 @@ function exportsOf(assembly: Assembly | null | undefined): Exports | undefined {
 }
 
 /** Created for the first long string. */
-let scanner: Scanner | undefined;
+let scanner: StringScanner | undefined;
 
-/** Calls `Scanner.scan` on a shared instance. */
+/** Calls `StringScanner.scan` on a shared instance. */
 export function scan(bytes: Buffer, start: number, end: number): Scanned {
-  scanner ??= new Scanner();
+  scanner ??= new StringScanner();
   return scanner.scan(bytes, start, end);
 }

@@ -38,11 +38,11 @@ export class MessageReader {
   #waiting: (RawMessage<TypeToNode> | string | Fault)[] = [];
   #next = 0;
 
-  /** `kept`: see `InputReader`; readers may share it. */
-  constructor({ max_line_bytes }: MessageReaderOptions, kept?: Slab) {
+  /** `slab`: see `InputReader`; readers may share it. */
+  constructor({ max_line_bytes }: MessageReaderOptions, slab?: Slab) {
     this.#max_line_bytes = max_line_bytes;
     this.#scanner = new TextScanner(max_line_bytes);
-    this.#usual = new InputReader(kept);
+    this.#usual = new InputReader(slab);
   }
 
   /** The number of queued messages. */

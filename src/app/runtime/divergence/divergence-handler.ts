@@ -64,7 +64,7 @@ export class DivergenceHandler {
    * Call when this node gains or loses leadership. A leader must use its application even if it is
    * nondeterministic.
    */
-  turn(): void {
+  reassess(): void {
     if (this.#reads !== undefined && this.#is_trusted !== this.#is_offered) this.#offer(this.#options.done());
   }
 
@@ -94,7 +94,7 @@ export class DivergenceHandler {
     const { check } = this.#options;
     this.#conclude(check.verify(entry, answer, actions_digest));
     // This run has matched at the entry where the previous one diverged.
-    if (!this.#is_offered && check.difference === undefined) this.turn();
+    if (!this.#is_offered && check.difference === undefined) this.reassess();
     return check.mayAnswer;
   }
 
@@ -110,7 +110,7 @@ export class DivergenceHandler {
     const { entry, answer } = difference;
     const what = `the application diverged at entry ${entry}: its response differs from the one that clients received`;
     const details = { entry, answer };
-    this.turn();
+    this.reassess();
     switch (verdict) {
       case 'suspected':
         log('warn', 'app-diverged', `${what}; restarting it to check whether this is reproducible`, details);

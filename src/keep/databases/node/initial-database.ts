@@ -7,7 +7,7 @@
  * reported as absent, and a reading is discarded when a poll finds that the files have changed.
  */
 import { createHash } from 'node:crypto';
-import { setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describeError } from '../../../common/errors.js';
 import { KeepError } from '../../common/errors.js';
 import { isPlaceholder } from '../../legacy/placeholder.js';
@@ -45,7 +45,7 @@ export async function digestOf(path: string, signal: AbortSignal): Promise<strin
   const hash = createHash('sha256');
   for (const block of committedBlocks(filesAt(path))) {
     hash.update(block);
-    await turn();
+    await nextTurn();
     signal.throwIfAborted();
   }
   return hash.digest('hex').slice(0, 16);

@@ -77,7 +77,7 @@ describe('an application whose responses differ from those that clients received
     expect(await harness.run('a', 'y', 'new')).to.deep.equal(['a', 'y', 'new']);
     expect(harness.actions).to.deep.equal(['no reads', 'lower priority', 'error app-diverged']);
     harness.leads = true;
-    harness.divergence.turn();
+    harness.divergence.reassess();
     expect(harness.actions, 'the node became leader anyway').to.deep.equal(['reads', 'normal priority']);
     expect(harness.divergence.changed_at).to.equal(undefined);
   });

@@ -7,7 +7,7 @@ import { PART_BYTES } from './text.js';
  * The open files of a snapshot that is being sent. They stay readable until closed, even if they are removed
  * meanwhile.
  */
-export class OpenFiles {
+export class OutgoingSnapshot {
   #closed: Promise<unknown> | undefined;
 
   private constructor(
@@ -20,10 +20,13 @@ export class OpenFiles {
     storage: Storage,
     directory: string,
     { name, entry }: { readonly name: string; readonly entry: Entry },
-  ): Promise<OpenFiles> {
+  ): Promise<OutgoingSnapshot> {
     const node = await storage.open(nodePath(directory, name), 'read');
     try {
-      return new OpenFiles(name, entry, { node, app: await storage.open(appPath(directory, name), 'read') });
+      return new OutgoingSnapshot(name, entry, {
+        node,
+        app: await storage.open(appPath(directory, name), 'read'),
+      });
     } catch (error) {
       await node.close();
       throw error;
