@@ -294,7 +294,7 @@ export class ProgramData {
 
   /** A file that changes while the program is paused may be the user's only copy (fs/state-directory.ts). */
   #reportPause(): void {
-    const is_paused = this.#options.state().primary?.is_frozen;
+    const is_paused = this.#options.state().primary?.is_paused;
     if (is_paused === undefined || is_paused === this.#is_paused) return;
     this.#is_paused = is_paused;
     this.control.request('pause', { is_paused }).catch(() => undefined);

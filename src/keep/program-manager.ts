@@ -214,7 +214,7 @@ export class ProgramManager {
         return path && resolve(path);
       },
       problem: () =>
-        this.#state.primary?.is_frozen === true
+        this.#state.primary?.is_paused === true
           ? 'paused, because this node cannot reach a majority'
           : this.#epoch?.capture.problem,
       // The size is given as 1, because 0 would mean the end of a connection, which gets no epoch check of
@@ -250,7 +250,7 @@ export class ProgramManager {
       onInput: (has_bytes) => this.#dispatch({ type: 'input', has_bytes }),
       onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
       onResponse: (total_ms, delay_ms) => this.#stats.traffic.note(total_ms, delay_ms),
-      isPaused: () => this.#is_serving && this.#state.program === 'frozen',
+      isPaused: () => this.#is_serving && this.#state.program === 'paused',
       grace_ms: () => this.#grace_ms,
       pacedBytes: () => this.#epoch?.capture.paced_bytes,
       peers: () => this.#peers,
@@ -286,8 +286,8 @@ export class ProgramManager {
       stop: () => this.#stop(),
       acceptTunnel: (socket) => this.#proxy.acceptTunnel(socket),
     });
-    const { freeze_ms } = timeoutsFor(peers.leader_timeout_ms);
-    this.#state = newProgramState(peers.self, { files: Math.max(1, files.length), freeze_ms });
+    const { pause_after_ms } = timeoutsFor(peers.leader_timeout_ms);
+    this.#state = newProgramState(peers.self, { files: Math.max(1, files.length), pause_after_ms });
     this.#candidates = new Candidates(peers, log);
     this.#failovers = new Failovers(peers, this.#grace_ms, log);
     await this.#exec.listen(this.#options.data_dir);
@@ -400,10 +400,10 @@ export class ProgramManager {
       }
       case 'start':
         return this.#enqueue(() => this.#start());
-      case 'freeze':
-        return this.#program.freeze();
-      case 'thaw':
-        this.#program.thaw();
+      case 'pause':
+        return this.#program.suspend();
+      case 'resume':
+        this.#program.resume();
         this.#poller.wake();
         return this.#proxy.onPauseEnd();
       case 'kill':
@@ -767,7 +767,7 @@ export class ProgramManager {
     }
     epoch.tick();
     if (this.#state.primary?.stage === 'left') this.#exec.abort();
-    this.#data.record(this.#state.program === 'frozen' ? 'unconfirmed' : 'running');
+    this.#data.record(this.#state.program === 'paused' ? 'unconfirmed' : 'running');
     if (epoch.takeRestart(() => !this.#proxy.is_busy)) this.#dispatch({ type: 'restart' });
     const { health } = epoch;
     const failure = health?.takeFailure();

@@ -64,8 +64,8 @@ describe('keep, the health check', () => {
     let requests = 0;
     respond = (response) => {
       if (++requests > 1 && requests < 5) {
-        program.freeze();
-        program.thaw();
+        program.suspend();
+        program.resume();
       }
       response.writeHead(requests === 1 ? 200 : 500).end();
     };

@@ -91,7 +91,7 @@ describe('keep, an idle primary', () => {
     expect(primary.time.wakeups).to.deep.equal(heartbeats);
     expect(primary.timesOf('capture')).to.deep.equal(heartbeats);
     expect(primary.timesOf('check-epoch')).to.deep.equal(heartbeats);
-    expect([...primary.timesOf('send'), ...primary.timesOf('freeze')]).to.deep.equal([]);
+    expect([...primary.timesOf('send'), ...primary.timesOf('pause')]).to.deep.equal([]);
   });
 
   it('replicates a commit without output one poll interval after its event, and becomes idle again', () => {
@@ -111,10 +111,10 @@ describe('keep, an idle primary', () => {
     expect(primary.timesOf('capture')).to.deep.equal([1_200, 1_250, 1_300, 1_350, 1_400]);
   });
 
-  it('freezes the program after a partition, before another node can be promoted', () => {
+  it('pauses the program after a partition, before another node can be promoted', () => {
     const primary = new Primary();
     primary.is_partitioned = true;
     primary.time.runUntil(1_000 + leader_timeout_ms + FAILOVER_DELAY_MS);
-    expect(primary.timesOf('freeze')).to.deep.equal([1_000 + leader_timeout_ms]);
+    expect(primary.timesOf('pause')).to.deep.equal([1_000 + leader_timeout_ms]);
   });
 });

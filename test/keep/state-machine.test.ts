@@ -281,8 +281,8 @@ describe('keep, the state machine of the primary', () => {
   it('pauses the program while the epoch is unconfirmed, and resumes it on confirmation', () => {
     const state = running();
     apply(state, output(1), captured());
-    expect(apply(state, { type: 'timer', timer: 'freeze' })).to.deep.equal([{ type: 'freeze' }]);
-    expect(apply(state, responded())).to.deep.equal([{ type: 'thaw' }, { type: 'release', upto: 1 }]);
+    expect(apply(state, { type: 'timer', timer: 'pause' })).to.deep.equal([{ type: 'pause' }]);
+    expect(apply(state, responded())).to.deep.equal([{ type: 'resume' }, { type: 'release', upto: 1 }]);
   });
 
   it('checks the epoch periodically even without output', () => {
@@ -379,7 +379,7 @@ describe('keep, the state machine of the primary', () => {
 
   it('reports a stall while it waits for a small request, but not for a capture or an upload', () => {
     const expire: Input[] = [
-      { type: 'timer', timer: 'freeze' },
+      { type: 'timer', timer: 'pause' },
       { type: 'timer', timer: 'stall' },
     ];
     const upload: Input = (request_id) => ({
@@ -406,7 +406,7 @@ describe('keep, the state machine of the primary', () => {
     expect(step(state, { type: 'prepared', epoch: 1 })).to.deep.include({
       type: 'set-timer',
       timer: 'stall',
-      after_ms: STALL_MS - state.freeze_ms,
+      after_ms: STALL_MS - state.pause_after_ms,
     });
     apply(state, captured(), { type: 'timer', timer: 'stall' });
     expect(state.primary!.is_stalled).to.equal(true);
@@ -419,8 +419,8 @@ describe('keep, the state machine of the primary', () => {
     const upload = { type: 'captured', chunks: 2, is_latest: false, is_large: true } as const;
     apply(state, output(1), (request_id) => ({ ...upload, request_id }));
     const waitFor = (ms: number): boolean => {
-      apply(state, { type: 'timer', timer: 'freeze' });
-      for (let waited_ms = 0; waited_ms < ms; waited_ms += STALL_MS - state.freeze_ms) {
+      apply(state, { type: 'timer', timer: 'pause' });
+      for (let waited_ms = 0; waited_ms < ms; waited_ms += STALL_MS - state.pause_after_ms) {
         apply(state, { type: 'timer', timer: 'stall' });
       }
       return state.primary!.is_stalled;

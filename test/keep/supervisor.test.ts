@@ -152,9 +152,9 @@ describe('keep, the supervisor', () => {
         expect(owner.isProgram()).to.equal(true);
         // The descriptors of another user may be hidden.
         if (openFilesOf(pid) !== undefined) expect(owner.pid).to.equal(pid);
-        program.freeze();
+        program.suspend();
         await until('the pause', () => program.pids().every(isStopped));
-        program.thaw();
+        program.resume();
         await until('the end of the pause', () => !program.pids().some(isStopped));
         program.stop();
         await until('SIGTERM', () => has('stopping'));
@@ -218,11 +218,11 @@ describe('keep, the supervisor', () => {
   });
 
   it('pauses a command, spares it at a restart of the program, and kills it with the epoch', async () => {
-    program.freeze();
+    program.suspend();
     const pipes = await AppPipes.open(() => {});
     const command = program.startCommand({ file: findOnPath('sleep')!, args: ['120'], pipes });
     await until('the pause', () => isStopped(command.pid!));
-    program.thaw();
+    program.resume();
     await until('the tag', () => taggedFor(database()).length > 0);
     program.kill();
     expect(program.clear(true)).to.equal(true);

@@ -164,7 +164,7 @@ export function onCaptured(
 
 /**
  * Whether a cycle that has nothing to send or release must check the epoch anyway. The program starts only
- * after a check, and is frozen without regular ones. The final capture of a switchover needs none.
+ * after a check, and is paused without regular ones. The final capture of a switchover needs none.
  */
 function isEpochCheckDue(primary: PrimaryState, cycle: ReplicationCycle, captured: Captured): boolean {
   if (isFinalCapture(cycle, captured)) return false;

@@ -47,7 +47,7 @@ const BLOCKED_REPORT_MS = 2_000;
 const BLOCKED_FAILOVER_MS = 4_000;
 /** Fewer results may be unrelated failures during one long cut. */
 const MIN_BLOCKED_RESULTS = 5;
-/** A poll that `check` has blocked returns after this time, which is far below the freeze timeout. */
+/** A poll that `check` has blocked returns after this time, which is far below the pause timeout. */
 const BLOCKED_POLL_MS = 20;
 /** A cut that makes progress is only reported. */
 const SLOW_REPORT_MS = 5_000;
@@ -71,7 +71,7 @@ const MAX_SMALL_LENGTH = 64 * 1024;
 
 export interface DirectoryCaptureOptions {
   readonly control: Pick<ControlClient, 'request' | 'has_changes'>;
-  readonly program: Pick<Program, 'freeze' | 'thaw' | 'pids'>;
+  readonly program: Pick<Program, 'suspend' | 'resume' | 'pids'>;
   /** Whether the next cut must also compare the files that change without events. */
   readonly hasOutput: () => boolean;
   /** Whether the program has exited for a switchover or a shutdown. */
@@ -102,7 +102,7 @@ export class DirectoryCapture {
   /** The chunk that was submitted last. */
   #submitted: string | undefined;
   readonly #window = new TransferWindow();
-  #paused: readonly number[] | undefined;
+  #suspended_pids: readonly number[] | undefined;
   /** When the cut in progress began, and when its pending request was sent. */
   #began_ms: number | undefined;
   #requested_ms: number | undefined;
@@ -175,7 +175,7 @@ export class DirectoryCapture {
       if (finding !== undefined) return await this.#skipCut(finding);
       const held = await whyHeld();
       const now_ms = performance.now();
-      const is_quiet = held === undefined && this.#paused === undefined && !hasOutput();
+      const is_quiet = held === undefined && this.#suspended_pids === undefined && !hasOutput();
       const is_idle = !control.has_changes && now_ms - this.#idle_ms < IDLE_CUT_MS;
       if (is_quiet && (is_idle || now_ms < this.#rest_end_ms)) return 0;
       this.#began_ms ??= now_ms;
@@ -183,7 +183,7 @@ export class DirectoryCapture {
       control.has_changes = false;
       const request = {
         has_output: hasOutput(),
-        paused: this.#paused,
+        paused: this.#suspended_pids,
         is_held: held !== undefined,
         is_final: hasLeft(),
         format: this.#options.format(),
@@ -212,7 +212,7 @@ export class DirectoryCapture {
     this.#received_ms = performance.now();
     this.#idle_ms = outcome === 'complete' && chunks.length === 0 ? idle_ms : -Infinity;
     this.is_partial = outcome !== 'complete';
-    this.#pause(needs_pause && (this.is_partial || chunks.length > 0));
+    this.#setSuspended(needs_pause && (this.is_partial || chunks.length > 0));
     this.#note(cut, held);
     return outcome === 'blocked' && chunks.length === 0 ? 'blocked' : chunks.length;
   }
@@ -222,7 +222,7 @@ export class DirectoryCapture {
     this.#chunks = [];
     this.#idle_ms = -Infinity;
     this.is_partial = false;
-    this.#pause(false);
+    this.#setSuspended(false);
     if (reason === undefined) this.#note({ outcome: 'complete', chunks: [], needs_pause: false }, undefined);
     else this.#block(reason, true, performance.now());
     if (finding !== 'empty') await pause(BLOCKED_POLL_MS);
@@ -274,15 +274,15 @@ export class DirectoryCapture {
    * Pauses a program that writes faster than the log accepts data, until the result of the next poll (D6).
    */
   throttle(): void {
-    if (!this.#is_stopped && !this.#is_skipping) this.#pause(true);
+    if (!this.#is_stopped && !this.#is_skipping) this.#setSuspended(true);
   }
 
-  #pause(is_paused: boolean): void {
+  #setSuspended(is_suspended: boolean): void {
     const { program } = this.#options;
-    if (is_paused === (this.#paused !== undefined)) return;
-    if (is_paused) program.freeze('cut');
-    else program.thaw('cut');
-    this.#paused = is_paused ? program.pids() : undefined;
+    if (is_suspended === (this.#suspended_pids !== undefined)) return;
+    if (is_suspended) program.suspend('cut');
+    else program.resume('cut');
+    this.#suspended_pids = is_suspended ? program.pids() : undefined;
   }
 
   /** Whether nothing has changed since the last poll, as of some time after this call. */
@@ -330,7 +330,7 @@ export class DirectoryCapture {
     const bytes = this.#drafts.reduce((sum, name) => sum + attachmentBytes(name), 0);
     this.#window.note(bytes, performance.now() - this.#received_ms);
     this.#releaseDrafts();
-    if (!this.is_partial) this.#pause(false);
+    if (!this.is_partial) this.#setSuspended(false);
   }
 
   #releaseDrafts(): void {
@@ -341,6 +341,6 @@ export class DirectoryCapture {
   stop(): void {
     this.#is_stopped = true;
     this.#releaseDrafts();
-    this.#pause(false);
+    this.#setSuspended(false);
   }
 }

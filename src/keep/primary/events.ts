@@ -99,8 +99,8 @@ export type ProgramEffect =
   /** Start the program on the existing files. The proxy connects only to processes of this run. */
   | { readonly type: 'start' }
   /** Suspend or resume all processes of the program. This limits output that bypasses the proxy. */
-  | { readonly type: 'freeze' }
-  | { readonly type: 'thaw' }
+  | { readonly type: 'pause' }
+  | { readonly type: 'resume' }
   | { readonly type: 'kill' }
   /** Ask the program to exit, and kill it after a grace period. */
   | { readonly type: 'stop' }
@@ -132,7 +132,7 @@ export type ProgramEffect =
  * - `poll`: capture the commits that produced no output.
  * - `idle`: capture and check the epoch. It may expire early, so that the check accompanies a heartbeat.
  * - `retry`: repeat a failed request.
- * - `freeze`: the log has not confirmed the epoch in time.
+ * - `pause`: the log has not confirmed the epoch in time.
  * - `stall`: it still has not, `STALL_MS` after the last confirmation.
  * - `failover`: the cluster has had no eligible primary for `FAILOVER_DELAY_MS`.
  * - `backoff`: start a program again that has failed repeatedly.
@@ -143,7 +143,7 @@ export type ProgramTimer =
   | 'poll'
   | 'idle'
   | 'retry'
-  | 'freeze'
+  | 'pause'
   | 'stall'
   | 'failover'
   | 'backoff'

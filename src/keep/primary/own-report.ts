@@ -61,7 +61,7 @@ export function programCondition(
 ): ProgramCondition | undefined {
   const { primary } = state;
   if (primary === undefined) return undefined;
-  if (primary.is_frozen) return 'paused';
+  if (primary.is_paused) return 'paused';
   if (isLeaving(state)) return 'stopping';
   return primary.stage === 'resting' ? 'failed' : (run ?? 'starting');
 }
@@ -75,6 +75,6 @@ export function servedEpoch(
   is_serving: boolean,
   has_quorum: boolean,
 ): number {
-  const is_available = program === 'running' || (program === 'frozen' && has_quorum);
+  const is_available = program === 'running' || (program === 'paused' && has_quorum);
   return is_serving && is_available ? (primary?.epoch ?? 0) : 0;
 }

@@ -110,7 +110,7 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
       if (primary?.stage !== 'preparing' || primary.epoch !== event.epoch) return;
       primary.stage = 'confirming';
       state.is_unprepared = false;
-      // No `freeze` timer runs before the first request is accepted.
+      // No `pause` timer runs before the first request is accepted.
       return setStallTimer(state, out);
     case 'unprepared':
       if (primary?.stage !== 'preparing' || primary.epoch !== event.epoch) return;
@@ -187,7 +187,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     captures: 0,
     is_reading: false,
     input_check: undefined,
-    is_frozen: false,
+    is_paused: false,
     is_confirmed: false,
     is_stalled: false,
     upload_wait_ms: 0,
@@ -200,7 +200,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
 function endEpoch(state: ProgramState, out: ProgramEffect[]): void {
   state.primary = undefined;
   out.push({ type: 'disconnect' });
-  for (const timer of ['poll', 'idle', 'retry', 'freeze', 'stall'] as const) {
+  for (const timer of ['poll', 'idle', 'retry', 'pause', 'stall'] as const) {
     out.push({ type: 'clear-timer', timer });
   }
   if (state.program === 'none' || state.program === 'dying') return;
@@ -392,15 +392,15 @@ function onAccepted(
   is_latest: boolean,
 ): void {
   const grace_ms = primary.cycle?.is_idle === true ? IDLE_GRACE_MS : 0;
-  out.push({ type: 'set-timer', timer: 'freeze', after_ms: state.freeze_ms + grace_ms });
+  out.push({ type: 'set-timer', timer: 'pause', after_ms: state.pause_after_ms + grace_ms });
   if (!primary.is_confirmed) out.push({ type: 'clear-timer', timer: 'stall' });
   primary.is_confirmed = true;
   primary.is_stalled = false;
   primary.upload_wait_ms = 0;
-  if (primary.is_frozen) {
-    primary.is_frozen = false;
-    if (state.program === 'frozen') state.program = 'running';
-    out.push({ type: 'thaw' });
+  if (primary.is_paused) {
+    primary.is_paused = false;
+    if (state.program === 'paused') state.program = 'running';
+    out.push({ type: 'resume' });
   }
   const { cycle } = primary;
   onAcknowledged(state, out, primary, is_latest);
@@ -417,32 +417,32 @@ function onFailed(state: ProgramState, out: ProgramEffect[], request_id: number)
   scheduleRetry(out, primary);
 }
 
-function freeze(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
-  if (primary.is_frozen) return;
-  primary.is_frozen = true;
-  if (state.program === 'running') state.program = 'frozen';
-  out.push({ type: 'freeze' });
+function pause(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
+  if (primary.is_paused) return;
+  primary.is_paused = true;
+  if (state.program === 'running') state.program = 'paused';
+  out.push({ type: 'pause' });
   setStallTimer(state, out);
 }
 
 /**
- * The timer starts with the freeze, so a pause of this process, which the others see as silence, is not
+ * The timer starts with the pause, so a pause of this process, which the others see as silence, is not
  * counted twice.
  */
 function setStallTimer(state: ProgramState, out: ProgramEffect[]): void {
   out.push({ type: 'set-timer', timer: 'stall', after_ms: stallInterval_ms(state) });
 }
 
-function stallInterval_ms({ freeze_ms }: ProgramState): number {
-  return Math.max(STALL_MS - freeze_ms, freeze_ms);
+function stallInterval_ms({ pause_after_ms }: ProgramState): number {
+  return Math.max(STALL_MS - pause_after_ms, pause_after_ms);
 }
 
 /**
  * A long capture or a large upload is the program's own work, which would take as long on the next primary.
  */
 function checkStall(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
-  const { cycle, is_frozen, is_confirmed } = primary;
-  if (is_confirmed && !is_frozen) return;
+  const { cycle, is_paused, is_confirmed } = primary;
+  if (is_confirmed && !is_paused) return;
   if (cycle === undefined || cycle.type === 'capture') return setStallTimer(state, out);
   if (cycle.is_large) {
     primary.upload_wait_ms += stallInterval_ms(state);
@@ -465,8 +465,8 @@ function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer)
     case 'retry':
       if (primary !== undefined) retry(state, out, primary);
       return;
-    case 'freeze':
-      if (primary !== undefined) freeze(state, out, primary);
+    case 'pause':
+      if (primary !== undefined) pause(state, out, primary);
       return;
     case 'stall':
       if (primary !== undefined) checkStall(state, out, primary);

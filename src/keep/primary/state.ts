@@ -8,19 +8,19 @@ import { NO_EPOCH, type Epochs } from '../common/log-entries.js';
 import type { Member } from './events.js';
 
 /**
- * The program is frozen if its epoch is unconfirmed for this long. A member without a message for longer
+ * The program is paused if its epoch is unconfirmed for this long. A member without a message for longer
  * (`SILENCE_MS`) is silent, and is not promoted.
  */
-export const FREEZE_MS = 300;
+export const PAUSE_AFTER_MS = 300;
 const SILENCE_MS = 400;
 
 /** Scales both timeouts with the leader timeout. */
 export function timeoutsFor(leader_timeout_ms: number): {
-  readonly freeze_ms: number;
+  readonly pause_after_ms: number;
   readonly silence_ms: number;
 } {
   const silence_ms = Math.max(SILENCE_MS, leader_timeout_ms);
-  return { freeze_ms: (silence_ms * FREEZE_MS) / SILENCE_MS, silence_ms };
+  return { pause_after_ms: (silence_ms * PAUSE_AFTER_MS) / SILENCE_MS, silence_ms };
 }
 
 type Stage =
@@ -69,8 +69,8 @@ export interface PrimaryState {
   is_reading: boolean;
   /** The epoch check that started after the last input, until a cycle takes it. */
   input_check: EarlyCheck;
-  /** Whether `freeze` is in effect. It also applies to commands that run while the program does not. */
-  is_frozen: boolean;
+  /** Whether `pause` is in effect. It also applies to commands that run while the program does not. */
+  is_paused: boolean;
   /** Whether the log has accepted a request in this epoch. */
   is_confirmed: boolean;
   /** Whether a request was overdue when the `stall` timer expired, and none was accepted since. */
@@ -113,7 +113,7 @@ export interface ProgramState {
   readonly node: number;
   /** The number of databases configured on this node. */
   readonly files: number;
-  readonly freeze_ms: number;
+  readonly pause_after_ms: number;
   session: number;
   /** The epoch state of the local replica. */
   epochs: Epochs;
@@ -125,7 +125,7 @@ export interface ProgramState {
   awaits_primary: boolean;
   /** Defined while this node considers itself the primary. */
   primary: PrimaryState | undefined;
-  program: 'none' | 'running' | 'frozen' | 'dying';
+  program: 'none' | 'running' | 'paused' | 'dying';
   /** The number of local failures since the `steady` timer was set. */
   failures: number;
   /** Whether `prepare` failed recently. */
@@ -138,11 +138,14 @@ export interface ProgramState {
   awaits_failover: boolean;
 }
 
-export function newProgramState(node: number, { files = 1, freeze_ms = FREEZE_MS } = {}): ProgramState {
+export function newProgramState(
+  node: number,
+  { files = 1, pause_after_ms = PAUSE_AFTER_MS } = {},
+): ProgramState {
   return {
     node,
     files,
-    freeze_ms,
+    pause_after_ms,
     session: 0,
     epochs: NO_EPOCH,
     last_primary_epoch: 0,

@@ -10,7 +10,7 @@ import { WINDOW_BYTES } from '../capture/capture.js';
 
 /**
  * How long the data of one window may delay other responses. A chunk has up to two windows, and must be
- * accepted within the freeze timeout of 300 ms, or the primary pauses the program.
+ * accepted within the pause timeout of 300 ms, or the primary pauses the program.
  */
 const TARGET_MS = 100;
 

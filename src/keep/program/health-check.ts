@@ -31,7 +31,7 @@ const FIRST_ERROR_STATUS = 400;
 
 export interface HealthCheckOptions {
   readonly settings: HealthCheckSettings;
-  readonly program: Pick<Program, 'is_frozen' | 'is_ending' | 'pauses' | 'startCommand'>;
+  readonly program: Pick<Program, 'is_suspended' | 'is_ending' | 'suspensions' | 'startCommand'>;
   /** The loopback address at which the program listens. */
   readonly host: string;
   readonly log: Log;
@@ -66,11 +66,11 @@ export class HealthCheck {
     const { signal } = this.#ended;
     const isOver = (): boolean => signal.aborted || this.has_failed;
     while (!isOver()) {
-      const { pauses, is_frozen } = program;
-      if (!is_frozen) {
+      const { suspensions, is_suspended } = program;
+      if (!is_suspended) {
         const error = await this.#checkOnce();
         // The program is not at fault if this node paused it meanwhile, or is stopping it.
-        const is_excused = error !== undefined && (program.pauses !== pauses || program.is_ending);
+        const is_excused = error !== undefined && (program.suspensions !== suspensions || program.is_ending);
         if (!isOver() && !is_excused) this.#record(error);
       }
       const wait_ms = this.has_passed

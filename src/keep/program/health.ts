@@ -223,7 +223,7 @@ export class ProgramHealth {
 
   async #check(pid: number): Promise<void> {
     const { program, log, onChange } = this.#options;
-    const is_stopped_externally = isStopped(this.listener ?? pid) && !program.is_frozen;
+    const is_stopped_externally = isStopped(this.listener ?? pid) && !program.is_suspended;
     this.#stopped_checks = is_stopped_externally ? this.#stopped_checks + 1 : 0;
     // This precedes the probes, so that a port that has just been opened is not reported as unreachable.
     if (this.#ports.some(({ host }) => host === undefined)) this.#findProgramPorts();
@@ -237,7 +237,7 @@ export class ProgramHealth {
       this.#user_check ??= new HealthCheck({ settings, program, host, log, onChange });
     }
     this.#has_listened ||= this.is_listening;
-    if (this.is_listening || program.is_frozen) this.#progress_ms = performance.now();
+    if (this.is_listening || program.is_suspended) this.#progress_ms = performance.now();
   }
 
   #report(): void {

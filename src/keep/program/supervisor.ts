@@ -14,7 +14,7 @@
  * - Ending: `stop` sends SIGTERM, and SIGKILL after a timeout. `kill` and `endEpoch` do not wait.
  * - Ended: `onEnded` receives the reason, and `start` may be called again.
  *
- * In any stage the processes can be paused (`freeze`), for several reasons at once.
+ * In any stage the processes can be suspended, for several reasons at once.
  *
  * Invariants:
  *
@@ -87,10 +87,10 @@ export class Program {
   /** Records a stop or kill that was requested while no process existed yet. */
   #is_ending = false;
   /** The processes run only while this is empty. */
-  readonly #freezes = new Set<string>();
+  readonly #suspend_reasons = new Set<string>();
   #abortTimer: NodeJS.Timeout | undefined;
-  /** Counts the pauses, so that a timeout can be attributed to one. */
-  pauses = 0;
+  /** Counts the suspensions, so that a timeout can be attributed to one. */
+  suspensions = 0;
 
   constructor(
     command: string,
@@ -219,7 +219,7 @@ export class Program {
     // PYTHONUNBUFFERED makes the output of Python programs appear in the log immediately.
     const env = { PYTHONUNBUFFERED: '1', ...inheritedEnvironment(this.#run) };
     const started = new SupervisedProcess({ ...launch, env, database: this.#database, log: this.#log });
-    if (this.is_frozen) started.suspend();
+    if (this.is_suspended) started.suspend();
     return started;
   }
 
@@ -256,22 +256,22 @@ export class Program {
     return this.#is_pre_start ? [] : (this.#current?.pids() ?? []);
   }
 
-  get is_frozen(): boolean {
-    return this.#freezes.size > 0;
+  get is_suspended(): boolean {
+    return this.#suspend_reasons.size > 0;
   }
 
-  /** Pauses all processes, including those started later, until `thaw` is called with the same reason. */
-  freeze(reason = UNCONFIRMED): void {
-    if (!this.is_frozen) this.pauses++;
-    this.#freezes.add(reason);
+  /** Suspends all processes, including those started later, until `resume` is called with the same reason. */
+  suspend(reason = UNCONFIRMED): void {
+    if (!this.is_suspended) this.suspensions++;
+    this.#suspend_reasons.add(reason);
     for (const one of this.#all) one.suspend();
     if (reason === UNCONFIRMED) this.#abortIfStuck();
   }
 
-  thaw(reason = UNCONFIRMED): void {
-    this.#freezes.delete(reason);
+  resume(reason = UNCONFIRMED): void {
+    this.#suspend_reasons.delete(reason);
     if (reason === UNCONFIRMED) clearTimeout(this.#abortTimer);
-    if (!this.is_frozen) for (const one of this.#all) one.resume();
+    if (!this.is_suspended) for (const one of this.#all) one.resume();
   }
 
   /**
@@ -280,7 +280,7 @@ export class Program {
   #abortIfStuck(): void {
     clearTimeout(this.#abortTimer);
     const current = this.#current;
-    if (this.#is_ending && current !== undefined && this.#freezes.has(UNCONFIRMED)) {
+    if (this.#is_ending && current !== undefined && this.#suspend_reasons.has(UNCONFIRMED)) {
       this.#abortTimer = setTimeout(() => current.kill(), ABORT_TIMEOUT_MS);
     }
   }
@@ -307,7 +307,7 @@ export class Program {
   endEpoch(): void {
     this.#is_ending = true;
     for (const one of this.#all) one.kill();
-    this.#freezes.clear();
+    this.#suspend_reasons.clear();
   }
 
   /**

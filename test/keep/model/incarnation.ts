@@ -6,7 +6,7 @@ import type { ModelReplica } from './replica.js';
 import { Violation, writeChange, type Message } from './checker.js';
 import type { Log } from './log.js';
 import { Program, type Machine, type Environment } from './machine.js';
-import { FREEZE_MS, newProgramState } from '../../../src/keep/primary/state.js';
+import { PAUSE_AFTER_MS, newProgramState } from '../../../src/keep/primary/state.js';
 import { IDLE_GRACE_MS } from '../../../src/keep/primary/cycle.js';
 import { step } from '../../../src/keep/primary/state-machine.js';
 import type { ProgramEffect, ProgramEvent, ProgramTimer } from '../../../src/keep/primary/events.js';
@@ -138,11 +138,11 @@ export class Incarnation {
         return this.#prepare(effect.epoch, effect.is_first, ++this.#preparation);
       case 'start':
         return this.#start();
-      case 'freeze':
-        if (this.program?.state === 'runs') this.program.state = 'frozen';
-        return counters.add('programs frozen');
-      case 'thaw':
-        if (this.program?.state === 'frozen') this.program.state = 'runs';
+      case 'pause':
+        if (this.program?.state === 'runs') this.program.state = 'paused';
+        return counters.add('programs paused');
+      case 'resume':
+        if (this.program?.state === 'paused') this.program.state = 'runs';
         return;
       case 'kill':
       case 'stop':
@@ -259,7 +259,7 @@ export class Incarnation {
     const is_confirmed = this.#is_over || program.is_killed || overdue_ms <= 0;
     checker.expect(
       is_confirmed,
-      'freeze',
+      'pause',
       () => `a program runs though the confirmation of its epoch expired ${overdue_ms} ms ago`,
     );
     schedule.after(random.between(0, 1), () => this.#read(program));
@@ -364,7 +364,7 @@ export class Incarnation {
     const parsed = parseResponse(response);
     if (parsed?.type === 'superseded') this.#reported_epoch = Math.max(this.#reported_epoch, parsed.epoch);
     else {
-      const limit_ms = FREEZE_MS + (this.#is_idle ? IDLE_GRACE_MS : 0);
+      const limit_ms = PAUSE_AFTER_MS + (this.#is_idle ? IDLE_GRACE_MS : 0);
       this.#confirmed_until = Math.max(this.#confirmed_until, this.world.schedule.now_ms + limit_ms);
     }
     const is_latest = this.node.machine.file.commits.length === this.#captured;

@@ -48,7 +48,7 @@ const IDLE = { chance: 0.01, mean_ms: 400 };
 
 /** An unmodified program. At random times it commits, or writes output that reveals its database. */
 export class Program {
-  state: 'runs' | 'frozen' | 'gone' = 'runs';
+  state: 'runs' | 'paused' | 'gone' = 'runs';
   /** Set once it was killed, although it may not have exited yet. */
   is_killed = false;
   /** Output that the node has not read yet. */

@@ -37,7 +37,7 @@ const SOMETIMES = [
   'changesets interrupted by a failover',
   'epochs ended by another',
   'epochs ended with buffered output',
-  'programs frozen',
+  'programs paused',
   'captures that were blocked',
   'idle cycles',
   'commits that ended an idle period',
