@@ -112,7 +112,7 @@ export class Scheduler {
   /**
    * Why this leader refuses new writes; undefined while the pending alarms and calls are below their limit.
    */
-  get whyFull(): string | undefined {
+  get why_full(): string | undefined {
     if (!this.#is_full) return undefined;
     return (
       `pending alarms and calls have reached the limit of ${this.#max_pending_bytes} bytes; ` +
@@ -130,7 +130,7 @@ export class Scheduler {
     this.calls.poll();
     const was_full = this.#is_full;
     this.#is_full = (this.due.pending_actions?.bytes ?? 0) >= this.#max_pending_bytes;
-    if (!was_full && this.whyFull !== undefined) this.#log('warn', 'pending-limit', this.whyFull);
+    if (!was_full && this.why_full !== undefined) this.#log('warn', 'pending-limit', this.why_full);
   }
 
   stop(): void {

@@ -126,18 +126,18 @@ export class NewDirectory {
   }
 
   #wakeWaiters(): void {
-    if (this.#failure === undefined && this.isFull) return;
+    if (this.#failure === undefined && this.is_full) return;
     for (const go of this.#onDrain.splice(0)) go();
   }
 
   /** Whether the caller must await `drained` before it appends more. */
-  get isFull(): boolean {
+  get is_full(): boolean {
     return (this.#journal?.waiting_bytes ?? 0) > MAX_WAITING_BYTES;
   }
 
   async drained(): Promise<void> {
     // A journal that has failed never drains. The next `append` or `finish` reports the failure.
-    if (this.isFull && this.#failure === undefined) {
+    if (this.is_full && this.#failure === undefined) {
       await new Promise<void>((resolve) => this.#onDrain.push(resolve));
     }
   }

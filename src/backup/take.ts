@@ -210,7 +210,7 @@ function stream(
         return false;
       }
       if (isOver()) return false;
-      if (!made.isFull) return true;
+      if (!made.is_full) return true;
       fetch.pause();
       made.drained().then(() => fetch.resume(), fail);
       return false;

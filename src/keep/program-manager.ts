@@ -338,7 +338,7 @@ export class ProgramManager {
   }
 
   get #has_majority(): boolean {
-    return this.#candidates?.hasMajority === true;
+    return this.#candidates?.has_majority === true;
   }
 
   /** Whether another node runs the program or could start it. */
@@ -822,7 +822,7 @@ export class ProgramManager {
   get #warning(): string | undefined {
     if (this.#is_serving) return this.#epoch?.problem;
     const { program, cause } = this.#failures;
-    const failure = program && `the program failed here; ${this.#retryCommand} tries it again: ${program}`;
+    const failure = program && `the program failed here; ${this.#retry_command} tries it again: ${program}`;
     const ports = this.#peers?.primary?.fronts.split(',').length ?? 0;
     const fronts =
       ports > this.#options.fronts.length ? 'it has fewer --front flags than the primary' : undefined;
@@ -834,7 +834,7 @@ export class ProgramManager {
     );
   }
 
-  get #retryCommand(): string {
+  get #retry_command(): string {
     const address = this.#peers?.address;
     return `"paxosd move-program ${address === undefined ? this.#state.node : formatAddress(address)}"`;
   }
@@ -898,7 +898,7 @@ export class ProgramManager {
    * Whether the proxy queues requests until there is a new primary. The node then stays ready for its load
    * balancer.
    */
-  get #holdsRequests(): boolean {
+  get #holds_requests(): boolean {
     if (!this.#proxy.is_holding || this.#peers?.primary !== undefined) return false;
     // A pause or a failover must not make a node ready, because a rolling restart would then continue.
     if (this.#data.is_still_unready || this.#epoch_problem !== undefined) return false;
@@ -936,7 +936,7 @@ export class ProgramManager {
         (ineligible && `this node cannot be the primary: ${ineligible.text}`) ??
         this.#proxy.problem,
       awaited_primary: this.#failovers?.monitor.is_in_grace === true ? epochs.node : undefined,
-      holds_requests: this.#holdsRequests || undefined,
+      holds_requests: this.#holds_requests || undefined,
     };
     return { ...this.#stats.report(about, replica_dir), ...data, copy: this.#data.copy };
   }

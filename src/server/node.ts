@@ -408,7 +408,7 @@ export class Node implements StatusSource {
         missingApplication(state, application.summary, (peer) => this.#peers.peerState(peer)),
       application: () => ({
         keeps: this.replication.own,
-        ...this.#versions.appReport,
+        ...this.#versions.app_report,
         ...this.#scheduler.time.greeting,
         ...this.#backup.greeting,
         ...(state.config.is_witness === true && { witness: true }),
@@ -599,7 +599,7 @@ export class Node implements StatusSource {
       isFit: () =>
         this.replication.own?.is_failing !== true &&
         !lacksApplication(state, application.summary) &&
-        (this.#versions.appReport.standby !== undefined ||
+        (this.#versions.app_report.standby !== undefined ||
           replacementCondition(application, true) === undefined),
       isSlow: () => this.#pace.is_in_doubt,
       sharedFlush_ms: () => this.#peers.flush_ms(1),
@@ -730,7 +730,7 @@ export class Node implements StatusSource {
       limits: shareDescriptors(options).listener,
       self: nameOf(identity.agents, state.config.self),
       refused: this.#refused,
-      whyFull: () => this.#scheduler.whyFull,
+      whyFull: () => this.#scheduler.why_full,
       report: () => this.#monitor.report,
       onDone: (client) => this.#callbacks.onDone(client),
     });

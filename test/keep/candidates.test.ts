@@ -237,7 +237,7 @@ describe('keep, candidates for primary', () => {
     const members = [0, 900, 1_100].map((idle_ms, i) => ({ ...PRIMARY, node: i + 1, idle_ms }));
     const hasMajority = (voters: number): boolean =>
       new Candidates({ voters, members, witnesses: [] } as unknown as ReplicationPeers, () => undefined)
-        .hasMajority;
+        .has_majority;
     expect([3, 4].map(hasMajority)).to.deep.equal([true, false]);
   });
 

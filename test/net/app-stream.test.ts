@@ -41,13 +41,13 @@ describe('an application\'s log stream (spec.md, "Applications")', () => {
     expect(stream.offer(log.stored(1))).to.equal(undefined);
     expect(stream.offer(log.stored(2))).to.equal(undefined);
     expect(stream.offer(log.stored(3))?.request.noset).to.equal(true);
-    expect(stream.firstUnanswered).to.equal(0);
+    expect(stream.first_unanswered).to.equal(0);
     expect(stream.unanswered).to.equal(1);
     expect(stream.check(answer(3))).to.deep.include({ verdict: 'not-awaited' });
     expect(stream.check(answer(1))).to.deep.include({ verdict: 'never-sent' });
     expect(stream.check(answer(2))).to.deep.include({ verdict: 'never-sent' });
     expect(stream.check(answer(0))).to.deep.equal({ verdict: 'answered' });
-    expect(stream.firstUnanswered).to.equal(undefined);
+    expect(stream.first_unanswered).to.equal(undefined);
   });
 
   itWithMutants('attaches the logged time, which never decreases, if the application requests it', () => {

@@ -127,7 +127,7 @@ export const idleUnauthenticated: PortGuard = async (open, call) => {
     const responses = await responsesTo(client, { ...QUERY, token: tokenFor(guard, 'read') });
     expect(responses).to.eql(['received']);
   }
-  expect([listener.connections, listener.isFull]).to.eql([4, true]);
+  expect([listener.connections, listener.is_full]).to.eql([4, true]);
 };
 
 /** A token is revoked while its clients are connected. */

@@ -5,13 +5,13 @@ import { MessageReader } from '../../src/wire/stream/message-reader.js';
 const HELLO = '{"type":11}';
 
 /** Returns the decoded messages, and whether the stream was detected as another protocol. */
-function read(...chunks: readonly (string | Buffer)[]): { read: Decoded[]; isForeign: boolean } {
+function read(...chunks: readonly (string | Buffer)[]): { read: Decoded[]; is_foreign: boolean } {
   const reader = new MessageReader({ max_line_bytes: 1000 });
   for (const chunk of chunks) reader.put(Buffer.from(chunk as string));
   reader.end();
   const read: Decoded[] = [];
   for (let taken = reader.take(); taken !== undefined; taken = reader.take()) read.push(taken.decoded);
-  return { read, isForeign: reader.isForeign };
+  return { read, is_foreign: reader.is_foreign };
 }
 
 const bytewise = (text: string | Buffer): Buffer[] =>
@@ -43,10 +43,10 @@ describe('wire, the start of a stream (spec.md, "Encoding")', () => {
   for (const [name, [text, pattern]] of Object.entries(FOREIGN)) {
     it(`rejects a stream that starts with ${name} once, and reads nothing after it`, () => {
       for (const chunks of [[text], bytewise(text)]) {
-        const { read: all, isForeign } = read(...chunks, `\n${HELLO}\n`);
+        const { read: all, is_foreign } = read(...chunks, `\n${HELLO}\n`);
         expect(all).to.have.length(1);
         expect(all[0]).to.include({ ok: false, code: 'malformed' });
-        expect(isForeign).to.equal(true);
+        expect(is_foreign).to.equal(true);
       }
       expect(read(text).read[0])
         .to.have.property('text')
@@ -65,16 +65,16 @@ describe('wire, the start of a stream (spec.md, "Encoding")', () => {
   for (const [name, text] of Object.entries(MESSAGES)) {
     it(`accepts a stream that starts with ${name}, and rejects later invalid lines individually`, () => {
       for (const chunks of [[text], bytewise(text)]) {
-        const { read: all, isForeign } = read(...chunks, `\nhello\n${HELLO}\n`);
+        const { read: all, is_foreign } = read(...chunks, `\nhello\n${HELLO}\n`);
         expect(all.slice(-3).map(({ ok }) => ok)).to.deep.equal([true, false, true]);
-        expect(isForeign).to.equal(false);
+        expect(is_foreign).to.equal(false);
       }
     });
   }
 
   it('reports no error for an empty stream', () => {
     for (const nothing of ['', '\n\n', '\ufeff']) {
-      expect(read(nothing)).to.deep.equal({ read: [], isForeign: false });
+      expect(read(nothing)).to.deep.equal({ read: [], is_foreign: false });
     }
   });
 });

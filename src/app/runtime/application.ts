@@ -161,7 +161,7 @@ export class Application {
     if (dependencies !== undefined && note?.dependencies === undefined) {
       await note?.keep({ dependencies: dependencies.digest });
     }
-    this.#version = this.#versionName;
+    this.#version = this.#version_name;
   }
 
   /**
@@ -172,7 +172,7 @@ export class Application {
     return this.#version;
   }
 
-  get #versionName(): string | undefined {
+  get #version_name(): string | undefined {
     const { version, dependencies } = this.#program.versions;
     const is_unchanged = dependencies?.digest === this.#options.note?.dependencies;
     return versionName({
@@ -191,7 +191,7 @@ export class Application {
       this.#diverged_from = active;
       if (this.#version !== undefined) this.answers.reset();
     }
-    const version = this.#versionName;
+    const version = this.#version_name;
     if (version === this.#version) return false;
     this.#version = version;
     this.standby.forget();
@@ -221,7 +221,7 @@ export class Application {
     this.#driver = driver;
     this.#time = source.time;
     this.#logged = logged;
-    this.#version = this.#versionName;
+    this.#version = this.#version_name;
     const begin = (first: Entry): void => {
       this.#runs++;
       this.#replay_to = known();
@@ -379,7 +379,7 @@ export class Application {
         }
       },
       onReadAnswered: (ticket, value) => {
-        if (!this.answers.mayAnswer || role.is_standby) return;
+        if (!this.answers.may_answer || role.is_standby) return;
         this.#reads.onResponse(ticket, value);
         driver.dispatchSoon({ type: 'read-answered', ticket, value });
       },
@@ -404,7 +404,7 @@ export class Application {
 
   /** The pending alarms and calls of the active application; undefined if none is connected. */
   get pending_actions(): PendingActions | undefined {
-    if (this.is_standby || !this.answers.mayAnswer) return undefined;
+    if (this.is_standby || !this.answers.may_answer) return undefined;
     return this.#process === undefined ? this.#readers?.pending_actions : this.#process.pending_actions;
   }
 
@@ -694,7 +694,7 @@ export class Application {
     const [read] = reads;
     // Watches evaluate their reads without the core.
     if (!this.is_replica || read === undefined || reads.length > 1 || 'answered' in read) return false;
-    const value = this.answers.mayAnswer && !this.is_standby ? this.#reads.lookUp(index, read) : undefined;
+    const value = this.answers.may_answer && !this.is_standby ? this.#reads.lookUp(index, read) : undefined;
     if (value !== undefined) this.#driver?.dispatch({ type: 'read-answered', ticket: read.ticket, value });
     return value !== undefined;
   }

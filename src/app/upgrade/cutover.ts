@@ -410,7 +410,7 @@ export class Cutover {
   async beforeStop(): Promise<void> {
     const { state } = this.#options;
     await this.#attempt;
-    if (this.#awaitsReport) await this.#waiter.waitFor(() => !this.#awaitsReport, LAST_REPORT_MS);
+    if (this.#awaits_report) await this.#waiter.waitFor(() => !this.#awaits_report, LAST_REPORT_MS);
     // That report may have started a cutover.
     await this.#attempt;
     const { step } = this;
@@ -425,7 +425,7 @@ export class Cutover {
   /**
    * Whether this node leads with the active version, and a member with another has not reported its standby.
    */
-  get #awaitsReport(): boolean {
+  get #awaits_report(): boolean {
     const { state, voters } = this.#options;
     const active = state.learner.active_version?.version;
     if (state.proposer.term === undefined || active === undefined || !runsActiveVersion(state)) return false;

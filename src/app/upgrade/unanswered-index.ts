@@ -57,7 +57,7 @@ export class UnansweredIndex {
     if (!this.#leads) return this.#from;
     // A node that does not know its own index adopts the leader's commit index, which must therefore cover
     // the responses of all earlier leaders.
-    return this.#has_read_all ? this.#ofLeader : undefined;
+    return this.#has_read_all ? this.#leader_index : undefined;
   }
 
   get #leads(): boolean {
@@ -69,7 +69,7 @@ export class UnansweredIndex {
   }
 
   /** A leader sends only responses that its application has produced: none if it crashes or is a standby. */
-  get #ofLeader(): Entry {
+  get #leader_index(): Entry {
     this.#trackAnswered();
     return entryOf(Math.max(this.#from ?? this.#term_from, this.#answered));
   }
@@ -101,7 +101,7 @@ export class UnansweredIndex {
   }
 
   follow(): void {
-    this.#from = this.#from === undefined && !this.#has_read_all ? undefined : this.#ofLeader;
+    this.#from = this.#from === undefined && !this.#has_read_all ? undefined : this.#leader_index;
   }
 
   /**

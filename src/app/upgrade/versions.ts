@@ -369,7 +369,7 @@ export class Versions {
   #poll(): void {
     const { application, peers } = this.#options;
     if (application.is_standby) {
-      application.standby.compare(this.#unansweredFrom);
+      application.standby.compare(this.#unanswered_from);
       void this.#explain();
     }
     const is_ready = application.is_standby && this.#is_ready;
@@ -411,7 +411,7 @@ export class Versions {
     const { application } = this.#options;
     const next = this.#next;
     const is_target = next !== undefined && next.version === application.version;
-    const can_load = application.is_standby && this.#standbyReport?.loads === true;
+    const can_load = application.is_standby && this.#standby_report?.loads === true;
     if (is_target && next.state === undefined && can_load) application.refresh();
     // The cutover was abandoned.
     if (!is_target && application.is_fresh) application.reload();
@@ -419,7 +419,7 @@ export class Versions {
 
   /** Whether the local standby could execute the next entry. */
   get #is_ready(): boolean {
-    const standby = this.#standbyReport;
+    const standby = this.#standby_report;
     return standby !== undefined && standby.agreed >= this.#options.state.learner.committed;
   }
 
@@ -445,12 +445,12 @@ export class Versions {
   }
 
   /** The application state to include in greetings. */
-  get appReport(): AppReport {
+  get app_report(): AppReport {
     const { application, snapshots, unanswered_index } = this.#options;
     const { next, failure } = this.#cutover;
     const { from } = unanswered_index;
     const { rollout } = this;
-    const standby = this.#standbyReport;
+    const standby = this.#standby_report;
     return {
       version: application.version ?? '',
       saved: snapshots.newest,
@@ -464,7 +464,7 @@ export class Versions {
     };
   }
 
-  get #standbyReport(): AppReport['standby'] {
+  get #standby_report(): AppReport['standby'] {
     const { state, application } = this.#options;
     const { version, standby, is_fresh } = application;
     const { run } = standby;
@@ -494,7 +494,7 @@ export class Versions {
           is_ineligible: false,
           is_yielding: this.#is_yielding && runsActiveVersion(state),
           version: application.version,
-          standby: this.#standbyReport,
+          standby: this.#standby_report,
         };
       }
       const { is_present, ineligible, version, standby, lacks_save, serves_reads, witness } =
@@ -513,7 +513,7 @@ export class Versions {
   }
 
   /** The entry from which no client has received a response; undefined if unknown. */
-  get #unansweredFrom(): Entry | undefined {
+  get #unanswered_from(): Entry | undefined {
     const { state, peers, unanswered_index } = this.#options;
     const { membership, active_version } = state.learner;
     return unansweredFrom(

@@ -44,12 +44,12 @@ export class ClusterNode {
     this.address = formatAddress(options.plan.address);
   }
 
-  get isAlive(): boolean {
+  get is_alive(): boolean {
     return this.#child !== undefined;
   }
 
   /** Whether the current process is listening. */
-  get hasStarted(): boolean {
+  get has_started(): boolean {
     return this.#has_started;
   }
 

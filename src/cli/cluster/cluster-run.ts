@@ -125,7 +125,7 @@ export class Cluster {
     if (leader === null || leader === this.#leader) return;
     // Trust only the leader's own report if it is a running child: reports from its peers may be stale.
     const named = this.#nodeAt(leader);
-    if (named?.isAlive && named !== node) return;
+    if (named?.is_alive && named !== node) return;
     this.#leader = leader;
     this.#options.announce(leaderLine(leader, named?.pid));
   }
@@ -133,7 +133,7 @@ export class Cluster {
   /** Prints the next steps once, when a leader exists and every running node is listening. */
   #explain(): void {
     const address = this.#leader;
-    const are_ready = this.#members.every(({ node }) => node.hasStarted || !node.isAlive);
+    const are_ready = this.#members.every(({ node }) => node.has_started || !node.is_alive);
     if (this.#has_explained || this.#is_stopping || address === undefined || !are_ready) return;
     this.#has_explained = true;
     const { announce, plans, endpoints } = this.#options;
@@ -193,7 +193,7 @@ export class Cluster {
 
   #endIfAllEnded(): void {
     const is_over = this.#members.every(
-      ({ node, restart_timer }) => !node.isAlive && (this.#is_stopping || restart_timer === undefined),
+      ({ node, restart_timer }) => !node.is_alive && (this.#is_stopping || restart_timer === undefined),
     );
     if (!is_over) return;
     if (!this.#is_stopping) this.#options.announce('All nodes have exited.');

@@ -176,7 +176,7 @@ export class MembershipChanges {
    * The last step of a change of voters. Until the new voters elect the leader, it commits with a majority of
    * the previous ones, so the change is not complete. Undefined on other nodes, and after that election.
    */
-  get pendingElection(): { readonly in_progress: string; readonly blocked_by: string } | undefined {
+  get pending_election(): { readonly in_progress: string; readonly blocked_by: string } | undefined {
     const { electorate } = this.#options.state.proposer.term ?? {};
     if (electorate === undefined || electorate.generation === this.#membership.generation) return undefined;
     const previous = list(electorate.voters.map((voter) => voter + 1));

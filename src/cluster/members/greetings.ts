@@ -214,7 +214,7 @@ export class Greetings {
   /** Recomputes `#rejection`, and `may_accept` and `may_address` for every peer. */
   #updatePermissions(): void {
     const { now_ms, timeout_ms, began, cluster } = this.#options;
-    this.#rejection = this.#conflict() ?? this.#foreign.whyExcluded(this.#agreeingCount);
+    this.#rejection = this.#conflict() ?? this.#foreign.whyExcluded(this.#agreeing_count);
     const is_over = now_ms() - this.#started_ms >= timeout_ms;
     // A node with an empty journal may be a voter whose disk was replaced, so all peers must check it first.
     const is_known = began > 0 || this.#isKnownToAll();
@@ -476,7 +476,7 @@ export class Greetings {
   }
 
   /** Number of recently active nodes, including this one, that use this node's member list. */
-  get #agreeingCount(): number {
+  get #agreeing_count(): number {
     const now_ms = this.#options.now_ms();
     const others = this.#peers.filter(
       ({ greeted_ms, refusal, incarnation }) =>

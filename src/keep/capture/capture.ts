@@ -424,7 +424,7 @@ export class Capture {
       this.#ensureProgress().needs_stop = true;
       return { type: 'unfinished' };
     }
-    if (!(error instanceof KeepError) || error.endsEpoch) throw error;
+    if (!(error instanceof KeepError) || error.ends_epoch) throw error;
     return { type: 'blocked', reason: error.message, needs_pause: false };
   }
 

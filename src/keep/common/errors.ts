@@ -44,7 +44,7 @@ export class KeepError extends Error {
   }
 
   /** Whether the program must be stopped and restarted from the replicated state. */
-  get endsEpoch(): boolean {
+  get ends_epoch(): boolean {
     return ['replaced', 'damaged', 'bypassed'].includes(this.code);
   }
 }

@@ -106,7 +106,7 @@ export class Candidates {
   }
 
   /** Whether enough voters are up for the log to respond. */
-  get hasMajority(): boolean {
+  get has_majority(): boolean {
     const { members, voters, witnesses } = this.#peers;
     const up = members.filter(({ role, idle_ms }) => role === 'voter' && idle_ms <= GONE_MS);
     return (

@@ -236,7 +236,7 @@ function holdCommits(path: string, { shm, index }: Attached): Overlay {
     );
   }
   const is_made = index.refresh();
-  const { pageSize: page_size, size, frames, copied, salts } = index;
+  const { page_size, size, frames, copied, salts } = index;
   const pages = frames > copied ? readPageNumbers(`${path}-wal`, frames, page_size, salts) : [];
   // A reset changes the salts first, and then the number of checkpointed frames.
   if (!is_made || pages === undefined || !index.refresh() || index.salts !== salts) {

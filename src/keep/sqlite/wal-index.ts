@@ -117,7 +117,7 @@ export class WalIndex {
   }
 
   /** In bytes; 0 if nothing was written yet. */
-  get pageSize(): number {
+  get page_size(): number {
     const noted = this.#bytes.readUInt16LE(this.#at + COPY.page_size);
     return noted === 1 ? 65_536 : noted;
   }

@@ -125,7 +125,7 @@ export class Authentication {
       onAuthenticated: (one) => {
         know();
         this.#unauthenticated.delete(one);
-        return claimSlot(one, access.isPeer);
+        return claimSlot(one, access.is_peer);
       },
     });
     this.#unauthenticated.add(connection);

@@ -208,7 +208,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
   }
 
   /** Whether the client is authenticated or need not be. */
-  get isKnown(): boolean {
+  get is_known(): boolean {
     return this.#pre_auth === undefined;
   }
 
@@ -381,7 +381,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
     return this.#input.unfinished_bytes;
   }
 
-  get isAwaited(): boolean {
+  get is_awaited(): boolean {
     return this.waiting > 0 || this.#context.handlers.isBusy?.(this) === true;
   }
 
@@ -413,7 +413,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
     if (this.waiting === 0 && !this.#held_up && this.#socket.isPaused()) this.#socket.resume();
     if (this.#pre_auth?.chargeMessage(taken.length) === false) this.#rejectOverBudget();
     else this.#receive(taken.decoded);
-    if (this.#input.isForeign) this.close();
+    if (this.#input.is_foreign) this.close();
     if (this.waiting === 0 && this.#input_over) this.#inputEnded();
     return taken.length;
   }
@@ -455,11 +455,11 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
     const { access, onAuthenticated } = this.#context;
     if (access === undefined) return true;
     const denial = access.denialOf(message);
-    if (this.#pre_auth !== undefined && access.isKnown) {
+    if (this.#pre_auth !== undefined && access.is_known) {
       this.#releasePreAuthShare();
       if (onAuthenticated?.(this) === false) return false;
     }
-    if (denial === undefined) return this.isKnown;
+    if (denial === undefined) return this.is_known;
     this.refuse('not-allowed', denial.text, requestOf(message));
     if (denial.is_final) this.close();
     return false;
@@ -577,7 +577,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
   #checkIdle(): void {
     if (this.#state !== 'open') return;
     const { limits, handlers, now_ms } = this.#context;
-    if (this.isAwaited || handlers.isWatching?.(this) === true) this.#active_ms = now_ms();
+    if (this.is_awaited || handlers.isWatching?.(this) === true) this.#active_ms = now_ms();
     const left_ms = this.#active_ms + limits.idle_ms - now_ms();
     if (left_ms > 0) {
       this.#watchIdle(left_ms);

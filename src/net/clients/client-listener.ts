@@ -141,7 +141,7 @@ class Listener implements ClientListener {
       // A connection's first message is always handled: it may be a catch-up request or Done.
       isExempt: (connection) =>
         connection.fresh ||
-        !connection.isKnown ||
+        !connection.is_known ||
         this.#isPeer(connection) ||
         options.admission?.isExempt(connection) === true,
       batch: options.batch,
@@ -149,7 +149,7 @@ class Listener implements ClientListener {
     // Without admission options, every connection is an application. Unauthenticated connections have their
     // own budget.
     this.#large_messages = new LargeMessageLimiter(
-      (connection) => !connection.isKnown || options.admission?.isExempt(connection) !== false,
+      (connection) => !connection.is_known || options.admission?.isExempt(connection) !== false,
     );
     this.#authentication = options.guard && new Authentication(this.#authenticationOptions(options.guard));
     this.#address = options.address;
@@ -206,7 +206,7 @@ class Listener implements ClientListener {
     return this.#taken.ordinary + this.#taken.reserved;
   }
 
-  get isFull(): boolean {
+  get is_full(): boolean {
     return this.#ordinaryLeft() <= 0;
   }
 
@@ -408,7 +408,7 @@ class Listener implements ClientListener {
       onTicket: (connection, ticket) => this.#onTicket(connection, ticket),
       onTunnel: (connection, tunnel) => this.#onTunnel(connection, tunnel),
       onEnded: (connection) => {
-        if (this.#isPeer(connection) || !connection.isKnown) connection.close();
+        if (this.#isPeer(connection) || !connection.is_known) connection.close();
         else options.onEnded(connection);
       },
       onClosed: (connection) => {

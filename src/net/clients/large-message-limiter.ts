@@ -12,7 +12,7 @@ export interface LargeMessageSource {
   /** Bytes received of an incomplete message. */
   readonly unfinished_bytes: number;
   /** Whether any of its messages is unhandled or unanswered. */
-  readonly isAwaited: boolean;
+  readonly is_awaited: boolean;
   /** Resumes reading after a slot was granted. */
   resumeReading(): void;
   /** Closes a connection that did not complete its message in time. */
@@ -56,7 +56,7 @@ export class LargeMessageLimiter<Source extends LargeMessageSource> {
   wake(): void {
     if (this.#slots.size + this.#waiting.size === 0) return;
     for (const [source, timer] of this.#slots) {
-      if (timer === undefined && !source.isAwaited) this.#slots.delete(source);
+      if (timer === undefined && !source.is_awaited) this.#slots.delete(source);
     }
     for (const source of this.#assignSlots()) source.resumeReading();
   }

@@ -107,7 +107,7 @@ export interface ClientListener {
   /** Number of open, admitted connections. */
   readonly connections: number;
   /** Whether new clients are rejected because no slot is free. */
-  readonly isFull: boolean;
+  readonly is_full: boolean;
   /** Undefined if the node has no key. */
   readonly connection_counts?: ConnectionCounts | undefined;
   /** Binds the port. Call once; rejects with a `ListenError` on failure. */

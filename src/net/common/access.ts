@@ -77,12 +77,12 @@ export class Access {
   }
 
   /** Whether the client has authenticated, or has sent a request that is allowed without a token. */
-  get isKnown(): boolean {
+  get is_known(): boolean {
     return this.#is_known;
   }
 
   /** Whether the client is an authenticated agent or is accepted as a plaintext agent. */
-  get isPeer(): boolean {
+  get is_peer(): boolean {
     return this.#is_peer;
   }
 

@@ -151,7 +151,7 @@ export class AppStream {
   }
 
   /** The entry whose response is expected next, if any. */
-  get firstUnanswered(): Entry | undefined {
+  get first_unanswered(): Entry | undefined {
     return this.#awaited[0]?.entry;
   }
 
@@ -263,7 +263,7 @@ export class AppStream {
     this.#remember(entry, 'ignored');
     return {
       verdict: 'out-of-order',
-      text: `entry ${entry} was answered before entry ${this.firstUnanswered ?? 0}; responses must be in order`,
+      text: `entry ${entry} was answered before entry ${this.first_unanswered ?? 0}; responses must be in order`,
     };
   }
 
@@ -287,7 +287,7 @@ export class AppStream {
   /** Stops waiting for the responses before that of `entry`, provided that `entry` is awaited. */
   discardBefore(entry: Entry): void {
     if (!this.#awaited.some((one) => one.entry === entry)) return;
-    while (this.firstUnanswered !== entry) this.discardResponse();
+    while (this.first_unanswered !== entry) this.discardResponse();
   }
 
   #checkUnawaited(entry: Entry): AnswerVerdict {

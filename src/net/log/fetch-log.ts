@@ -245,7 +245,7 @@ class Fetch implements LogFetch {
     const [chunk] = this.#chunks;
     if (chunk === undefined) return this.#readEnd();
     const raw = this.#is_inside_line ? undefined : this.#raw;
-    const line = !this.#raw && this.#input.isBetween ? this.#lines.readLine(chunk, this.#at) : undefined;
+    const line = !this.#raw && this.#input.is_between ? this.#lines.readLine(chunk, this.#at) : undefined;
     if (raw !== undefined) this.#fill(raw, chunk);
     else if (line === undefined) this.#putLine(chunk);
     else {

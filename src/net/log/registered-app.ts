@@ -23,10 +23,10 @@ export interface ReaderCallbacks {
    */
   onAttached(first: Entry, reads: boolean, later: boolean): void;
   /**
-   * The application detached. `firstUnanswered` is its oldest outstanding entry, and `next` the first unsent
+   * The application detached. `first_unanswered` is its oldest outstanding entry, and `next` the first unsent
    * one.
    */
-  onDetached(firstUnanswered: Entry | undefined, next: Entry): void;
+  onDetached(first_unanswered: Entry | undefined, next: Entry): void;
   /** Receives responses in order. The third argument is a digest of the requested actions, or 0. */
   onAnswer(entry: Entry, answer: Value, actions_digest: number): void;
   /** The entry was executed, but its response cannot be delivered (spec.md, "Limits"). */
@@ -119,7 +119,7 @@ export class RegisteredApp {
   }
 
   get state(): AppState {
-    const { next, firstUnanswered: done = next, unanswered } = this.#bookkeeping;
+    const { next, first_unanswered: done = next, unanswered } = this.#bookkeeping;
     const saves = this.#options.message.saves === true && { saves: { busy: this.files.busy } };
     const state = { id: this.id, next, done, unanswered, ...saves };
     return this.#hanging === undefined ? state : { ...state, hanging: this.#hanging };
@@ -153,7 +153,7 @@ export class RegisteredApp {
    * and its response is lost. Otherwise the entry would block all later ones.
    */
   #spendAnswer(code: ClientRefusal): void {
-    const entry = this.#bookkeeping.firstUnanswered;
+    const entry = this.#bookkeeping.first_unanswered;
     const read = this.#reads.discardBefore(entry);
     if (read !== undefined) this.#passOn(read, undefined);
     else if (entry === undefined) return;
@@ -269,7 +269,7 @@ export class RegisteredApp {
     const { callbacks } = this.#options;
     const unloaded = this.files.end();
     if (unloaded !== undefined) callbacks.onLoadFailed?.(unloaded);
-    callbacks.onDetached(this.#bookkeeping.firstUnanswered, this.#bookkeeping.next);
+    callbacks.onDetached(this.#bookkeeping.first_unanswered, this.#bookkeeping.next);
   }
 
   #onProgress(): void {
@@ -282,7 +282,7 @@ export class RegisteredApp {
     const { hang_ms = APP_HANG_MS, isStuck } = this.#options;
     const owed = (): Outstanding | undefined => {
       if (this.files.busy !== undefined) return undefined;
-      const due = this.#bookkeeping.firstUnanswered ?? (isStuck() ? this.#bookkeeping.next : undefined);
+      const due = this.#bookkeeping.first_unanswered ?? (isStuck() ? this.#bookkeeping.next : undefined);
       return { due, read: this.#reads.due?.read, read_entry: this.#reads.due?.entry };
     };
     return watchForHang(hang_ms, owed, (late) => {

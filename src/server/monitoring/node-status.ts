@@ -62,7 +62,7 @@ export function nodeConditions(state: AgentState, sources: NodeSources): Blockin
     leader_reason: leader === undefined ? undefined : peers.notReadyReasonOf(leader),
     is_primary: phaseOf(sources.replication.own ?? {}) !== 'replica',
     is_disk_full: monitor.is_disk_full,
-    is_at_connection_limit: listener.isFull || sources.replication.is_proxy_full,
+    is_at_connection_limit: listener.is_full || sources.replication.is_proxy_full,
   });
 }
 

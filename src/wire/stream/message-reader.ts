@@ -51,13 +51,13 @@ export class MessageReader {
   }
 
   /** Whether the stream did not start with an object. All further input is then ignored. */
-  get isForeign(): boolean {
+  get is_foreign(): boolean {
     return this.#foreign;
   }
 
   /** Whether the reader is between messages. */
-  get isBetween(): boolean {
-    return this.#scanner.isBetween;
+  get is_between(): boolean {
+    return this.#scanner.is_between;
   }
 
   /** The buffered bytes of an incomplete message. */
@@ -70,7 +70,7 @@ export class MessageReader {
     if (this.#foreign || (this.#opening !== undefined && !this.#opens(this.#opening, chunk))) return;
     for (let start = 0; start < chunk.length;) {
       const newline = chunk.indexOf(NEWLINE, start);
-      const is_line = newline >= 0 && this.isBetween && newline - start <= this.#max_line_bytes;
+      const is_line = newline >= 0 && this.is_between && newline - start <= this.#max_line_bytes;
       const usual = is_line ? this.#usual.read(chunk, start, newline) : undefined;
       const end = newline < 0 ? chunk.length : newline + 1;
       if (usual !== undefined) this.#waiting.push(usual);

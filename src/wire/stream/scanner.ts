@@ -80,7 +80,7 @@ export class TextScanner {
   }
 
   /** Whether the scanner is between texts. */
-  get isBetween(): boolean {
+  get is_between(): boolean {
     return this.#state === 'between';
   }
 

@@ -237,13 +237,13 @@ describe('membership changes', () => {
   it('are incomplete while the leader still commits with the previous voters', () => {
     const { state } = new OneAgent(0, 3).lead();
     const changes = changesOf(state, [1, 2]);
-    expect(changes.pendingElection).to.equal(undefined);
+    expect(changes.pending_election).to.equal(undefined);
     const { next, members } = state.learner.membership;
     const voter: Member = { id: next, address: NEW_ADDRESS, journal: '', role: 'voter' };
     state.learner.membership = changeMembers(state.learner.membership, {
       next: next + 1,
       members: [...members, voter],
     })!;
-    expect(changes.pendingElection?.blocked_by).to.include('previous voters: 1, 2 and 3');
+    expect(changes.pending_election?.blocked_by).to.include('previous voters: 1, 2 and 3');
   });
 });

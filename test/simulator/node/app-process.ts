@@ -146,7 +146,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   }
 
   /** Its position in the log; undefined until it attaches. */
-  get progress(): Pick<AppStream, 'next' | 'firstUnanswered' | 'unanswered'> | undefined {
+  get progress(): Pick<AppStream, 'next' | 'first_unanswered' | 'unanswered'> | undefined {
     return this.#stream;
   }
 
@@ -183,7 +183,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   crash(): void {
     if (this.#killed || this.#stream === undefined) return;
     this.process.world.trace.note('app-crash', this.process.machine.index);
-    const due = this.#stream.firstUnanswered;
+    const due = this.#stream.first_unanswered;
     this.#restart();
     this.host.onEnded(due);
   }

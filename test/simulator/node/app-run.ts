@@ -86,7 +86,7 @@ export class AppRun implements AppRunner {
     return {
       state: app === undefined ? 'stopped' : progress === undefined ? 'starting' : 'connected',
       next: progress?.next,
-      done: progress?.firstUnanswered ?? progress?.next,
+      done: progress?.first_unanswered ?? progress?.next,
       unanswered: progress?.unanswered ?? 0,
       saves: progress !== undefined && this.program.saves,
       busy: app?.busy,

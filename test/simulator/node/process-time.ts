@@ -45,8 +45,8 @@ export class ProcessTime {
           return program()?.pending_actions;
         },
         get done() {
-          const { firstUnanswered, next } = program()?.progress ?? {};
-          return firstUnanswered ?? next;
+          const { first_unanswered, next } = program()?.progress ?? {};
+          return first_unanswered ?? next;
         },
       },
       dispatch: (event) => core.driver.dispatch(event),

@@ -278,7 +278,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   get peerState(): AppReport {
-    return this.#versions.appReport;
+    return this.#versions.app_report;
   }
 
   get condition_inputs(): ConditionInputs {

@@ -70,7 +70,7 @@ export class DivergenceHandler {
 
   get #is_trusted(): boolean {
     const { check, leads } = this.#options;
-    return check.mayAnswer && (check.difference === undefined || leads());
+    return check.may_answer && (check.difference === undefined || leads());
   }
 
   #offer(first: Entry | undefined): void {
@@ -95,7 +95,7 @@ export class DivergenceHandler {
     this.#conclude(check.verify(entry, answer, actions_digest));
     // This run has matched at the entry where the previous one diverged.
     if (!this.#is_offered && check.difference === undefined) this.reassess();
-    return check.mayAnswer;
+    return check.may_answer;
   }
 
   /** Reports a response that differs from the leader's. */

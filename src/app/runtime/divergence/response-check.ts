@@ -60,7 +60,7 @@ export class ResponseCheck {
   }
 
   /** Whether the responses of this run may be forwarded. */
-  get mayAnswer(): boolean {
+  get may_answer(): boolean {
     return !this.#is_suppressed;
   }
 

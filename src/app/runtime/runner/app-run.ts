@@ -164,7 +164,7 @@ export class AppRun {
     const callbacks: ReaderCallbacks = {
       ...options.callbacks,
       onAttached: (first, reads, later) => this.#onAttached(first, reads, later),
-      onDetached: (firstUnanswered, next) => this.#onDetached(firstUnanswered, next),
+      onDetached: (first_unanswered, next) => this.#onDetached(first_unanswered, next),
       onLoadFailed: (state) => {
         // An application that is stopped while loading has not failed to load.
         if (this.#ending && !this.#closing) return;
@@ -335,10 +335,10 @@ export class AppRun {
     this.end();
   }
 
-  #onDetached(firstUnanswered: Entry | undefined, next: Entry): void {
+  #onDetached(first_unanswered: Entry | undefined, next: Entry): void {
     this.#connected_ms = performance.now() - (this.#attached_ms ?? performance.now());
-    this.#suspects = firstUnanswered === undefined ? undefined : { first: firstUnanswered, end: next };
-    this.#options.callbacks.onDetached(firstUnanswered, next);
+    this.#suspects = first_unanswered === undefined ? undefined : { first: first_unanswered, end: next };
+    this.#options.callbacks.onDetached(first_unanswered, next);
     if (this.#gone !== undefined) void this.#close();
     else if (!this.#ending) this.#awaitConnection();
   }

@@ -24,18 +24,18 @@ describe('checking responses against recorded digests', () => {
 
   it('accepts matching responses, and any response for an entry without a digest', () => {
     const check = checkRuns(sent, [...sent, 'new'], [...sent, 'newer']);
-    expect(check).to.deep.include({ verdict: undefined, mayAnswer: true, difference: undefined });
+    expect(check).to.deep.include({ verdict: undefined, may_answer: true, difference: undefined });
     expect(checkRuns(['a', undefined, 'c'], ['a', 'anything', 'c']).verdict).to.equal(undefined);
   });
 
   it('suspects the first difference, and blocks the application if a second run repeats it', () => {
     const once = checkRuns(sent, ['a', 'x', 'y']);
     expect(once.difference).to.deep.equal(differenceAt(entry(1), 'x'));
-    expect(once).to.deep.include({ verdict: 'suspected', mayAnswer: false });
+    expect(once).to.deep.include({ verdict: 'suspected', may_answer: false });
     const twice = checkRuns(sent, ['a', 'x', 'y'], ['a', 'x', 'y']);
-    expect(twice).to.deep.include({ verdict: 'changed', mayAnswer: false });
+    expect(twice).to.deep.include({ verdict: 'changed', may_answer: false });
     twice.begin(entry(0));
-    expect(twice.mayAnswer, 'a third run').to.equal(false);
+    expect(twice.may_answer, 'a third run').to.equal(false);
   });
 
   it('detects a difference in an empty response or in the requested actions', () => {
@@ -54,16 +54,16 @@ describe('checking responses against recorded digests', () => {
       ['w', 'x', 'y'],
     ]) {
       const check = checkRuns(sent, ['a', 'x', 'y'], second);
-      expect(check).to.deep.include({ verdict: 'nondeterministic', mayAnswer: true });
+      expect(check).to.deep.include({ verdict: 'nondeterministic', may_answer: true });
     }
     const odd = checkRuns(sent, ['a', 'x', 'c'], ['a', 'b', 'x'], ['x', 'b', 'c']);
-    expect(odd, 'some responses match').to.deep.include({ verdict: 'nondeterministic', mayAnswer: true });
+    expect(odd, 'some responses match').to.deep.include({ verdict: 'nondeterministic', may_answer: true });
   });
 
   it('clears the verdict when a later run matches or starts after the differing entry', () => {
     expect(checkRuns(sent, ['a', 'x', 'c'], sent).difference).to.equal(undefined);
     const check = checkRuns(sent, ['a', 'x', 'c'], ['a', 'x', 'c']);
     check.begin(entry(2));
-    expect(check).to.deep.include({ verdict: undefined, mayAnswer: true, difference: undefined });
+    expect(check).to.deep.include({ verdict: undefined, may_answer: true, difference: undefined });
   });
 });
