@@ -249,7 +249,9 @@ async function readIntact(name: string, entry: Entry, sources: Iterable<Recovery
       } else faults.push(`${error.file} is ${error.code === 'missing' ? 'missing' : 'damaged'}`);
     }
   }
-  const text = `cannot copy the attachment of entry ${entry}: ${faults.join('; ')}. Add the data directory of another member to "paxosd recover", or restore another backup`;
+  const text =
+    `cannot copy the attachment of entry ${entry}: ${faults.join('; ')}. ` +
+    'Add the data directory of another member to "paxosd recover", or restore another backup';
   throw new LostAttachment(text);
 }
 

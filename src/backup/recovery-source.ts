@@ -196,12 +196,16 @@ async function verifySnapshot(
  */
 function requireEnd(directory: string, { proposer }: AgentState): void {
   if (proposer.used >= 0) return;
-  const text = `The backup ${directory} is incomplete: the end of its log is missing or damaged. Use another backup, or "paxosd recover" for the earlier entries.`;
+  const text =
+    `The backup ${directory} is incomplete: the end of its log is missing or damaged. ` +
+    'Use another backup, or "paxosd recover" for the earlier entries.';
   throw new JournalError('missing', text, directory);
 }
 
 function withoutSnapshot(directory: string, first: Entry, faults: readonly string[]): JournalError {
   const why = faults.length > 0 ? ` (${faults.join('; ')})` : '';
-  const text = `The log in ${directory} starts at entry ${first}, but no valid snapshot covers the earlier entries${why}. Use another backup or data directory.`;
+  const text =
+    `The log in ${directory} starts at entry ${first}, ` +
+    `but no valid snapshot covers the earlier entries${why}. Use another backup or data directory.`;
   return new JournalError('missing', text, directory);
 }

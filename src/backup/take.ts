@@ -174,7 +174,10 @@ async function copyAttachment(made: NewDirectory, source: Source, name: string):
     await made.addAttachment(name, bytes);
     return undefined;
   }
-  return `no member has an intact attachment ${name} for entry ${made.next} (${faults.join('; ')}). Retry when all members are running`;
+  return (
+    `no member has an intact attachment ${name} for entry ${made.next} (${faults.join('; ')}). ` +
+    'Retry when all members are running'
+  );
 }
 
 /** Resolves to the reason why the stream ended early, or to undefined if the log is complete. */

@@ -33,7 +33,9 @@ function koffi(): Koffi {
       failures.push(error);
     }
   }
-  const text = `cannot load the native module in dist/native on ${process.platform} ${process.arch}. Use Linux on x64 or arm64, and install paxosd again`;
+  const text =
+    `cannot load the native module in dist/native on ${process.platform} ${process.arch}. ` +
+    'Use Linux on x64 or arm64, and install paxosd again';
   throw new Error(text, { cause: failures[0] });
 }
 

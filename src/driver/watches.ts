@@ -360,7 +360,9 @@ export class Watches {
   /* --- ending a watch ----------------------------------------------------------------------------------- */
 
   #onTimeout(value: string): void {
-    const text = `no response from the application within ${this.#options.state.config.request_timeout_ms} ms; resume the watch on another node`;
+    const text =
+      `no response from the application within ${this.#options.state.config.request_timeout_ms} ms; ` +
+      'resume the watch on another node';
     for (const watcher of [...(this.#watchers.get(value) ?? [])]) this.#end(watcher, 'timeout', text);
   }
 

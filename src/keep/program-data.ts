@@ -375,7 +375,10 @@ export class ProgramData {
       case 'changesets':
       case 'databases':
         if (directory?.keep_flags !== 'directory') return this.#describeOtherDatabases();
-        return `the cluster replicates SQLite databases, but --keep names only the directory ${directory.shown_path}. Name the databases too, as on the other nodes`;
+        return (
+          'the cluster replicates SQLite databases, but --keep names only the directory ' +
+          `${directory.shown_path}. Name the databases too, as on the other nodes`
+        );
       case 'directory':
         if (directory !== undefined) return undefined;
         return 'the cluster replicates a directory, but --keep names only files. Add --keep DIR';
@@ -386,7 +389,10 @@ export class ProgramData {
   #describeOtherDatabases(): string | undefined {
     const state = this.#options.state();
     if (hasOtherFiles(state)) {
-      return `the cluster replicates ${databasesIn(state.epochs)} databases, but --keep names ${state.files}. Use the same --keep flags on all nodes; only a new cluster can change their number`;
+      return (
+        `the cluster replicates ${databasesIn(state.epochs)} databases, but --keep names ${state.files}. ` +
+        'Use the same --keep flags on all nodes; only a new cluster can change their number'
+      );
     }
     const other = this.#options.peers()?.members.find(({ names }) => this.names.conflictsWith(names));
     if (other === undefined) return undefined;

@@ -385,7 +385,9 @@ export class ProgramManager {
   }
 
   readonly #onViolation = ({ message }: Error): void => {
-    const text = `${message}. Discarding the buffered output and restarting the program from the replicated state; please report this`;
+    const text =
+      `${message}. Discarding the buffered output and restarting the program from the replicated state; ` +
+      'please report this';
     this.#options.log('error', 'keep-lost', text);
     this.#failures.lost_epochs.note(message);
     this.#poller.wake();
@@ -871,7 +873,9 @@ export class ProgramManager {
     this.#stats.traffic.setRunning(this.#is_serving);
     if (!this.#is_serving) return;
     this.#failures.program = undefined;
-    const text = `this node is the primary: ${run} accepts connections. Clients can use any node; here the port is ${this.#proxy_ports.join(', ')}`;
+    const text =
+      `this node is the primary: ${run} accepts connections. ` +
+      `Clients can use any node; here the port is ${this.#proxy_ports.join(', ')}`;
     log('info', 'keep-runs', text, { epoch: this.#state.primary?.epoch ?? 0 });
   }
 

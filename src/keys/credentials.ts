@@ -45,7 +45,8 @@ export class Credentials {
     this.#name = nameIn(text);
     if (token === undefined || (ca === null && this.#name === undefined)) {
       throw new KeyFileError(
-        `${path} is not a credentials file or is truncated: expected a "token …" line and certificates, as written by "paxosd key client"`,
+        `${path} is not a credentials file or is truncated: ` +
+          'expected a "token …" line and certificates, as written by "paxosd key client"',
       );
     }
     this.token = token;
@@ -95,7 +96,10 @@ export class Credentials {
       );
     }
     if (WRONG_CERTIFICATE.test(code)) {
-      return `the node's certificate does not match ${this.#path}: that file belongs to another cluster or to a key that was rotated out`;
+      return (
+        `the node's certificate does not match ${this.#path}: ` +
+        'that file belongs to another cluster or to a key that was rotated out'
+      );
     }
     // A node without a key replies in plaintext or not at all.
     if (code.startsWith('ERR_SSL_') || error.message.includes('before secure TLS connection')) {

@@ -44,7 +44,8 @@ export class CustomCertificate {
       }
       throw new KeyFileError(
         matchesLaterCertificate(pem)
-          ? `the certificates in ${cert} are in the wrong order: the node's certificate must be first, and each must be followed by that ` +
+          ? `the certificates in ${cert} are in the wrong order: ` +
+              "the node's certificate must be first, and each must be followed by that " +
               'of its issuer'
           : `the private key in ${key} does not match the certificate in ${cert}`,
       );

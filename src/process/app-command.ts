@@ -67,7 +67,9 @@ export async function checkCommand(options: CommandOptions): Promise<CheckedComm
   if (typeof found === 'string') return { ok: false, text: `${about}: ${found}`, is_missing: true };
   const [file = '', ...ownArgs] = found;
   const changed = changedByShell(command);
-  const note = `${about}: the command is not run by a shell: the ${flag === '--app' ? 'application' : 'program'} receives ${printable(changed ?? '')} literally`;
+  const note =
+    `${about}: the command is not run by a shell: ` +
+    `the ${flag === '--app' ? 'application' : 'program'} receives ${printable(changed ?? '')} literally`;
   return { ok: true, file, args: [...ownArgs, ...args], ...(changed !== undefined && { note }) };
 }
 

@@ -81,7 +81,9 @@ export class AppGuard {
 
   #restart(cause: string): void {
     if (this.#is_dismissed) return;
-    const text = `the shell that guards the application ${cause}; retrying. Until then, the application may keep running if this node is killed`;
+    const text =
+      `the shell that guards the application ${cause}; retrying. ` +
+      'Until then, the application may keep running if this node is killed';
     if (!this.#has_warned) this.#log('warn', 'app-unguarded', text);
     this.#has_warned = true;
     clearTimeout(this.#restart_timer);

@@ -264,7 +264,9 @@ export class SupervisedProcess {
     const other = this.#tree.members.find(({ pid }) => !signal(pid, 0) && isRunning(pid));
     if (other === undefined) return;
     this.#has_warned = true;
-    const text = `cannot signal process ${other.pid} (${other.command}) of ${this.#options.file}: it belongs to another user, so it cannot be paused or killed at a failover. Run the node as that user or as root`;
+    const text =
+      `cannot signal process ${other.pid} (${other.command}) of ${this.#options.file}: it belongs to ` +
+      'another user, so it cannot be paused or killed at a failover. Run the node as that user or as root';
     this.#options.log('error', 'keep-unsupervised', text);
   }
 

@@ -53,7 +53,8 @@ export async function readBackupKey(path: string | undefined): Promise<BackupKey
   const secret = text.includes('\n') ? text.replace(/^\s*#.*$/gm, '').trim() : text;
   if (secret.length < MIN_KEY_LENGTH || !/^[!-~]+$/.test(secret)) {
     throw new Error(
-      `the backup key ${path} must be one line of at least ${MIN_KEY_LENGTH} ASCII characters without spaces, apart from comment lines`,
+      `the backup key ${path} must be one line ` +
+        `of at least ${MIN_KEY_LENGTH} ASCII characters without spaces, apart from comment lines`,
     );
   }
   const id = createHmac('sha256', secret).update('paxosd-backup-key-id').digest().subarray(0, ID_BYTES);

@@ -94,7 +94,8 @@ export class Uploader {
     if (rival === undefined) return '';
     const others = more.length > 0 ? `, like ${more.length} more,` : '';
     return (
-      `a restore needs --timeline: timeline ${rival}${others} may have writes that this cluster lacks. Compare the two, then restore that ` +
+      `a restore needs --timeline: timeline ${rival}${others} may have writes that this cluster lacks. ` +
+      'Compare the two, then restore that ' +
       'timeline, or stop its cluster and move its directory out of the store'
     );
   }

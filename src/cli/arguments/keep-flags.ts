@@ -90,12 +90,14 @@ export function addKeepFlags(command: Command): Command {
     )
     .option(
       '--failover-grace-ms <ms>',
-      `time for which a silent or isolated primary may stall before another node starts the program (default: ${DEFAULT_GRACE_MS}, or the leader timeout if that is longer)`,
+      'time for which a silent or isolated primary may stall before another node starts ' +
+        `the program (default: ${DEFAULT_GRACE_MS}, or the leader timeout if that is longer)`,
       wholeNumber(1, MAX_GRACE_MS),
     )
     .option(
       '--keep-ignore <pattern>',
-      'files that need not be replicated, such as a cache: one pattern with the wildcards *, ** and ? (no ! or [...]), or with --keep FILE a path; repeatable',
+      'files that need not be replicated, such as a cache: ' +
+        'one pattern with the wildcards *, ** and ? (no ! or [...]), or with --keep FILE a path; repeatable',
       (file: string, before?: readonly string[]) => [...(before ?? []), file],
     )
     .option(

@@ -60,7 +60,9 @@ const NODE_FLAGS: { readonly [Name in keyof Settings]?: NodeFlag<Settings[Name]>
   app_on: {
     value: '<nodes>',
     choices: APP_PLACEMENTS,
-    help: 'nodes that run the application: all, for fast failover, or only the leader (default: all; leader if the cluster is on one machine)',
+    help:
+      'nodes that run the application: all, for fast failover, or only the leader (default: ' +
+      'all; leader if the cluster is on one machine)',
   },
   app_version: {
     value: '<text>',

@@ -21,7 +21,8 @@ export function addPairFlags(command: Command): Command {
     )
     .option(
       '--readmit-ms <ms>',
-      'with --tiebreaker: time that a failed member must stay reachable before it votes again; doubles if it fails again soon (default: 25 leader timeouts)',
+      'with --tiebreaker: time that a failed member must stay reachable before it votes again; ' +
+        'doubles if it fails again soon (default: 25 leader timeouts)',
       wholeNumber(1, MAX_READMIT_MS),
     )
     .option(

@@ -100,7 +100,8 @@ function readHealthUrl(text: string): string {
   }
   if (!LOOPBACK.test(url.hostname)) {
     throw new OptionError(
-      `--health-url: the check must reach the program on this machine, not ${url.hostname}. Use the path ${url.pathname}, and --health-host if the program needs that name`,
+      `--health-url: the check must reach the program on this machine, not ${url.hostname}. ` +
+        `Use the path ${url.pathname}, and --health-host if the program needs that name`,
     );
   }
   return text;
@@ -153,7 +154,8 @@ export function checkSupervisionFlags(flags: Flags): void {
   const proxy = front?.find(({ listen }) => Number(listen.port) === port);
   if (proxy !== undefined) {
     throw new OptionError(
-      `--health-url: port ${port} is the proxy, which admits no request until the check passes. Use the program's port, ${proxy.port}`,
+      `--health-url: port ${port} is the proxy, which admits no request until the check passes. ` +
+        `Use the program's port, ${proxy.port}`,
     );
   }
 }

@@ -86,7 +86,8 @@ function absoluteTime(text: string, now_ms: number): number {
   const [time_ms, other] = new Set(candidates.filter((ms) => ms + offsetAt(ms) === wall_ms));
   if (time_ms === undefined || other !== undefined) {
     throw new OptionError(
-      `--at: this local time ${time_ms === undefined ? 'does not exist' : 'occurs twice'} because of daylight saving time. Add an offset such as +01:00`,
+      `--at: this local time ${time_ms === undefined ? 'does not exist' : 'occurs twice'} ` +
+        'because of daylight saving time. Add an offset such as +01:00',
     );
   }
   return time_ms;

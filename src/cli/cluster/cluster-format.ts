@@ -61,7 +61,9 @@ export function nextSteps(
   lines.push(`  ${commandLine([...ownCommand(), 'status', ...http_ports])}`);
   if (leader.pid !== undefined && plans.length > 2) {
     lines.push(
-      `  kill -9 ${leader.pid}    # ${front === undefined ? 'kill the leader' : 'kill the leader and the program'} to see a failover; the restart command appears here`,
+      `  kill -9 ${leader.pid}    # ` +
+        `${front === undefined ? 'kill the leader' : 'kill the leader and the program'} to see a failover; ` +
+        'the restart command appears here',
     );
   }
   const [first] = plans;

@@ -144,7 +144,8 @@ async function requireMember(plan: NodePlan, plans: readonly NodePlan[], dataDir
   if (formatAddress(identity.self) !== formatAddress(plan.address)) {
     throw new OptionError(
       `--data-dir: ${plan.directory} is the data directory of node ${formatAddress(identity.self)}, not of ` +
-        `${formatAddress(plan.address)}; it may have been copied or renamed. Restore the correct directory or choose another --data-dir`,
+        `${formatAddress(plan.address)}; it may have been copied or renamed. ` +
+        'Restore the correct directory or choose another --data-dir',
     );
   }
   if (list(identity.agents) === list(wanted)) return;

@@ -177,7 +177,8 @@ async function advertisedAddressOf(node: Address, credentials: Credentials | und
 function moved(member: number, address: Address): string {
   const here = formatAddress(address);
   return (
-    `member ${member} is expected at ${here} from now on. If it is on another machine, stop it, move its data directory there, and start it with ` +
+    `member ${member} is expected at ${here} from now on. ` +
+    'If it is on another machine, stop it, move its data directory there, and start it with ' +
     `the same flags. If it listened on its old address, add --listen ${here} for the first start.\n`
   );
 }

@@ -97,7 +97,9 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
   const announce = (line: string): void => bar.aside(() => print(`${line}\n`));
   const how = await prepareDirectories(flags.dataDir, plans);
   announce(
-    `${how === 'found' ? 'Found' : 'Created'} the data ${plans.length === 1 ? 'directory of 1 node' : `directories of ${plans.length} nodes`} in ${flags.dataDir}.`,
+    `${how === 'found' ? 'Found' : 'Created'} the data ` +
+      `${plans.length === 1 ? 'directory of 1 node' : `directories of ${plans.length} nodes`} ` +
+      `in ${flags.dataDir}.`,
   );
   const format = flags.logFormat ?? (isatty(2) ? 'pretty' : 'json');
   const cluster = new Cluster({

@@ -35,7 +35,8 @@ export function addCopy(program: Command): void {
       const { bytes, doubt } = await copyDatabase(database, file, allowStale === true);
       if (doubt !== undefined) {
         standardError.write(
-          `paxosd: warning: ${database} may be stale: ${doubt}. The copy lacks any writes that another node has accepted since, and one from a replica may be corrupt\n`,
+          `paxosd: warning: ${database} may be stale: ${doubt}. The copy lacks any writes ` +
+            'that another node has accepted since, and one from a replica may be corrupt\n',
         );
       }
       print(`copied ${database} to ${file}: ${sizeText(bytes)}\n`);

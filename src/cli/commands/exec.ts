@@ -66,7 +66,8 @@ export function addExec(program: Command): void {
     .command('exec')
     .summary("run a command on the program's live data")
     .description(
-      'Run a migration or an administrative command on the primary, and wait until its writes are replicated. It runs only on this machine.',
+      'Run a migration or an administrative command on the primary, ' +
+        'and wait until its writes are replicated. It runs only on this machine.',
     )
     .argument('<command...>', 'the command and its arguments, after --')
     .requiredOption('--data-dir <dir>', 'data directory of the node on this machine')

@@ -73,7 +73,8 @@ export function addInit(program: Command): void {
     .addOption(
       new Option(
         '--bootstrap',
-        'create a cluster that other nodes will join, and the --key file if it is missing; with --join, this node must be first in the list and no other may be running',
+        'create a cluster that other nodes will join, and the --key file if it is missing; ' +
+          'with --join, this node must be first in the list and no other may be running',
       ).conflicts('peers'),
     );
   addDirectoryFlags(init)

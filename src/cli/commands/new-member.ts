@@ -56,7 +56,8 @@ function stillRunning(nodes: string): string {
 
 function splitWarning(listen: Address, nodes: string): string {
   return (
-    `cannot create a new cluster at ${formatAddress(listen)}: this address belongs to the original cluster, which is still running at ` +
+    `cannot create a new cluster at ${formatAddress(listen)}: ` +
+    'this address belongs to the original cluster, which is still running at ' +
     `${nodes}. Clients that use its member list would be split between two clusters.\n` +
     'Stop those nodes or choose another --listen address. To replace one lost member, use "paxosd replace" instead. ' +
     'To run both clusters deliberately, pass --ignore-running-members'

@@ -61,7 +61,9 @@ export async function prepareBackup(
     throw new CommandFailure(`--backup-to: ${describeError(error)}`);
   };
   if (archive.store.is_directory === true && (await createStoreDirectory(url).catch(refuse)) && restores) {
-    const text = `created ${url}, which did not exist. If its file system is not mounted, stop this node, remove ${data_dir}, mount it and start again`;
+    const text =
+      `created ${url}, which did not exist. ` +
+      `If its file system is not mounted, stop this node, remove ${data_dir}, mount it and start again`;
     log('warn', 'backup-restore', text);
   }
   const catalog = await testStore(archive, retain_ms !== Infinity).catch(refuse);

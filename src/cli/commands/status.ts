@@ -39,7 +39,8 @@ export function addStatus(program: Command): void {
     .command('status')
     .summary('show the health of a cluster and its problems')
     .description(
-      'Show whether the data is replicated and backed up, whether a machine can fail, the delay for clients, and each problem with its remedy.',
+      'Show whether the data is replicated and backed up, whether a machine can fail, ' +
+        'the delay for clients, and each problem with its remedy.',
     )
     .argument(
       '[host:port...]',
@@ -58,7 +59,8 @@ export function addStatus(program: Command): void {
     const { json, timeoutMs, as, config } = flags;
     if (targets.length === 0 && config !== undefined) {
       throw new OptionError(
-        `${config} has no "http" setting, which the status needs. Add "http: 127.0.0.1:8001" and restart the node, or run "paxosd members --config ${config}"`,
+        `${config} has no "http" setting, which the status needs. ` +
+          `Add "http: 127.0.0.1:8001" and restart the node, or run "paxosd members --config ${config}"`,
       );
     }
     if (targets.length === 0) {

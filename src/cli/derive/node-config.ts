@@ -83,7 +83,9 @@ function scalar(text: string): string {
 function runSetting({ main, launch }: Service): Setting {
   const { command, source, is_from_unit } = launch;
   if (command === undefined) {
-    const evidence = `The command line of ${source} does not name its executable. It was overwritten, or the executable was replaced.`;
+    const evidence =
+      `The command line of ${source} does not name its executable. ` +
+      'It was overwritten, or the executable was replaced.';
     return { name: 'run', evidence };
   }
   const shown = redactCommand(command, main);

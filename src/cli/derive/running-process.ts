@@ -105,7 +105,8 @@ function requireNoContainerClient(proc: string, family: readonly number[]): void
     const name = processInfo(pid)?.command ?? '';
     if (!CONTAINER_CLIENTS.has(name)) continue;
     throw new CommandFailure(
-      `process ${pid} is ${name}, which runs the program in a container, where a node cannot supervise it. Run paxosd inside that container`,
+      `process ${pid} is ${name}, which runs the program in a container, ` +
+        'where a node cannot supervise it. Run paxosd inside that container',
     );
   }
 }

@@ -97,6 +97,7 @@ function warningFor(descriptors: number, slots: number, wanted: number): string 
   const allowed = slots === 1 ? '1 connection' : `${slots} connections`;
   return (
     `the limit of ${descriptors} open files allows only ${allowed} instead of ${wanted}: raise the limit to ${enough} ` +
-    `before starting the node ("ulimit -n ${enough}", LimitNOFILE= for systemd, --ulimit nofile= for containers), or set --max-connections ${slots}`
+    `before starting the node ("ulimit -n ${enough}", LimitNOFILE= for systemd, ` +
+    `--ulimit nofile= for containers), or set --max-connections ${slots}`
   );
 }

@@ -35,6 +35,9 @@ export class IgnoredConfigurations {
   /** The reason why the member cannot vote, or undefined if it applies configuration entries. */
   refusal(peer: AgentIndex): string | undefined {
     if (!this.#stopped_at.has(peer)) return undefined;
-    return `it has the log but has not applied its membership changes, a fault of release ${RELEASE_WITH_REBUILD_FAULT} in restored clusters; upgrade it`;
+    return (
+      'it has the log but has not applied its membership changes, ' +
+      `a fault of release ${RELEASE_WITH_REBUILD_FAULT} in restored clusters; upgrade it`
+    );
   }
 }

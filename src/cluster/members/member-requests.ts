@@ -320,7 +320,9 @@ export class MemberRequests {
       return { ok: false, text };
     }
     if (member.journal !== '' || member.role === 'voter' || member.demoted_ms !== undefined) {
-      const text = `member ${member.id} at ${name} has voted with another data directory; if that is lost, run "${peers.command(`replace ${member.id} ${name}`)}" on a member's machine first`;
+      const text =
+        `member ${member.id} at ${name} has voted with another data directory; if that is lost, ` +
+        `run "${peers.command(`replace ${member.id} ${name}`)}" on a member's machine first`;
       return { ok: false, text };
     }
     const { agents, cluster } = state.config;

@@ -66,7 +66,8 @@ const KEYED_GREETING_TIMEOUT_MS = 2_000;
 /** The consequence for this node, and the remedy. */
 const EXCLUSION_REMEDIES: Readonly<Record<Exclusion, string>> = {
   isolated:
-    'the cluster continues without it. Allow UDP and TCP between the node ports, in both directions, and check the MTU and the limit on open files',
+    'the cluster continues without it. Allow UDP and TCP between the node ports, ' +
+    'in both directions, and check the MTU and the limit on open files',
   'too-slow': 'another node leads. Check the disk, and the limits on I/O, CPU time and memory',
 };
 
@@ -252,7 +253,9 @@ export class Peers {
         if (exclusion === undefined) {
           log('info', 'member-accepted', `member ${voter + 1} is no longer excluded`);
         } else {
-          const text = `member ${voter + 1} can no longer lead or be promoted, because it ${EXCLUSION_TEXTS[exclusion]}; "paxosd status" has the details`;
+          const text =
+            `member ${voter + 1} can no longer lead or be promoted, ` +
+            `because it ${EXCLUSION_TEXTS[exclusion]}; "paxosd status" has the details`;
           log('warn', 'member-isolated', text);
         }
       },

@@ -155,7 +155,10 @@ export function whyNotWithout(
 ): string | undefined {
   const others = votersOf(membership).filter(({ id }) => id !== member.id);
   if (others.length > 0 && others.every((voter) => conditions(voter).is_witness === true)) {
-    return `without member ${member.id} only witnesses would vote, and a witness never leads; remove them first, or add another member`;
+    return (
+      `without member ${member.id} only witnesses would vote, and a witness never leads; ` +
+      'remove them first, or add another member'
+    );
   }
   const unreachable = others.filter((voter) => !conditions(voter).answers);
   if (others.length - unreachable.length >= quorumSize(others.length)) return undefined;

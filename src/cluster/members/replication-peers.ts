@@ -445,7 +445,9 @@ export class ReplicationPeers {
       const problem = this.#excluded.find(({ node }) => node === wanted)?.problem;
       if (problem !== undefined) {
         // The exclusion may end before the leader has replaced the target.
-        const text = `member ${wanted} became ineligible during the switchover, so the outcome is unknown: ${problem}. "paxosd members" shows the primary`;
+        const text =
+          `member ${wanted} became ineligible during the switchover, so the outcome is unknown: ` +
+          `${problem}. "paxosd members" shows the primary`;
         return { ok: false, text, is_timeout: true };
       }
       const outcome = monitor.poll(this.members, now_ms());

@@ -15,7 +15,8 @@ const RACERS = 4;
 
 /** No claim can succeed on such a store, because it stops at the conditional PUT. */
 export const PHANTOM_OBJECT =
-  'the store rejected If-None-Match for an object that does not exist, so no claim can succeed; use a bucket without versioning, or another store';
+  'the store rejected If-None-Match for an object that does not exist, so no claim can succeed; ' +
+  'use a bucket without versioning, or another store';
 
 /** A claim is safe with either property (spec.md, "Safety of the tiebreaker"). */
 export function isSafe({ condition, reads_after_writes }: StoreProperties): boolean {

@@ -1,4 +1,6 @@
-/** Durations in messages, tables and pages. They are here because the status page may import only the core. */
+/**
+ * Durations in messages, tables and pages. They are here because the status page may import only the core.
+ */
 
 const MINUTE_S = 60;
 const HOUR_S = 60 * MINUTE_S;

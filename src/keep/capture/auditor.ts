@@ -80,7 +80,9 @@ export class Auditor {
       // (D11).
       if (!this.#had_writer.has(file) && !verifier.isNarrowed(file)) {
         this.#options.onDamage();
-        const text = `${shown(path)} is damaged: it differs from the replica, although it was not written. Check the disk of this node`;
+        const text =
+          `${shown(path)} is damaged: it differs from the replica, although it was not written. ` +
+          'Check the disk of this node';
         throw new KeepError('damaged', text);
       }
       this.#options.log('error', 'keep-unprotected', unnoticed(path));
@@ -100,7 +102,9 @@ export class Auditor {
     databases.distrusted.add(file);
     verifier.forget(file);
     this.repairs.add(file);
-    const text = `${shown(tree.pathOf(file) ?? '')} had a change that SQLite's journals did not list. It is replicated only now, and the file is compared in full until the primary changes`;
+    const text =
+      `${shown(tree.pathOf(file) ?? '')} had a change that SQLite's journals did not list. ` +
+      'It is replicated only now, and the file is compared in full until the primary changes';
     this.#options.log('error', 'keep-missed', text);
   }
 
@@ -121,5 +125,8 @@ export class Auditor {
 }
 
 function unnoticed(path: string): string {
-  return `${shown(path)} has changed unnoticed, and is replicated only now. Run every process that writes to it with "paxosd exec", and change an open SQLite database only through SQLite`;
+  return (
+    `${shown(path)} has changed unnoticed, and is replicated only now. Run every process ` +
+    'that writes to it with "paxosd exec", and change an open SQLite database only through SQLite'
+  );
 }

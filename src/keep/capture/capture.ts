@@ -789,5 +789,8 @@ export class Capture {
 }
 
 function unstable(path: string): string {
-  return `a process other than the program changes ${abbreviatedPath(path)} faster than it can be read. Stop that process, run it with "paxosd exec", or add the path to --keep-ignore (${IGNORED_IS_LOST})`;
+  return (
+    `a process other than the program changes ${abbreviatedPath(path)} faster than it can be read. ` +
+    `Stop that process, run it with "paxosd exec", or add the path to --keep-ignore (${IGNORED_IS_LOST})`
+  );
 }

@@ -126,7 +126,9 @@ export class Costs {
   noteOpened(files: number, ms: number): void {
     if (files < MIN_COSTLY_FILES) return;
     const checks = (this.#opened?.checks ?? 0) + 1;
-    const text = `opening ${files} files delays a response by ${Math.ceil(ms)} ms: each is checked for writes. If the program can cache or index these files, enable that`;
+    const text =
+      `opening ${files} files delays a response by ${Math.ceil(ms)} ms: each is checked for writes. ` +
+      'If the program can cache or index these files, enable that';
     this.#opened = { checks, at_ms: performance.now(), text: checks < OPENED.checks ? undefined : text };
     if (checks === OPENED.checks) this.#log('warn', 'keep-costly', text);
   }
@@ -168,5 +170,8 @@ function describeCost(path: string, { bytes, durations_ms }: CostlyFile, silent:
     silent === undefined
       ? 'at each write'
       : `before each response, with the program paused, because ${silent}`;
-  return `${shown(path)} (${Math.ceil(bytes / MIB)} MiB) delays responses by ${Math.ceil(median_ms)} ms: it is compared in full ${occasion}`;
+  return (
+    `${shown(path)} (${Math.ceil(bytes / MIB)} MiB) delays responses by ${Math.ceil(median_ms)} ms: ` +
+    `it is compared in full ${occasion}`
+  );
 }

@@ -65,7 +65,9 @@ export class FileReader {
   ): Work {
     const { id, fd, path } = source;
     if (size > MAX_FILE_BYTES) {
-      const text = `cannot replicate ${shown(path)}: it is larger than ${MAX_FILE_BYTES / 2 ** 40} TiB. Make it smaller, ${OR_IGNORE}`;
+      const text =
+        `cannot replicate ${shown(path)}: it is larger than ${MAX_FILE_BYTES / 2 ** 40} TiB. ` +
+        `Make it smaller, ${OR_IGNORE}`;
       throw new KeepError('unsupported', text);
     }
     this.#check.noteFile(id, size);

@@ -53,7 +53,10 @@ export class DirectoryAttributes {
     const special_bits = mode & ~PERMISSION_BITS;
     if (special_bits === 0 || (Number(lstat(path)?.mode ?? mode) & special_bits) === special_bits) return;
     if (owners.refused_bits.size === 0) {
-      const text = `cannot set the setgid or sticky bit of ${shown(path)}, so this node's copy lacks it. If the program needs it, remove RestrictSUIDSGID= from the unit, or add the node's user to the directory's group`;
+      const text =
+        `cannot set the setgid or sticky bit of ${shown(path)}, so this node's copy lacks it. ` +
+        'If the program needs it, remove RestrictSUIDSGID= from the unit, ' +
+        "or add the node's user to the directory's group";
       log('info', 'keep-attributes', text);
     }
     owners.refused_bits.add(directory.id);

@@ -115,7 +115,10 @@ export class Displaced {
   countSetAside(origin: string, present: number): void {
     this.#set_aside_count = Math.min(this.#set_aside_count, present);
     if (this.#set_aside_count >= MAX_REPEATED_SET_ASIDES && !this.is_promoting) {
-      const text = `cannot update ${shown(origin)}: another process has changed files on this replica ${this.#set_aside_count} times. Stop that process, review the before-N copies, and move them elsewhere`;
+      const text =
+        `cannot update ${shown(origin)}: ` +
+        `another process has changed files on this replica ${this.#set_aside_count} times. ` +
+        'Stop that process, review the before-N copies, and move them elsewhere';
       throw new KeepError('in-use', text);
     }
     this.#set_aside_count++;
@@ -152,7 +155,10 @@ export class Displaced {
     }
     this.#set_aside = this.#newSetAside(origin);
     moveInto(this.#set_aside, relative, path);
-    const text = `moving files that differ from the cluster's to ${this.#set_aside}, starting with ${shown(origin)}. They may be outdated, so do not overwrite the primary's files with them. Compare them, and add only the data that is missing`;
+    const text =
+      `moving files that differ from the cluster's to ${this.#set_aside}, starting with ${shown(origin)}. ` +
+      "They may be outdated, so do not overwrite the primary's files with them. " +
+      'Compare them, and add only the data that is missing';
     this.#log('warn', 'keep-aside', text);
   }
 
@@ -169,7 +175,9 @@ export class Displaced {
     let number = 1;
     const pathOf = (): string => join(this.#state_path, 'unreplicated', String(number));
     while (pathExists(pathOf())) number++;
-    const text = `moving new files that may never have been replicated, such as unacknowledged uploads, to ${pathOf()}. Delete them if they are not needed`;
+    const text =
+      'moving new files that may never have been replicated, ' +
+      `such as unacknowledged uploads, to ${pathOf()}. Delete them if they are not needed`;
     this.#log('info', 'keep-aside', text);
     return pathOf();
   }

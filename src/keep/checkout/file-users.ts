@@ -141,7 +141,10 @@ export class FileUsers {
     const lease = tryWriteLease(fd);
     if (lease === 'granted' || (lease === 'busy' && this.#trustsRefusals())) return lease;
     if (!this.#has_warned) {
-      const text = `cannot take a lease on the files of ${shown(this.#tree.path)}, so only processes that lock them are detected. Let no other process open them on this node. Leases need Linux 5.3, a local file system, and files that belong to the node's user`;
+      const text =
+        `cannot take a lease on the files of ${shown(this.#tree.path)}, ` +
+        'so only processes that lock them are detected. Let no other process open them on this node. ' +
+        "Leases need Linux 5.3, a local file system, and files that belong to the node's user";
       this.#options.log('warn', 'keep-in-use', text);
     }
     this.#has_warned = true;

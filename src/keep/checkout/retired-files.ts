@@ -158,7 +158,9 @@ export class RetiredFiles {
     const to = `${dirname(dirname(link))}/unreplicated/${name}`;
     mkdirSync(raw(dirname(to)), { recursive: true, mode: 0o700 });
     renameSync(raw(link), raw(to));
-    const text = `moved ${shown(link)} to ${shown(to)}: another process has written to this outdated copy. Apply those changes on the primary if they are needed`;
+    const text =
+      `moved ${shown(link)} to ${shown(to)}: another process has written to this outdated copy. ` +
+      'Apply those changes on the primary if they are needed';
     this.#options.log('warn', 'keep-aside', text);
   }
 

@@ -63,7 +63,9 @@ export class Unmovable {
       let number = 1;
       while (lstat(`${parent}/${UNMOVABLE_PREFIX}${number}`) !== undefined) number++;
       renameSync(raw(path), raw(`${parent}/${UNMOVABLE_PREFIX}${number}`));
-      const text = `renamed ${shown(shown_path)} to ${UNMOVABLE_PREFIX}${number}, which is not replicated: the node has no permission to change or move it. Review it, and remove it as root`;
+      const text =
+        `renamed ${shown(shown_path)} to ${UNMOVABLE_PREFIX}${number}, which is not replicated: ` +
+        'the node has no permission to change or move it. Review it, and remove it as root';
       this.#log('warn', 'keep-unmovable', text);
       return true;
     } catch (error) {
@@ -85,7 +87,9 @@ export class Unmovable {
     if (this.#outdated.has(identity) || stats.dev !== this.#tree.device || !isReadable(path, stats)) {
       throw new UnmovableError(path, cause);
     }
-    const text = `cannot move ${shown(path)} aside (${errorCode(cause)}). The cluster does not have it, and it is replicated if this node becomes the primary. ${remedyFor(cause)}`;
+    const text =
+      `cannot move ${shown(path)} aside (${errorCode(cause)}). The cluster does not have it, ` +
+      `and it is replicated if this node becomes the primary. ${remedyFor(cause)}`;
     if (!this.#left.has(identity)) this.#log('warn', 'keep-unmovable', text);
     this.#left.set(identity, link);
   }

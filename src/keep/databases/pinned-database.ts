@@ -93,7 +93,9 @@ export class PinnedDatabase {
     this.#backlog_bytes = (index.frames - index.attempted) * index.page_size;
     this.#has_warned = before >= LONG_WAL_BYTES && this.#backlog_bytes > before;
     if (!this.#has_warned) return;
-    const text = `${this.#path}-wal keeps growing without a checkpoint, and can fill the disks of all nodes. Enable wal_autocheckpoint in the program, and end long read transactions`;
+    const text =
+      `${this.#path}-wal keeps growing without a checkpoint, and can fill the disks of all nodes. ` +
+      'Enable wal_autocheckpoint in the program, and end long read transactions';
     log('warn', 'keep-wal', text);
   }
 

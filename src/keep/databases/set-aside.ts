@@ -56,7 +56,9 @@ export function setAsideDatabase(path: string, log: Log): void {
   const to = pathOf(number);
   mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
   moveDatabase(path, to);
-  const text = `moved ${path} to ${to}: it may contain changes that are not in the replicated database. Apply them on the primary if they are needed`;
+  const text =
+    `moved ${path} to ${to}: it may contain changes that are not in the replicated database. ` +
+    'Apply them on the primary if they are needed';
   log('warn', 'keep-aside', text);
 }
 

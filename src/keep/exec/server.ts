@@ -38,7 +38,9 @@ export class ExecServer {
       rmSync(path, { force: true });
       await once(server.listen(path), 'listening');
     } catch (error) {
-      const text = `"paxosd exec" is unavailable: cannot create a socket in ${directory} (${describeError(error)}). Under systemd, allow AF_UNIX`;
+      const text =
+        `"paxosd exec" is unavailable: cannot create a socket in ${directory} (${describeError(error)}). ` +
+        'Under systemd, allow AF_UNIX';
       this.#host.log('warn', 'keep-exec', text);
     }
   }

@@ -90,7 +90,10 @@ export class Owners {
     if (stats === undefined) return 'no exchange';
     const local = ownerIn(stats);
     if (this.is_root && (areExchanged(stored.uid, local.uid) || areExchanged(stored.gid, local.gid))) {
-      const text = `${shown(path)} belongs to ${local.uid}:${local.gid} here and to ${stored.uid}:${stored.gid} in the cluster, so this node exchanges those numbers for all files. If the program has the same numbers on every machine, stop this node and give the directory to root`;
+      const text =
+        `${shown(path)} belongs to ${local.uid}:${local.gid} here and to ${stored.uid}:${stored.gid} ` +
+        'in the cluster, so this node exchanges those numbers for all files. If the program ' +
+        'has the same numbers on every machine, stop this node and give the directory to root';
       this.#log?.('info', 'keep-attributes', text);
     }
     return { stored, local };

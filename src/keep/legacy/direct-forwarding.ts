@@ -10,6 +10,8 @@ import { formatAddress, type Address } from '../../core/types/address.js';
 /** Without a cluster key a tunnel is not encrypted either, so there is no warning. */
 export function warnOfPlaintextForwarding(primary: Address, has_key: boolean, log: Log): void {
   if (!has_key) return;
-  const text = `the primary at ${formatAddress(primary)} runs an earlier release, so client traffic to it is not encrypted. Upgrade that node`;
+  const text =
+    `the primary at ${formatAddress(primary)} runs an earlier release, ` +
+    'so client traffic to it is not encrypted. Upgrade that node';
   log('warn', 'keep-proxy-plaintext', text);
 }

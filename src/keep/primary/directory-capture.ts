@@ -319,7 +319,9 @@ export class DirectoryCapture {
       );
     } catch (error) {
       if (!this.#drafts.includes(name)) return;
-      const text = `cannot replicate a change: its attachment ${name} in ${data_dir} is missing or damaged. Restarting the program from the replicated state; check the disk`;
+      const text =
+        `cannot replicate a change: its attachment ${name} in ${data_dir} is missing or damaged. ` +
+        'Restarting the program from the replicated state; check the disk';
       log('error', 'keep-lost', text);
       onLost(error);
     }

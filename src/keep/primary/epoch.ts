@@ -202,7 +202,10 @@ export class PrimaryEpoch {
     this.has_pins = true;
     if (run !== undefined) run.needs_restart ||= was_switched || (is_new && !run.has_served);
     if (!was_switched) return;
-    const text = `switched ${path} to journal_mode=WAL. Back it up with "paxosd copy", because a copy of the file alone lacks recent commits. If several connections write, use SQLite 3.51.3 or later, which fixes a rare corruption in this mode. ${WAL_ADVICE}`;
+    const text =
+      `switched ${path} to journal_mode=WAL. Back it up with "paxosd copy", ` +
+      'because a copy of the file alone lacks recent commits. If several connections write, ' +
+      `use SQLite 3.51.3 or later, which fixes a rare corruption in this mode. ${WAL_ADVICE}`;
     this.#options.log('warn', 'keep-wal', text);
   }
 

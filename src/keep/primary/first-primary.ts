@@ -45,7 +45,8 @@ export function directorySources(voters: readonly ReplicationMember[]): Sources 
   const others = voters.filter(({ directory }) => directory === undefined);
   if (others.length > 0) {
     return waitFor(
-      `--keep names no directory on ${names(others)}, or the migration has failed there (see that node's log). Upgrade paxosd there if necessary, and use the same --keep flags on all nodes`,
+      `--keep names no directory on ${names(others)}, or the migration has failed there (see ` +
+        "that node's log). Upgrade paxosd there if necessary, and use the same --keep flags on all nodes",
     );
   }
   const chosen = voters.filter(({ directory }) => directory === 'adopt' || directory === 'copying');
@@ -55,7 +56,8 @@ export function directorySources(voters: readonly ReplicationMember[]): Sources 
   const owners = chosen.length > 0 ? chosen : voters.filter(({ directory }) => directory === 'files');
   if (owners.length > 1) {
     return waitFor(
-      `${names(owners)} have files in the --keep directory. Restart the node whose files are to be replicated with --keep-adopt; the others then set theirs aside`,
+      `${names(owners)} have files in the --keep directory. Restart the node whose files are ` +
+        'to be replicated with --keep-adopt; the others then set theirs aside',
     );
   }
   return { members: owners.length > 0 ? owners : voters };

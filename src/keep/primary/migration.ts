@@ -116,7 +116,9 @@ export class Migration {
   abandon(remedy = 'Remove the cause logged above'): boolean {
     const { directory, log } = this.#options;
     if (!this.is_copying || this.#is_abandoned || directory === undefined) return false;
-    const text = `cannot start to replicate ${directory.shown_path}; only the databases are replicated. ${remedy}, and restart this node to try again`;
+    const text =
+      `cannot start to replicate ${directory.shown_path}; only the databases are replicated. ` +
+      `${remedy}, and restart this node to try again`;
     log('error', 'keep-failed', text);
     this.#is_abandoned = true;
     return true;

@@ -70,7 +70,9 @@ export class DiskSpace {
       if (was_full) {
         this.#log('info', 'keep-room', `the volume of ${this.#file} has free space again`, { free_bytes });
       } else {
-        const text = `less than ${MIN_FREE_BYTES / MIB} MiB free for ${this.#file}; failing over if another node has space. Free disk space on this node`;
+        const text =
+          `less than ${MIN_FREE_BYTES / MIB} MiB free for ${this.#file}; ` +
+          'failing over if another node has space. Free disk space on this node';
         this.#log('error', 'keep-full', text, { free_bytes });
       }
     } catch (error) {

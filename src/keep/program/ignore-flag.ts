@@ -37,7 +37,9 @@ const MISTAKES: readonly Mistake[] = [
   { syntax: /^~\//, text: 'starts with "~", which is not expanded. Write the full path' },
   {
     syntax: /\[.+\]/,
-    text: 'contains [...], but character classes are not supported. Use ? or one pattern for each character, or write \\[ and \\] for brackets',
+    text:
+      'contains [...], but character classes are not supported. ' +
+      'Use ? or one pattern for each character, or write \\[ and \\] for brackets',
     may_be_path: true,
   },
   {
@@ -52,7 +54,9 @@ const MISTAKES: readonly Mistake[] = [
   },
   {
     syntax: /^\^|\\/,
-    text: 'has a backslash or "^" that is not supported. Separate names with /, use only the wildcards *, ** and ?, and write \\\\ or \\^ for those characters',
+    text:
+      'has a backslash or "^" that is not supported. Separate names with /, ' +
+      'use only the wildcards *, ** and ?, and write \\\\ or \\^ for those characters',
     may_be_path: true,
   },
 ];

@@ -32,7 +32,8 @@ export function classifyKeepPaths(names: readonly string[]): KeepPaths {
   );
   if (second !== undefined) {
     throw new OptionError(
-      `--keep: ${directory} and ${second} are both directories, but only one can be replicated. Name a directory that contains both, and exclude the rest with --keep-ignore`,
+      `--keep: ${directory} and ${second} are both directories, but only one can be replicated. ` +
+        'Name a directory that contains both, and exclude the rest with --keep-ignore',
     );
   }
   const databases = names.filter((name) => name !== directory);

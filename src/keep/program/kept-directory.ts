@@ -260,7 +260,10 @@ export class KeptDirectory implements KeptData {
         whyInvalidPatterns(this.#options.patterns, true) ?? whyUnsupported(path, isIgnored) ?? this.#claim()
       );
     } catch (error) {
-      return `--keep: cannot write to ${path} (${describeError(error)}). Give the node write access; under systemd, add the directory to ReadWritePaths=`;
+      return (
+        `--keep: cannot write to ${path} (${describeError(error)}). ` +
+        'Give the node write access; under systemd, add the directory to ReadWritePaths='
+      );
     }
   }
 
@@ -292,7 +295,10 @@ export class KeptDirectory implements KeptData {
     this.#is_claimed = true;
     this.promotion_delay.noteStart(rolePath(state_path), this.patterns.map(loggedPattern));
     for (const pattern of journalPatterns(this.patterns)) {
-      const text = `--keep-ignore "${pattern}" matches the -wal or -journal files of databases that are replicated. These files hold commits, so they are replicated too. Remove the pattern, or ignore the databases as well`;
+      const text =
+        `--keep-ignore "${pattern}" matches the -wal or -journal files of databases that are replicated. ` +
+        'These files hold commits, so they are replicated too. ' +
+        'Remove the pattern, or ignore the databases as well';
       this.#options.log('warn', 'keep-ignore', text);
     }
     return undefined;
@@ -450,7 +456,10 @@ export class KeptDirectory implements KeptData {
     this.#copies.note(status);
     if (this.#has_warned || max_watches === null || watches < MAX_WATCH_SHARE * max_watches) return;
     this.#has_warned = true;
-    const text = `${path} uses ${watches} of ${max_watches} inotify watches; as the primary, this node checks every further file before each response. Raise the limit as root: sysctl -w fs.inotify.max_user_watches=${4 * max_watches}`;
+    const text =
+      `${path} uses ${watches} of ${max_watches} inotify watches; ` +
+      'as the primary, this node checks every further file before each response. ' +
+      `Raise the limit as root: sysctl -w fs.inotify.max_user_watches=${4 * max_watches}`;
     log('warn', 'keep-watches', text);
   }
 
@@ -473,7 +482,10 @@ export class KeptDirectory implements KeptData {
   get warning(): string | undefined {
     const ignore = this.#other_patterns;
     if (ignore !== undefined) {
-      return `its --keep-ignore patterns differ from the cluster's (${ignore.join(' ') || 'none'}), and replace them when it becomes the primary`;
+      return (
+        `its --keep-ignore patterns differ from the cluster's (${ignore.join(' ') || 'none'}), ` +
+        'and replace them when it becomes the primary'
+      );
     }
     if (this.#status?.lacks_owners === true) {
       return 'the replicated files have several owners, which this node cannot apply. Run it as root, with CAP_CHOWN';

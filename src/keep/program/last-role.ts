@@ -24,12 +24,18 @@ export class LastRole {
   describe(files: string): string {
     const primary = this.#primary;
     if (this.#promoted_epoch > 0 && this.#promoted_epoch >= (primary?.runs ?? 0)) {
-      return `stopped as the primary of epoch ${this.#promoted_epoch}. The data in ${files} is current, and becomes outdated only if another node is the primary in a later epoch`;
+      return (
+        `stopped as the primary of epoch ${this.#promoted_epoch}. The data in ${files} is current, ` +
+        'and becomes outdated only if another node is the primary in a later epoch'
+      );
     }
     const source =
       primary === undefined
         ? 'the node that was the primary in the latest epoch'
         : `${formatAddress(primary.address)}, the primary of epoch ${primary.runs}, or of a later primary`;
-    return `stopped as a replica, so the data in ${files} may be outdated. To run the program without paxosd, use the data of ${source}`;
+    return (
+      `stopped as a replica, so the data in ${files} may be outdated. ` +
+      `To run the program without paxosd, use the data of ${source}`
+    );
   }
 }

@@ -64,7 +64,10 @@ export function whyContainsOtherNode(
 }
 
 function describeOverlap(other: string, own: string): string {
-  return `--keep: another node on this machine replicates ${other}, which overlaps ${own}, so one would undo the other's writes. Use paths of which neither contains the other`;
+  return (
+    `--keep: another node on this machine replicates ${other}, which overlaps ${own}, ` +
+    "so one would undo the other's writes. Use paths of which neither contains the other"
+  );
 }
 
 function subdirectoriesOf(directory: string): string[] {

@@ -92,7 +92,9 @@ export class VolumeMonitor {
     this.#pending.polls++;
     if (this.#pending.polls !== DEADLINE_POLLS) return;
     const { name } = this.#pending;
-    const text = `the volume of ${name} has not completed a write within ${DEADLINE_POLLS} s: it is frozen, stalled or overloaded. ${CHECK_DEVICE}`;
+    const text =
+      `the volume of ${name} has not completed a write within ${DEADLINE_POLLS} s: ` +
+      `it is frozen, stalled or overloaded. ${CHECK_DEVICE}`;
     this.#report({ name, text });
   }
 

@@ -131,7 +131,9 @@ export class ProgramProxy {
     const { listen, modes, max_connections } = options;
     const log = limitedLog(options.log, () => performance.now());
     const limits = new ProxyLimits(max_connections, () => {
-      const text = `the proxy refused a connection: the limit of ${max_connections} is reached. Raise --front-max-connections and the limit on open files`;
+      const text =
+        `the proxy refused a connection: the limit of ${max_connections} is reached. ` +
+        'Raise --front-max-connections and the limit on open files';
       log('warn', 'keep-refused', text);
     });
     const fronts = listen.map((address, front) => ({
@@ -166,7 +168,9 @@ export class ProgramProxy {
     if (this.#has_warned_untrusted || !hasForwardingHeader(request)) return;
     if (this.#trusted.has(address) || !isPrivateAddress(address)) return;
     this.#has_warned_untrusted = true;
-    const text = `the proxy discards the X-Forwarded-* headers from ${address}, so the program sees neither the client's address nor HTTPS. If that is your reverse proxy, add --front-trust ${address}`;
+    const text =
+      `the proxy discards the X-Forwarded-* headers from ${address}, so the program sees neither ` +
+      `the client's address nor HTTPS. If that is your reverse proxy, add --front-trust ${address}`;
     this.#log('warn', 'keep-proxy-untrusted', text);
   }
 
@@ -186,7 +190,10 @@ export class ProgramProxy {
     }
     const exposed = listen.filter((address, front) => modes[front] === undefined && !isLoopback(address));
     if (exposed.length === 0) return;
-    const text = `the program sees all clients of ${exposed.map(formatAddress).join(', ')} as localhost: they share its rate limits and any access that it grants to localhost. Use --front-mode http, proxy-v1 or proxy-v2, or confirm this with --front-mode tcp`;
+    const text =
+      `the program sees all clients of ${exposed.map(formatAddress).join(', ')} as localhost: ` +
+      'they share its rate limits and any access that it grants to localhost. ' +
+      'Use --front-mode http, proxy-v1 or proxy-v2, or confirm this with --front-mode tcp';
     log('warn', 'keep-proxy-address', text);
   }
 
@@ -292,7 +299,9 @@ export class ProgramProxy {
     const is_drained = await waitUntil(() => this.#isDrained(), drain_ms);
     this.#awaited_drains--;
     if (is_drained) return;
-    const text = `stopping the program although requests are still in progress after ${drain_ms} ms. Raise --front-drain-ms if they need longer`;
+    const text =
+      `stopping the program although requests are still in progress after ${drain_ms} ms. ` +
+      'Raise --front-drain-ms if they need longer';
     log('warn', 'keep-proxy-drain', text);
   }
 
@@ -350,7 +359,9 @@ export class ProgramProxy {
       if (typeof header !== 'string') return serve(header.client ?? peer);
       resetNow(socket);
       if (header === 'closed') return;
-      const text = `the load balancer ${peer.address} sent no valid PROXY header. Configure it to send one, or remove --front-accept-proxy`;
+      const text =
+        `the load balancer ${peer.address} sent no valid PROXY header. ` +
+        'Configure it to send one, or remove --front-accept-proxy';
       this.#log('warn', 'keep-proxy-header', text);
     });
   }

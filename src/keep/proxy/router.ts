@@ -229,7 +229,9 @@ export class Router {
     const { fronts, log } = this.#options;
     const target = mappings.length === 0 ? front : matchMappings(fronts, mappings)[front];
     if (target !== undefined) return target;
-    const text = `cannot forward the clients of --front ${formatMappings(fronts.slice(front, front + 1))}: no flag of the primary (${formatMappings(mappings)}) matches it. Start all nodes with the same --front flags`;
+    const text =
+      `cannot forward the clients of --front ${formatMappings(fronts.slice(front, front + 1))}: no flag ` +
+      `of the primary (${formatMappings(mappings)}) matches it. Start all nodes with the same --front flags`;
     log('warn', 'keep-proxy-port', text);
     return undefined;
   }

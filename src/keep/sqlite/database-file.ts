@@ -62,7 +62,8 @@ export function lockShared(path: string, db: number): void {
   if (tryLockRange(db, SHARED, 'shared')) return;
   throw new KeepError(
     'in-use',
-    `cannot open ${path}: another process holds an exclusive lock. If this persists, remove locking_mode=EXCLUSIVE from the program's settings.`,
+    `cannot open ${path}: another process holds an exclusive lock. ` +
+      "If this persists, remove locking_mode=EXCLUSIVE from the program's settings.",
   );
 }
 

@@ -124,7 +124,8 @@ function* unlessChanged(
   if (versionOf(db) === version && hasFrames()) return;
   throw new KeepError(
     'in-use',
-    `cannot copy ${path}: it was changed by a process that does not use SQLite's standard locks. Stop the program for the copy, or use "paxosd backup".`,
+    `cannot copy ${path}: it was changed by a process that does not use SQLite's standard locks. ` +
+      'Stop the program for the copy, or use "paxosd backup".',
   );
 }
 

@@ -249,7 +249,9 @@ class UdpAgentSocket implements AgentSocket {
     this.#offerTicket(peer, now_ms);
     if (peer.throttle.is_unreachable || !peer.largeSender.isOverdue(now_ms)) return false;
     const [there, here] = [peer.address, this.#self].map(formatAddress);
-    const text = `${there} has not opened a TCP connection to ${here}: large values cannot be replicated to it; allow TCP between the nodes`;
+    const text =
+      `${there} has not opened a TCP connection to ${here}: ` +
+      'large values cannot be replicated to it; allow TCP between the nodes';
     this.#log('warn', 'no-connection', text);
     return false;
   }

@@ -85,6 +85,7 @@ export const TIMELINE_PROBLEMS: Readonly<Record<string, BackupProblem | undefine
   damaged: {
     text: 'The backup had missing or damaged objects, so a new timeline was started.',
     advice:
-      'Check for lifecycle rules, other clients that delete objects, and a directory that is not mounted on every node. See "paxosd backup --list".',
+      'Check for lifecycle rules, other clients that delete objects, ' +
+      'and a directory that is not mounted on every node. See "paxosd backup --list".',
   },
 };

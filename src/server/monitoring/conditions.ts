@@ -56,7 +56,9 @@ const CONDITIONS = {
   // As on a restored node that was started without its former flags.
   app_missing: {
     code: 'app-missing',
-    text: 'the cluster has an application, but this node runs none: start it with --app, or with --run, --keep and --front, like the others',
+    text:
+      'the cluster has an application, but this node runs none: ' +
+      'start it with --app, or with --run, --keep and --front, like the others',
   },
 } as const satisfies Record<string, Condition>;
 

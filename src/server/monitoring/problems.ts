@@ -181,7 +181,9 @@ function wrongSources(inputs: ProblemInputs): Problem[] {
     const source = wrongSourceOf(id, inputs);
     if (source === undefined) return [];
     const text = `Node ${id} is a member at ${address}, but its datagrams come from ${source} and are dropped.`;
-    const advice = `If its machine has several addresses, start it with --listen ${address} instead of a wildcard address. Otherwise, check for address translation between the nodes.`;
+    const advice =
+      `If its machine has several addresses, start it with --listen ${address} instead ` +
+      'of a wildcard address. Otherwise, check for address translation between the nodes.';
     return [{ text, advice }];
   });
 }

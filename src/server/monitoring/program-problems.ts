@@ -56,7 +56,10 @@ function describePause(members: MemberList['members']): string | undefined {
 function describeGrace(programs: readonly MemberProgram[]): string | undefined {
   const primary = programs.find(({ awaited_primary }) => awaited_primary !== undefined)?.awaited_primary;
   if (primary === undefined) return undefined;
-  return `The primary, node ${primary}, has stalled. Unless it recovers within the grace period (--failover-grace-ms), another node starts the program.`;
+  return (
+    `The primary, node ${primary}, has stalled. ` +
+    'Unless it recovers within the grace period (--failover-grace-ms), another node starts the program.'
+  );
 }
 
 function describeWait(programs: readonly MemberProgram[]): string {

@@ -232,7 +232,10 @@ export class JournalDatabases {
     if (![...this.#tracked.values()].some(({ tracker }) => tracker.has_short_journals)) return;
     this.#has_started_opener = true;
     const onError = (error: unknown): void => {
-      const text = `cannot run the thread that opens SQLite's journals, so databases are compared in full: ${describeError(error)}. Check the limits on tasks, open files and fs.inotify.max_user_instances, and restart the node`;
+      const text =
+        "cannot run the thread that opens SQLite's journals, so databases are compared in full: " +
+        `${describeError(error)}. ` +
+        'Check the limits on tasks, open files and fs.inotify.max_user_instances, and restart the node';
       this.#log('warn', 'keep-costly', text);
     };
     try {

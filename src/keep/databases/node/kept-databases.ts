@@ -100,7 +100,8 @@ export class KeptDatabases implements KeptData {
         return (
           `--keep: ${path} was modified while the node was stopped, and the cluster does not have those changes. ` +
           `Rename it to ${path}.edited, together with its -wal file if there is one, and start the node. ` +
-          `To replace the cluster's database with it, including any later writes, run on the primary: sqlite3 ${path} ".restore ${path}.edited"`
+          "To replace the cluster's database with it, including any later writes, run on the primary: " +
+          `sqlite3 ${path} ".restore ${path}.edited"`
         );
       }
       const type = unsupportedFileSystem(dirname(path));
