@@ -1,3 +1,25 @@
+/**
+ * Executes the operator's membership commands on the leader (spec.md, "Membership changes").
+ *
+ * A command checks its preconditions, and logs only the intention: a member is `joining` or `leaving`. `poll`
+ * then logs the remaining steps, which `nextStep` in `plan.ts` derives from the member list. For example,
+ * `replace 3` logs three lists if member 3 is still running:
+ *
+ *     add      member 4 is joining, and member 3 is leaving      voters 1 2 3
+ *     poll     member 4 has caught up, and becomes a voter       voters 1 2 3 4
+ *     poll     member 3 is gone                                  voters 1 2 4
+ *
+ * Invariants:
+ *
+ * - The log holds the whole state of a change, so any later leader continues it.
+ * - Each entry adds or removes at most one voter, so a majority before it overlaps every majority after it.
+ *   The next entry waits until the new voters have elected the leader (`#may_log`).
+ * - A step relies only on members that have sent a message since the previous step, or since its own planning
+ *   began (`#activeSince`). A member that has just crashed still appears to be present, and counting it could
+ *   leave the new voters without a quorum.
+ * - A command proposes nothing after its deadline. A timeout means that the outcome is unknown, because an
+ *   entry that was already proposed may still be chosen.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { isHandingOver, knownLeader } from '../../core/liveness/election.js';
 import { formatAddress, sameAddress, type Address } from '../../core/types/address.js';
@@ -64,7 +86,6 @@ export type ChangeResult =
   /** Leadership has moved; the client must retry at the new leader. */
   | { readonly ok: false; readonly is_elsewhere: true };
 
-/** Plans membership changes on the leader and submits them to the core (spec.md, "Membership changes"). */
 export class MembershipChanges {
   readonly #options: MembershipChangesOptions;
   readonly #waiter: ConditionWaiter;

@@ -1,3 +1,12 @@
+/**
+ * The checks of a greeting, as pure functions. `refusalOf` decides whether the sender's votes may count, and
+ * `identityConflictOf` whether the sender's records disqualify this node. Both return the message for the
+ * operator.
+ *
+ * A replaced disk has another journal ID. A disk that was restored from a copy has the same ID, but its new
+ * incarnation began with fewer batches than an earlier one had reported. Greetings also list the journal IDs
+ * of the other founding members, so a node that has never met a member can still detect its replacement.
+ */
 import { formatAddress } from '../../core/types/address.js';
 import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
 import { agentIndex, type AgentIndex } from '../../core/types/ids.js';

@@ -1,3 +1,31 @@
+/**
+ * Decides which peers' messages are processed, and which peers may be sent messages (spec.md, "Greetings").
+ *
+ * Paxos is safe only if a voter never forgets a promise or a vote. A node cannot detect by itself that its
+ * disk was replaced or restored from a copy, but its peers can. Each node therefore sends every peer a
+ * periodic greeting with the ID and the length of its journal, and with its incarnation, a random ID for each
+ * start. The peer compares these with its records (`greeting-rules.ts`). After node A has restarted:
+ *
+ *     A → B   a new incarnation    B ignores A's other messages, because this may be an old datagram
+ *     B → A   count n
+ *     A → B   heard n              the incarnation is verified; B checks A's journal, and records it on disk
+ *     B → A   known: A's ID        A starts to send protocol messages to B
+ *
+ * Invariants:
+ *
+ * - A greeting changes the records of a peer only if its incarnation is verified, that is, has echoed a
+ *   `count` that was sent after it first appeared.
+ * - `known` names only an incarnation that is recorded on disk, so the record survives a crash of this node.
+ * - No protocol message is exchanged with a refused peer, and none with any peer while this node is rejected
+ *   (`rejection`). Greetings continue, so that both conditions can end.
+ * - `#updatePermissions` derives `may_accept` and `may_address` from this state. Nothing else changes them.
+ *
+ * Two exceptions preserve availability. After `timeout_ms`, a node stops waiting to be recorded, because a
+ * peer may be down. And a peer that has never sent a greeting is accepted, because it may run a release
+ * without them, except in a rebuilt cluster.
+ *
+ * This class performs no I/O itself.
+ */
 import type { Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { NEWEST_FORMAT } from '../../core/types/configuration.js';
@@ -99,11 +127,6 @@ interface Peer {
   readonly answers: TokenBucket;
 }
 
-/**
- * Exchanges greetings to verify the identity and journal of each peer, and to detect that peers reject this
- * node's (spec.md, "Greetings"). Decides which peers' messages are processed and which peers may be sent
- * messages. Performs no I/O itself.
- */
 export class Greetings {
   readonly #options: GreetingsOptions;
   readonly #notes: Map<AgentIndex, MemberMetadata>;

@@ -1,3 +1,17 @@
+/**
+ * Transfers leadership before a shutdown or on request, so that clients need not wait for the leader timeout
+ * (spec.md, "Leadership transfer").
+ *
+ * This class selects the successor, waits for the running outbound calls, and dispatches `hand-over`. The
+ * core then finishes its proposals, asks the successor to start an election, and reports the result to
+ * `over`. The successor wins an ordinary election, so safety does not depend on this file.
+ *
+ * Invariants:
+ *
+ * - After `hand-over`, an attempt ends within `MAX_HAND_OVER_MS` even if the successor never responds.
+ * - However an attempt ends, it resumes the calls that it has paused. Only `beforeStop` pauses them for good.
+ * - After `beforeStop`, this node reports itself as ineligible, so that no peer selects it as a successor.
+ */
 import { formatAddress } from '../../core/types/address.js';
 import type { Event } from '../../core/types/event.js';
 import type { AgentIndex } from '../../core/types/ids.js';
@@ -37,10 +51,6 @@ interface Attempt {
   end(leader: AgentIndex | undefined): void;
 }
 
-/**
- * Transfers leadership before shutdown or on request (spec.md, "Leadership transfer"). The core performs the
- * transfer.
- */
 export class Handover {
   readonly #options: HandoverOptions;
   #attempt: Attempt | undefined;

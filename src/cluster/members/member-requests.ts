@@ -1,3 +1,20 @@
+/**
+ * Parses the administrative commands on the client port, and routes each to the node that is responsible for
+ * it (spec.md, "Cluster administration").
+ *
+ *     list, log, report       any node, from its own state
+ *     move-program            the primary
+ *     all other commands      the leader
+ *
+ * Another node responds with a redirect. To remove, replace or move the primary, the client is first
+ * redirected to the primary, which switches over, and then to the leader, which makes the change.
+ *
+ * Invariants:
+ *
+ * - A command that changes the cluster passes `acceptsMemberChange` before it is routed.
+ * - Each command gets one reply: a response, an error or a redirect. A half-closed connection stays open for
+ *   it.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatAddress, readAddress, type Address } from '../../core/types/address.js';
 import { target } from '../../core/liveness/catchup.js';
@@ -98,10 +115,6 @@ export function isMembersRequest(message: Message): message is MembersRequest {
   return message.type === MessageType.ClientRequest && message.request.noset && message.members !== undefined;
 }
 
-/**
- * Handles membership commands (spec.md, "Cluster administration"). Any node serves `list`, `log` and
- * `report`; the others are redirected.
- */
 export class MemberRequests {
   readonly #options: MemberRequestsOptions;
   /** Connections that wait for a result, and whether each is half-closed. */

@@ -1,3 +1,29 @@
+/**
+ * Tracks the other members: which are reachable, whose votes count, and whether they form a quorum.
+ *
+ * The core assumes that every voter retains its promises and votes, and knows nothing about replaced disks or
+ * broken links. This class therefore stands between the socket and the core. A message from a peer passes
+ * `accepts`, and a message to a peer passes `send`. Greetings go to `greeted` instead of the core. It
+ * connects these components:
+ *
+ *     Greetings           verifies each peer's identity and journal
+ *     PeerResolver        resolves the members' names to addresses
+ *     LinkMonitor         tests the links, and excludes isolated or slow voters from leadership
+ *     MembershipPoller    asks unreachable members over TCP whether the membership has changed
+ *
+ * `#onBeat` drives them once per greeting interval. `statusOf` combines their findings into one `PeerStatus`
+ * per peer. If this node cannot serve requests, `onBlocked` passes the reason to the core, which returns it
+ * to clients.
+ *
+ * Invariants:
+ *
+ * - `accepts` and `send` pass no message that `Greetings` forbids. Safety depends on nothing else here. All
+ *   other decisions only drop messages or select routes, and so affect only availability.
+ * - A newer membership that a peer reports adds routes and starts a catch-up, or reveals that this node was
+ *   removed. It never changes the voters, which only the log does.
+ * - `condition` changes only after the socket was drained. Otherwise a process that resumes after a pause
+ *   would report a lost quorum while the peers' messages are still queued.
+ */
 import { randomBytes, randomInt } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { isBehind, target } from '../../core/liveness/catchup.js';
@@ -125,12 +151,6 @@ export interface PeersOptions {
   onForgotten(other: Address | undefined): void;
 }
 
-/**
- * Tracks the other members: which are reachable, whose votes count, and whether they form a quorum.
- *
- * Safety depends only on `accepts` and `send`, which pass no message that `Greetings` forbids. Everything
- * else follows from one `PeerStatus` per peer, and affects only availability.
- */
 export class Peers {
   readonly #options: PeersOptions;
   readonly #greetings: Greetings;

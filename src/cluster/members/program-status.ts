@@ -1,3 +1,11 @@
+/**
+ * A node's view of the managed program (`--keep`), for `/status`, `/readyz` and the event log.
+ *
+ * Each member sends a short `ReplicationReport` in its greetings, and has a detailed `ProgramReport` of its
+ * own. `keptStatus` combines the local report with those of the members. The primary is the reachable member
+ * that reports running the program in the latest epoch, because a former primary may still report an earlier
+ * one.
+ */
 import { formatAddress, type Address } from '../../core/types/address.js';
 import type { Durations } from '../../common/durations.js';
 import type { Role } from '../../core/types/membership.js';

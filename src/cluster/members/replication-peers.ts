@@ -1,3 +1,20 @@
+/**
+ * The interface between a node and the replication of a program in `src/keep` (docs/design/replication.md).
+ *
+ * The node cannot import `src/keep`, which is a higher layer. The `ProgramManager` therefore registers itself
+ * with `attach`, as a `LocalProgram`, and sees the cluster only through this class. It passes its state to
+ * `publish`, which sends it in the greetings, and reads the other nodes' reports from `members` and
+ * `contacts`. Without `--keep`, nothing is attached, and `report` and `status` are undefined.
+ *
+ * Invariants:
+ *
+ * - A report is a hint that may be out of date. It guides the choice of the next primary and the routing of
+ *   clients, but only the log decides whose writes are accepted.
+ * - `members` omits rejected and isolated peers, so they are neither candidates nor taken for the primary.
+ *   `contacts` lists every voter.
+ * - At most one `move` is in progress. A switchover succeeds only after the program has served on its target
+ *   for some time (`SwitchoverMonitor`).
+ */
 import type { Socket } from 'node:net';
 import { sameAddress, type Address } from '../../core/types/address.js';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -98,7 +115,6 @@ const POLL_MS = 20;
 /** A greeting must fit into one datagram. */
 const MAX_PROBLEM_LENGTH = 200;
 
-/** Exchanges reports on the managed program between members (docs/design/replication.md). */
 export class ReplicationPeers {
   readonly #options: ReplicationPeersOptions;
   #last = '';

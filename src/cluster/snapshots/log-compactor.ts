@@ -1,3 +1,20 @@
+/**
+ * Removes the snapshots, journal segments and attachments that are no longer needed (spec.md, "Compaction").
+ *
+ * The node retains its two newest snapshots and the log from the older one on, so that it can still start if
+ * the newest is damaged. With snapshots of the entries 100, 200 and 300, the log begins at 200. If a peer,
+ * the application or the backup still needs entry 150, the log begins at 100 until that hold ends.
+ *
+ * Invariants:
+ *
+ * - The log is compacted only up to the entry of a complete snapshot. The target is checked again after the
+ *   last `await`, because a snapshot may have been found damaged meanwhile.
+ * - Holds yield to a lack of disk space, because their work can restart from a newer snapshot, whereas a full
+ *   disk stops commits.
+ * - A single snapshot suffices only if a transfer needs the space, and the snapshot was read in full and is
+ *   intact.
+ * - Every step can be repeated, so a failure or a crash only delays the compaction.
+ */
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { AgentState } from '../../core/state/state.js';
@@ -37,9 +54,6 @@ export interface LogCompactorOptions {
   readonly log: Log;
 }
 
-/**
- * Removes the snapshots, journal segments and attachments that are no longer needed (spec.md, "Compaction").
- */
 export class LogCompactor {
   readonly #options: LogCompactorOptions;
   /** The free space at the last successful `measure`. */

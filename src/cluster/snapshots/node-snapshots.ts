@@ -1,3 +1,23 @@
+/**
+ * The entry point to the snapshots and attachments of a node. `src/snapshots` has their files and formats,
+ * and this class connects the components that decide when to use them:
+ *
+ *     SnapshotScheduler    saves or fetches a snapshot when the log has grown, and compacts the log
+ *     SnapshotTransfer     receives a snapshot in place of entries that no peer has any more
+ *     SnapshotSelector     selects the snapshot that the application loads
+ *     SnapshotRepair       fetches damaged objects from peers
+ *     LogHolds             retains a snapshot and the log after it for a peer, the application or the backup
+ *
+ * A node starts in three steps. `open` reads the directory, `restore` initializes the core's state before the
+ * journal is replayed, and `attach` completes an installation or a compaction that a crash has interrupted.
+ *
+ * Invariants:
+ *
+ * - If the journal does not begin with entry 0, a complete snapshot covers the earlier entries. Otherwise
+ *   `restore` refuses to start the node.
+ * - A snapshot beyond the commit index is one to install. A snapshot that is only fetched as a copy is
+ *   therefore stored after the journal has durably reached its entry (`#copy`).
+ */
 import { restore } from '../../core/agent.js';
 import type { AgentState } from '../../core/state/state.js';
 import {
@@ -90,7 +110,6 @@ export interface SnapshotDeps {
   readonly after?: After;
 }
 
-/** Creates, receives and serves the snapshots of a running node. */
 export class NodeSnapshots {
   /** Selects the snapshot that the application loads. */
   readonly states: SnapshotSelector;

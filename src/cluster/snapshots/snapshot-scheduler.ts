@@ -1,3 +1,21 @@
+/**
+ * Decides when a node saves or fetches a snapshot, after which it compacts the log (spec.md, "Snapshots").
+ *
+ * A snapshot is due when the log has grown by `log_bytes`, or by the cost of the last snapshot if that is
+ * larger, so a large state is saved less often. A follower saves its own. Saving blocks the application, so
+ * the leader of an `--app` cluster first tries to fetch a follower's snapshot. With little free space,
+ * snapshots are taken early.
+ *
+ * Invariants:
+ *
+ * - No snapshot is saved before a configuration entry shows that all members support snapshots.
+ * - The session table and the application's state in a snapshot belong to the same entry, because `#save`
+ *   requests both without an `await` between them.
+ * - A snapshot is completed only after the journal is durable up to that moment. Otherwise a crash could
+ *   leave a snapshot that is ahead of the node's own log.
+ * - `poll` and `maintain` start no work while other work is in progress (`#busy`). A failure delays the next
+ *   attempt, and never stops the node.
+ */
 import { snapshotOf } from '../../core/safety/installation.js';
 import { FORMAT, type Configuration } from '../../core/types/configuration.js';
 import type { Entry, Position } from '../../core/types/ids.js';
@@ -96,7 +114,6 @@ export interface SnapshotSchedulerOptions extends LogCompactorOptions {
   readonly randomHex: (bytes: number) => string;
 }
 
-/** Decides when to save or fetch a snapshot, and compacts the log (spec.md, "Snapshots"). */
 export class SnapshotScheduler {
   readonly #options: SnapshotSchedulerOptions;
   #busy: Promise<unknown> | undefined;

@@ -1,3 +1,18 @@
+/**
+ * Receives a snapshot from a peer, and stores it (spec.md, "Installing a snapshot").
+ *
+ * A stream passes the snapshot's parts to `take`. After the last part, the objects that the snapshot lists
+ * are downloaded from any member, and `take` returns the contents for the driver to install. A large transfer
+ * can outlast a connection or a process, so the received data stays on disk, and `partial` tells the next
+ * sender where to resume.
+ *
+ * Invariants:
+ *
+ * - Parts are processed one at a time, in order, even if they come from successive streams.
+ * - `take` returns a snapshot only once it is complete and durable.
+ * - A partial snapshot survives an interruption, but is discarded after an error that may have damaged it, or
+ *   once the commit index has reached its entry.
+ */
 import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import type { Snapshot } from '../../core/types/snapshot.js';
 import { JournalError } from '../../journal/journal-error.js';
@@ -37,7 +52,6 @@ function isResumable(error: unknown): boolean {
   return error instanceof JournalError && error.code === 'unreadable';
 }
 
-/** Receives a snapshot, resuming across streams, and stores it (spec.md, "Installing a snapshot"). */
 export class SnapshotTransfer {
   #incoming: IncomingSnapshot | undefined;
   /** The entry from which the log was last requested, by peer. */

@@ -1,3 +1,15 @@
+/**
+ * One node's requests to the tiebreaker's store: the periodic check, a new marker and the claim.
+ *
+ * A claim is needed rarely, and then at once. `check` therefore rehearses the requests of a claim on other
+ * keys, so that expired credentials or a changed bucket are reported while both voters are still running.
+ *
+ * Invariants:
+ *
+ * - No operation runs on a store that has not passed `probeStore`. A store without an atomic condition or
+ *   read-after-write consistency could let both voters win.
+ * - No method rejects. A failure sets `problem`, and a claim that fails is `unknown`, never `lost`.
+ */
 import { setMaxListeners } from 'node:events';
 import { describeError } from '../../common/errors.js';
 import type { RequestOptions } from '../../object-store/object-store.js';
@@ -31,7 +43,6 @@ export interface BucketOptions {
   readonly randomHex: (bytes: number) => string;
 }
 
-/** One node's requests to the tiebreaker's store. No method rejects; a failure sets `problem`. */
 export class Bucket {
   /** Why the store could not decide a claim now; undefined if the last operation succeeded. */
   problem: string | undefined = 'the store has not been tested yet';

@@ -17,7 +17,7 @@ export type ClaimResponse =
   | { readonly kind: 'stored' | 'exists' | 'missing' | 'failed' }
   | { readonly kind: 'found'; readonly body: string };
 
-/** `unknown`: a request failed, and the claim may be repeated. The others are final. */
+/** `unknown`: a request failed, and the claim may be repeated. `won` and `lost` are final. */
 export type ClaimOutcome = 'won' | 'lost' | 'no-marker' | 'unknown';
 
 export function markerKey(marker: string): string {

@@ -1,3 +1,27 @@
+/**
+ * Fails over between two voters, with an object store in place of a third (spec.md, "Tiebreaker").
+ *
+ * Either of two voters is needed for a majority, and neither can tell a failed peer from a partition. If both
+ * continued alone, their logs would diverge. They therefore compete for a claim in a bucket, which at most
+ * one can win for each generation, that is, for each set of voters in the log:
+ *
+ *     arm        the leader stores a marker in the bucket, and logs it with the bucket's URL
+ *     claim      the voters cannot commit together (`timing.ts`); one of them wins the claim (`claim.ts`)
+ *     demote     the winner leads alone, and logs that its peer is no longer a voter
+ *     readmit    the peer catches up and votes again, which begins a generation with an unused claim
+ *
+ * The bucket is not involved in ordinary commits. A planned stop needs no claim either, because both voters
+ * can still log the demotion.
+ *
+ * Invariants:
+ *
+ * - The core receives `claim` only for a generation whose claim this node has won. The core checks every
+ *   other condition that safety depends on.
+ * - A result from the bucket is stored in the `Findings` for which it was requested. These are discarded when
+ *   the generation or the marker changes, so a late response cannot apply to a later one.
+ * - A claim is spent from its first request on, because a request that failed may still take effect. If both
+ *   voters remain, the leader renews the claim with a brief demotion of its follower.
+ */
 import type { Log } from '../../common/logging.js';
 import { isOutdated, isUsingClaim } from '../../core/liveness/election.js';
 import { whyNoClaim } from '../../core/safety/claim.js';
@@ -78,10 +102,6 @@ interface Findings {
   checked_ms: number;
 }
 
-/**
- * Fails over between two voters (spec.md, "Tiebreaker"): arms, claims, demotes and renews. The core checks
- * every condition that safety depends on, except the claim itself.
- */
 export class Tiebreaker {
   readonly #options: TiebreakerOptions;
   readonly #bucket: Bucket;
