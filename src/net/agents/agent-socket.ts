@@ -1,3 +1,22 @@
+/**
+ * The transport of protocol messages between nodes: JSON in UDP datagrams (spec.md, "Encoding").
+ *
+ * `send` encodes a message once for all peers, and packs it into the peer's next datagram, which leaves at
+ * the end of the event loop tick. Under load, one system call thus carries many messages. A message that
+ * exceeds a datagram takes the peer's TCP connection (`large-value-sender.ts`), as does a large group while
+ * that connection is open. With a cluster key, `PeerAuth` seals and opens every datagram.
+ *
+ * Invariants:
+ *
+ * - Delivery is best effort. A message may be dropped or reordered, and the sender is not told, because the
+ *   core retransmits. Sending therefore never blocks, and every queue is bounded.
+ * - `onMessage` receives only validated messages that come from a member's address and name that member as
+ *   their sender. From an unknown address, only a greeting is examined.
+ * - Heartbeats, Prepares and greetings bypass the throttle for unreachable peers, and have their own
+ *   allowance in the send queue. Otherwise load could depose a leader, or prevent contact from resuming.
+ * - Protocol messages share a datagram only after the peer has shown that it can parse such datagrams
+ *   (`coalescing.ts`).
+ */
 import type { RemoteInfo, Socket } from 'node:dgram';
 
 import { formatAddress, indexOfName, nameOf, type Address } from '../../core/types/address.js';

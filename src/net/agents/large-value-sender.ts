@@ -1,3 +1,16 @@
+/**
+ * Sends one peer the messages that are too large for a datagram, over TCP (spec.md, "Large messages").
+ *
+ * Without a cluster key, a TCP connection does not show which member has opened it, because several may share
+ * a host. The sender therefore offers a random ticket over UDP, to the peer's own address and port. The peer
+ * connects and presents the ticket, and repeats it later to acknowledge the data.
+ *
+ * Invariants:
+ *
+ * - A ticket is valid for one connection, and there is at most one connection.
+ * - The connection is as unreliable as UDP: messages are dropped when its buffer is full, and it is closed
+ *   when acknowledgements stop. The core retransmits in both cases.
+ */
 import { randomBytes } from 'node:crypto';
 
 import type { PeerMessage } from '../../core/types/message.js';
@@ -51,10 +64,6 @@ export interface StreamEnd {
   destroy(): void;
 }
 
-/**
- * Sends large messages to one peer (spec.md, "Large messages"). The peer receives a ticket by UDP, which
- * proves that it owns its address, and presents the ticket on a TCP connection that it opens.
- */
 export class LargeValueSender {
   #ticket = newTicket();
   #offered_ms = -Infinity;

@@ -1,3 +1,21 @@
+/**
+ * Authenticates the members of a cluster that has a key (spec.md, "Agent authentication").
+ *
+ * Two members first prove to each other in a TLS handshake that they have the cluster key. The handshake
+ * yields a seal: the keys with which they encrypt and authenticate their datagrams. `cover` then seals each
+ * outgoing datagram, and `open` verifies each incoming one. Other connections between members start with the
+ * same handshake (`prove`).
+ *
+ * Invariants:
+ *
+ * - Seals exist only in memory, so a restart cannot reuse a nonce. A restarted member cannot open its peers'
+ *   datagrams, and negotiates new seals.
+ * - Without a seal, a datagram is dropped. The exception is `plain`, which allows plaintext while a running
+ *   cluster adopts a key. Even then, plaintext is refused from a peer that has recently sent a sealed
+ *   datagram.
+ * - When a key is removed from the key file, `take` discards the seals that were derived from it.
+ * - This node negotiates at most one seal with each peer at a time.
+ */
 import { connect, type Socket } from 'node:net';
 import type { Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
@@ -58,10 +76,6 @@ interface Peer {
 /** A datagram ready for the socket, possibly in several buffers. */
 export type SealedDatagram = Buffer | readonly Buffer[];
 
-/**
- * Authenticates agents in a cluster with a key (spec.md, "Agent authentication"). Datagrams are sealed, and
- * connections start with mutual authentication.
- */
 export class PeerAuth {
   readonly #options: PeerAuthOptions;
   readonly #peers = new Map<AgentIndex, Peer>();

@@ -1,3 +1,22 @@
+/**
+ * One TCP connection from a client, an application or a peer (spec.md, "Clients").
+ *
+ * Input is split into messages, which wait here until `AdmissionControl` calls `handleNext`. Each is then
+ * decoded, admitted, authorized and passed to the handlers. Output is queued by `send`, and written once per
+ * event loop tick, so that many responses share a system call.
+ *
+ *     open ── close ──► closing ── the socket closes ──► closed
+ *
+ * Invariants:
+ *
+ * - Messages are handled in the order of their arrival, and only while the connection is open.
+ * - Invalid input gets an error response. No remote behaviour causes an exception.
+ * - Memory is bounded. The socket is paused while too many messages wait or a large one lacks a slot, and a
+ *   client that does not read its responses is disconnected.
+ * - Every buffered byte of output is charged to the `OutputBudget`, until the kernel accepts it or the
+ *   connection closes.
+ * - A half-closed connection stays open for its responses. `onEnded` follows its last message.
+ */
 import type { Socket } from 'node:net';
 import { NO_REQUEST, type Request } from '../../core/types/decree.js';
 import { errorText, type ErrorCode } from '../../core/types/errors.js';
@@ -137,12 +156,6 @@ const PROBE = Buffer.from(' ');
 /** The maximum delay of a Node.js timer. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/**
- * A TCP connection from a client, an application or an agent that is catching up (spec.md, "Clients").
- *
- * Output is written once per tick. A half-closed connection still receives all its responses. No remote
- * behaviour can cause an exception or memory use beyond the limits.
- */
 export class ClientConnection implements InputSource, LargeMessageSource, TickListener {
   readonly id: ConnectionId;
   /** The remote `ADDRESS:PORT`. */

@@ -1,3 +1,27 @@
+/**
+ * A node's TCP port: accepts connections, and limits their number (spec.md, "Clients").
+ *
+ * Clients share this port with peers that catch up, receive large messages or open a proxy tunnel. Clients
+ * that use all connections must not prevent that, so each admitted connection has a slot of one of three
+ * kinds:
+ *
+ *     ordinary    any client, up to `max_connections` less the reserved slots
+ *     reserved    a peer, usually one that requests the log
+ *     peer        a connection that has presented a valid ticket; it does not count towards the limit
+ *
+ * With a cluster key, a connection gets its slot after it has authenticated (`Authentication`). Without one,
+ * it gets an ordinary slot at once. If none is free, a connection from a member's host is put on probation,
+ * and its first message must show that it is a peer.
+ *
+ * Invariants:
+ *
+ * - A connection has at most one slot, and `#taken` counts the entries of `#slots`.
+ * - Connections without a slot are bounded too: those on probation, those being rejected, those not yet
+ *   authenticated, and tunnels.
+ * - `onClosed` is called once for each connection that had a slot, and for no other.
+ * - All connections share one `AdmissionControl`, `LargeMessageLimiter` and `OutputBudget`, because limits
+ *   per connection would not bound their sum.
+ */
 import { createServer, type Server, type Socket } from 'node:net';
 
 import type { Address } from '../../core/types/address.js';

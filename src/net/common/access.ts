@@ -1,3 +1,17 @@
+/**
+ * Authorizes the messages of one connection to a node that has a cluster key.
+ *
+ * A peer is authenticated by its handshake. A client presents a token in a message, usually its first, and
+ * has that token's role from then on. Without a token it has the anonymous role, if the node grants one.
+ * `denialOf` compares the role with the one that the message needs.
+ *
+ * Invariants:
+ *
+ * - Every message is checked, so an expired token or a removed key takes effect on an open connection.
+ * - `denialOf` never replaces the connection's token with another.
+ * - Only peers may send greetings and tickets, or open a tunnel. While the cluster adopts a key, a plaintext
+ *   connection from a member's host counts as a peer.
+ */
 import { MessageType, type Message } from '../../core/types/message.js';
 import { holds, roleFor, type Role } from '../../keys/roles.js';
 import { tokenRejectionReason, readToken, type Token } from '../../keys/token.js';
@@ -48,7 +62,6 @@ const PERMISSIONS: Readonly<Record<Role, string>> = {
   operate: 'do everything',
 };
 
-/** Authorizes the messages of one connection to a node with a key. Only agents start out authenticated. */
 export class Access {
   /** The remote member's name, if it has authenticated as an agent. */
   readonly agent: string | undefined;

@@ -1,3 +1,19 @@
+/**
+ * Serves the ClientApp requests of one port, each of which opens a stream of the log (spec.md,
+ * "Applications"). The request determines the kind of stream:
+ *
+ *     application    executes the entries and responds to them; it may first load a snapshot
+ *     reader         receives the same entries, but cannot respond
+ *     raw            a peer or a backup, which receives every entry as it is stored
+ *     snapshot       a peer whose entries are compacted here; a raw stream follows the snapshot
+ *
+ * Invariants:
+ *
+ * - At most one connection is the application, and only its responses are accepted. `#choosing` reserves that
+ *   position while a snapshot is being selected, so that a second connection becomes a reader.
+ * - A connection has at most one stream. Streams advance independently, so a slow reader delays no other.
+ * - Every `onAttached` is followed by one `onDetached` before the next application registers.
+ */
 import type { Request } from '../../core/types/decree.js';
 import type { ErrorCode } from '../../core/types/errors.js';
 import type { AppRead } from '../../core/types/effect.js';
@@ -57,11 +73,6 @@ interface Reader {
   readonly snapshot?: OpenSnapshot;
 }
 
-/**
- * Manages the log streams of one port (spec.md, "Applications"): at most one registered application, which
- * responds to entries, and any number of log readers and catching-up agents, which do not. Each stream
- * progresses independently.
- */
 export class LogReaders {
   readonly #options: LogReadersOptions;
   readonly #readers = new Map<ConnectionId, Reader>();

@@ -1,3 +1,19 @@
+/**
+ * The bookkeeping of one application connection: the next entry, the outstanding responses and their validity
+ * (spec.md, "Applications"). It performs no I/O, so the simulator uses it too.
+ *
+ * `offer` turns each chosen entry into the message for the application, and `check` matches the response. Up
+ * to `MAX_UNANSWERED_ENTRIES` are outstanding, which hides the round trip. No-ops and duplicate requests are
+ * not sent.
+ *
+ * Invariants:
+ *
+ * - Entries are offered in order and without gaps.
+ * - A response is accepted only for the oldest outstanding entry, and only once.
+ * - An entry that fires an alarm or ends a call waits for all earlier responses (`mustWait`), because one of
+ *   them may cancel it. Every node thus delivers the same events, whatever its timing.
+ * - Unexpected or missing responses cannot make the bookkeeping grow without bound.
+ */
 import { EntryMap } from '../../core/collections/entry-map.js';
 import { configurationOf } from '../../core/types/configuration.js';
 import { isNoOp, NO_REQUEST, type Decree, type Request } from '../../core/types/decree.js';
@@ -95,10 +111,6 @@ const NOTHING: SystemContent = { own: undefined, void_from: undefined };
 
 type EntryOutcome = 'answered' | 'ignored' | 'silent' | 'gap';
 
-/**
- * Tracks one application connection without doing I/O: the next entry, the outstanding responses, and their
- * validity (spec.md, "Applications"). Its memory is bounded regardless of the application's behaviour.
- */
 export class AppStream {
   #next: Entry;
   readonly #first: Entry;

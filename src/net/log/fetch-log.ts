@@ -1,3 +1,18 @@
+/**
+ * The receiving side of a catch-up: requests a peer's raw log over TCP, and passes on its entries. If the
+ * peer has compacted the first entry, a snapshot in parts precedes them. Backups read the log in the same
+ * way.
+ *
+ * A catch-up can transfer millions of entries, so a line with the usual layout is parsed in place, and its
+ * value is not copied. All other lines take the general parser.
+ *
+ * Invariants:
+ *
+ * - `onEntry` receives consecutive entries, from `first` or from the snapshot's entry. A gap, an invalid
+ *   message or a message from another sender ends the stream.
+ * - No callback is made while the stream is paused, except `onEnded`, and none after `cancel`.
+ * - `onEnded` is called at most once. This file never retries; the caller selects the next peer.
+ */
 import type { OnReadOpts, Socket } from 'node:net';
 
 import { formatAddress, sameAddress, type Address } from '../../core/types/address.js';

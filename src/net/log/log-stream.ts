@@ -1,3 +1,19 @@
+/**
+ * Streams chosen entries to one application, reader or peer.
+ *
+ * `#pump` sends the current batch as far as the connection and the application's window allow, and then reads
+ * the next from memory or the journal. At the commit index the stream waits for `wake`. For the application,
+ * it also inserts reads and requests to save a snapshot between the entries.
+ *
+ * Invariants:
+ *
+ * - Entries are sent in order, and only below the commit index. The journal also contains entries that are
+ *   accepted but may never be chosen.
+ * - A read follows all the entries that it must reflect, and a request to save follows exactly the entries
+ *   that the snapshot covers.
+ * - At most one batch is read ahead, and nothing is sent while the connection's buffer is full, so a stalled
+ *   reader costs only that batch.
+ */
 import { isNoOp } from '../../core/types/decree.js';
 import { entry as toEntry, type Entry } from '../../core/types/ids.js';
 import { MessageType, type LogResponse } from '../../core/types/message.js';
@@ -48,10 +64,6 @@ export interface LogStreamOptions {
   readonly onFailed: (reason: string) => void;
 }
 
-/**
- * Streams chosen entries to one reader with backpressure. At most one batch is read ahead, and nothing is
- * sent while the reader's buffer is full, so a stalled reader costs only that batch.
- */
 export class LogStream {
   readonly #options: LogStreamOptions;
   #next: Entry;

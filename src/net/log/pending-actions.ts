@@ -1,3 +1,19 @@
+/**
+ * An application's pending alarms and outbound calls (spec.md, "Alarms").
+ *
+ * A response requests an action (`answered`), which gets a key from the entry and its contents. When an alarm
+ * is due or a call has ended, the leader logs a system entry with that key. `applySystemEntry` then removes
+ * the action, and returns the event for the application.
+ *
+ * Invariants:
+ *
+ * - The pending actions derive only from the log and the application's responses, so they are identical on
+ *   every node and in every run. This file reads no clock.
+ * - An action yields at most one event. A system entry for an action that is no longer pending has none, so a
+ *   leader may log one twice.
+ * - If a replay may differ from the original run, its calls are marked as begun, because they may already
+ *   have been made under other keys.
+ */
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { Heap } from '../../core/collections/heap.js';
@@ -39,10 +55,6 @@ interface Deadline {
   readonly action: PendingAction;
 }
 
-/**
- * An application's pending alarms and calls (spec.md, "Alarms"). They derive only from the log and the
- * application's responses, so they are identical on every node and in every run.
- */
 export class PendingActions {
   /** By key, in request order. */
   readonly #open = new Map<string, PendingAction>();
