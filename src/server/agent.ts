@@ -1,3 +1,18 @@
+/**
+ * The lifecycle of a node, and the public class that embeds one in a process.
+ *
+ *     new ── start ──► starting ──► running ── stop, Done, removal or a fatal error ──► over
+ *
+ * `start` recovers the data directory (`recovery.ts`), and then opens and begins a `Node`. `node.ts` lists
+ * the steps of a shutdown.
+ *
+ * Invariants:
+ *
+ * - An agent starts once. Whatever ends it, and however many causes coincide, there is one shutdown
+ *   (`#stopping`), which emits either `stopped` or `failed`. A start that fails rejects instead.
+ * - Cleanup waits until the startup has finished, so it covers every resource that was opened.
+ * - A fatal error halts the node synchronously, before any cleanup.
+ */
 import { EventEmitter } from 'node:events';
 import { formatAddress, type Address } from '../core/types/address.js';
 import type { Log } from '../common/logging.js';

@@ -1,3 +1,17 @@
+/**
+ * Routes the messages on a node's TCP port. `ClientListener` has already decoded and authorized them.
+ *
+ *     requests and sessions            the core, through `Driver`
+ *     watches                          `Watches`
+ *     administrative commands          `MemberRequests`
+ *     queries for digests              answered here, for peers that compare their application's responses
+ *     ClientApp, AppResponse           `Application`, which also serves readers of the log
+ *     requests for attachments         `AttachmentServer`
+ *     Done                             `Agent`
+ *
+ * A message that names another cluster is refused before it has any effect. Addresses are reused, for example
+ * after a restore, and a client's session or a peer's log would not be valid there.
+ */
 import { isIP } from 'node:net';
 import type { Address } from '../core/types/address.js';
 import type { AgentState } from '../core/state/state.js';

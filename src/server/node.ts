@@ -1,3 +1,39 @@
+/**
+ * A running node. It connects the recovered state to the network, the application and monitoring, and leaves
+ * the decisions to these components:
+ *
+ *     AgentSocket, Peers, Members, Tiebreaker    messages from peers; whose votes count; membership
+ *     ClientListener, Watches                    clients and readers of the log
+ *     Driver                                     passes events to the core, and executes its effects
+ *     Application, Versions, Scheduler           the log's consumer; its upgrades, alarms and calls
+ *     NodeSnapshots, NodeBackup, Monitor         snapshots, the continuous backup and status reports
+ *
+ * Most work starts with an event that `Driver` passes to the core. `#driverCallbacks` then notifies the other
+ * components of the result, such as a new leader or commit index.
+ *
+ * `Agent` calls the steps of the lifecycle. The constructor creates the components, `open` binds the ports,
+ * and `begin` starts to participate. An orderly shutdown has this order:
+ *
+ * 1. `Agent` stops a managed program, whose last writes and responses need a working node.
+ * 2. `leave` transfers leadership and saves a final snapshot, while the node still votes.
+ * 3. `failOpenRequests` sends an error for each pending request, and halts the driver and the timers.
+ * 4. The `CleanupStack` releases the resources, in the reverse order of `recover` and `open`:
+ *    - the monitor and the HTTP server;
+ *    - the backup, whose last upload reads the journal and the snapshots;
+ *    - the application, and then the snapshots, because its exit ends a save that is in progress;
+ *    - the client port, the peers and the UDP socket;
+ *    - the journal, and last the lock of the data directory.
+ *
+ * Done skips the first two steps, and a removal from the cluster skips the second. After a fatal error, only
+ * `halt` and the cleanup run.
+ *
+ * Invariants:
+ *
+ * - No component calls another before `open`. They can therefore refer to each other in callbacks, whatever
+ *   the order of their creation.
+ * - Datagrams are dropped until `begin`, and a peer's message reaches the core only if `Peers` accepts it.
+ * - After `halt`, the core receives no event, so a node whose disk has failed casts no further vote.
+ */
 import { isBehind, target } from '../core/liveness/catchup.js';
 import type { LearnerState } from '../core/state/learner-state.js';
 import { formatAddress, nameOf, type Address } from '../core/types/address.js';
@@ -79,7 +115,6 @@ export interface NodeCallbacks {
   onFatal(error: Error): void;
 }
 
-/** A running node: connects the recovered state to the network, the application and monitoring. */
 export class Node implements StatusSource {
   readonly #recovered: Recovered;
   readonly #callbacks: NodeCallbacks;

@@ -1,3 +1,18 @@
+/**
+ * Rebuilds a node's state from its data directory, before the node sends or receives any message.
+ *
+ * `recover` locks the directory, reads the node's identity, restores the snapshot that covers the compacted
+ * entries, and replays the journal on top of it. The application is not started here; it later loads a
+ * snapshot and receives the log like any reader.
+ *
+ * Invariants:
+ *
+ * - The lock is taken before anything is read, and is released last, so two processes never share a journal.
+ * - Each resource is registered with `cleanup` as soon as it exists, so a start that fails releases all of
+ *   them.
+ * - `began` is the length of the journal before this incarnation wrote to it. Peers compare it with their
+ *   records to detect a disk that was rolled back.
+ */
 import { resolve } from 'node:path';
 import { randomInt } from 'node:crypto';
 import { isForgotten, newAgent, recover as recoverFrom } from '../core/agent.js';

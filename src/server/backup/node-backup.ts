@@ -1,3 +1,22 @@
+/**
+ * A node's part in the continuous backup (docs/design/replication.md).
+ *
+ * The backup is a copy of the chosen log, with snapshots, in an object store. The leader runs the uploader in
+ * a child process, so that compression and slow requests never delay the protocol. At each interval,
+ * `#upload` asks it to store the new entries. The leader passes the progress to the followers in its
+ * greetings, so every node can measure the lag, retain the entries that the backup lacks, and continue after
+ * a failover. The leader also logs timestamps between the writes, by which `restore --at` finds its entry.
+ *
+ * Invariants:
+ *
+ * - Only a leader starts an uploader, and at most one upload is in progress.
+ * - `uploaded` advances only on a report from the uploader, or from a leader that has the same store.
+ * - A failing backup does not stop the service. It is retried with a backoff, and reported as a problem. Only
+ *   `--backup-sync` makes responses wait for it (`BackupSync`).
+ * - The log that is retained for the backup is bounded (`needed`), because a gap in the backup is better than
+ *   a full disk.
+ * - A stopping node waits a limited time for its last upload, and sets `incomplete` if entries are missing.
+ */
 import { rm } from 'node:fs/promises';
 import { isAbsolute, join, resolve } from 'node:path';
 import { durationText } from '../../core/types/duration.js';
@@ -69,10 +88,6 @@ export interface NodeBackupOptions extends UploadSourceOptions {
   readonly log: Log;
 }
 
-/**
- * A node's part in the continuous backup (docs/design/replication.md). The leader logs timestamps
- * and runs the uploader. Every node measures the lag and retains the log that is not uploaded.
- */
 export class NodeBackup {
   readonly #node: NodeBackupOptions;
   readonly #settings: BackupOptions | undefined;

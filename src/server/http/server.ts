@@ -1,3 +1,16 @@
+/**
+ * The HTTP server behind `--http`. It authorizes a request, finds its route, and sends the route's `Answer`.
+ * `open.ts` assembles the routes, and `requests/handler.ts` serves the requests for the application.
+ *
+ * Invariants:
+ *
+ * - Authorization precedes the route. With a cluster key, every route that is not public needs a token.
+ *   Without one, the operators' routes are served only to the node's own machine, and never to another site's
+ *   page.
+ * - An error in a route becomes a 500 response, and does not stop the node.
+ * - Clients cannot delay the protocol or a shutdown for long: connections are limited, a long body yields to
+ *   the event loop between its chunks, and `close` ends all connections after a grace period.
+ */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { pipeline } from 'node:stream/promises';

@@ -1,3 +1,13 @@
+/**
+ * Derives the reasons why a node cannot serve, lead or be promoted.
+ *
+ * Each component reports its own `Condition`, a code with a text. `conditionsOf` orders them, and assigns
+ * each the activities that it blocks. For example, a follower whose application has crashed cannot lead, and
+ * also reports that it is not ready, which stops a rolling restart. Every consumer takes the first condition
+ * that blocks its activity, so `/readyz`, the peers and the status page cannot disagree.
+ *
+ * These functions are pure, and decide only on codes. Texts are for display, and may change in any release.
+ */
 import { isBehind, target } from '../../core/liveness/catchup.js';
 import { hasReadyApp, knownLeader } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';

@@ -1,3 +1,10 @@
+/**
+ * Finds the problems of a cluster in the member list and the members' reports. Each has a stable code, a
+ * description and a remedy.
+ *
+ * `CHECKS` has one check per code. A check only reads its inputs, and must tolerate missing reports, because
+ * members may be unreachable. Problems are only displayed: no decision of a node depends on them.
+ */
 import { durationText } from '../../core/types/duration.js';
 import {
   CAUGHT_UP_ENTRIES,

@@ -1,3 +1,17 @@
+/**
+ * Builds the `ClusterView` behind `/cluster`, the status page and `paxosd status`.
+ *
+ * Detailed reports are too large for greetings, so they are fetched only when a client asks. The collector
+ * queries all members in parallel over TCP, and combines their reports with this node's member list.
+ *
+ * Invariants:
+ *
+ * - The load on the cluster does not depend on the number of clients: they share one result for `CACHE_MS`,
+ *   and each member has at most one open query.
+ * - An unreachable member delays a view by at most `REPORT_TIMEOUT_MS`.
+ * - A report is used only if it comes from the expected member, is recent, and that member is present. Only
+ *   its events are displayed for longer.
+ */
 import type { Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
@@ -49,7 +63,6 @@ interface Collection {
   text?: Promise<string>;
 }
 
-/** Collects the reports of all members on demand and combines them into a `ClusterView`. */
 export class StatusCollector {
   readonly #options: StatusCollectorOptions;
   readonly #timeline = new Timeline();

@@ -1,3 +1,19 @@
+/**
+ * Retains a node's latest events, so that `paxosd replay` can reproduce a failure of the core.
+ *
+ * The core is deterministic, so a state and the events that follow it suffice. The recorder has a ring of
+ * parts, each of which begins with a copy of the state. A step appends its event and digests of its effects,
+ * with which the replay verifies itself. The buffers are reused, so a step produces no garbage.
+ *
+ * Invariants:
+ *
+ * - Recording never changes the result of a step.
+ * - The events of a part are consecutive. If one cannot be recorded, the part ends there, and the next one
+ *   names the reason for the gap.
+ * - Copies of the state take at most `COPY_SHARE` of the time, by estimate. Events are omitted rather than
+ *   slowing the node.
+ * - A buffer is not reused while a recording is being read.
+ */
 import { step as stepOf } from '../../core/agent.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Effect } from '../../core/types/effect.js';
@@ -57,10 +73,6 @@ export interface Recorded {
   readonly seconds: number;
 }
 
-/**
- * Retains a node's latest events, and digests of their effects, in preallocated buffers, so that a step
- * produces no garbage.
- */
 export class Recorder {
   readonly #part_bytes: number;
   readonly #parts: Part[] = [];

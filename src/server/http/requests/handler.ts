@@ -1,3 +1,18 @@
+/**
+ * Serves the application's requests over HTTP (`--http-requests`): `/requests`, `/reads`, `/sessions` and
+ * `/kv`.
+ *
+ * `answer` checks the client's role, the method, the origin and the limit on pending requests, and then runs
+ * the route's `Action`. Any node accepts a request and forwards it to the leader, because nodes do not know
+ * each other's HTTP addresses and so cannot redirect.
+ *
+ * Invariants:
+ *
+ * - The body is read only after these checks have passed.
+ * - An error from the cluster states whether the request may have been executed. For a write that was sent,
+ *   it includes the idempotency key with which the client can retry safely.
+ * - An event stream is authorized again before each chunk, because a token can expire or be revoked.
+ */
 import { addAbortListener } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Answer as Reply, News, RequestError } from 'paxosd/client';
@@ -68,10 +83,6 @@ const CLOSED = refused(
   'requests over HTTP are disabled; start the node with --http-requests',
 );
 
-/**
- * Serves client requests over HTTP. Any node accepts them and forwards them to the leader, because nodes do
- * not know each other's HTTP addresses and so cannot redirect.
- */
 export class RequestHandler implements RequestRoutes {
   readonly #options: RequestHandlerOptions;
   readonly #bodies: Bodies;

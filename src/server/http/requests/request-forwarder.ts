@@ -1,3 +1,18 @@
+/**
+ * Sends the requests of HTTP clients to the cluster. It uses the regular client library, which finds the
+ * leader and retries (clients/README.md).
+ *
+ * The cluster executes a request once per session and request number. An idempotency key is such a pair, so a
+ * retry with the same key is recognized at any node. Requests without a key use a session of this node.
+ *
+ * Invariants:
+ *
+ * - A session is bound to one connection, so all requests of a session share one `Client`.
+ * - This node stops numbering requests in its own session once an outcome is unknown, or an HTTP client
+ *   presents a key of that session. The client may retry at another node, and both would then assign the same
+ *   numbers.
+ * - A `Client` is closed with its last request, unless it holds this node's own session.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Right } from './node-credentials.js';
 import type { Answer, Client, News, RequestError, Session } from 'paxosd/client';
@@ -68,11 +83,6 @@ interface SharedClient {
   readonly requested: Map<number, string>;
 }
 
-/**
- * Forwards requests through the regular client library, which finds the leader and retries
- * (clients/README.md). A session is bound to one connection, so all requests with the same session share a
- * client.
- */
 export class ClusterForwarder implements RequestForwarder {
   readonly #options: ForwarderOptions;
   readonly #clients = new Set<SharedClient>();
