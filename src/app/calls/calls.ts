@@ -1,3 +1,24 @@
+/**
+ * Performs the application's outbound calls while this node leads.
+ *
+ * An application runs on every node and replays the log, so it cannot send an email or charge a card itself.
+ * Its response requests a call instead, and the leader makes it:
+ *
+ * 1. The leader logs that the call begins, with its key.
+ * 2. It runs the program or requests the URL of `--call`, and retries until it has an outcome.
+ * 3. It logs the outcome, which every node's application receives as an entry.
+ *
+ * A call stays pending until step 3, so the next leader repeats one that was interrupted.
+ *
+ * Invariants:
+ *
+ * - Every attempt of a call has the same idempotency key, on any node.
+ * - The key is logged before the first attempt. An application that later replays the entry differently
+ *   therefore finds a foreign key in the log, and does not repeat the call under a new one.
+ * - An at-most-once call runs only if the entry of step 1 is this leader's, and is not retried once it has
+ *   started. Its outcome is otherwise `unknown`.
+ * - No attempt starts while the application replays the log, in which finished calls appear to be pending.
+ */
 import { fitsDatagram } from '../../core/types/value.js';
 import { beginsOfRound, BEGUN_BEFORE, type PendingCall } from '../../core/types/pending-action.js';
 import { decreeOfSystemEntry, type CallOutcome } from '../../core/types/system-entry.js';
@@ -81,13 +102,6 @@ export interface CallsStatus {
   readonly ended: readonly { readonly name: string; readonly outcome: string; readonly times: number }[];
 }
 
-/**
- * Performs the application's outbound calls while this node leads. Each call is retried, here or by the next
- * leader, with the same idempotency key until its outcome is logged.
- *
- * The key of a call is logged before its first attempt. An application that later replays the entry
- * differently therefore finds a foreign key in the log, and does not repeat the call under a new one.
- */
 export class Calls {
   readonly #options: CallsOptions;
   readonly #log: Log;

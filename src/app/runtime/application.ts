@@ -1,3 +1,26 @@
+/**
+ * Manages the consumers of a node's log: the application, and readers such as peers that catch up (spec.md,
+ * "Applications").
+ *
+ * The application is usually a child process: the user's `--app`, or the replica process of `--keep`. Without
+ * either, a client may register as the application on the node's port. A chosen entry takes this path:
+ *
+ *     wake           the commit index has advanced; a follower passes entries on in batches
+ *     AppProcess     sends the entry to the process, and receives its response
+ *     AppRole        compares the response with the one that clients received, if there was one
+ *     the core       retains the response, and on the leader sends it to the client
+ *
+ * If the process exits, it is restarted, loads a snapshot and replays the log from there. If its version is
+ * not the active one, it runs as a standby, whose responses are only compared (`../upgrade/versions.ts`).
+ *
+ * Invariants:
+ *
+ * - The application receives only chosen entries, so a change of leader never has to undo anything.
+ * - The child process's response to an entry reaches the core only through `AppRole`, which withholds those
+ *   of a standby and of a changed program.
+ * - A standby or a diverged application saves no snapshot (`can_save`), because other nodes would load it.
+ * - A crash of the application does not stop the node, which continues to vote.
+ */
 import type { LearnerState } from '../../core/state/learner-state.js';
 import type { AppRead } from '../../core/types/effect.js';
 import { entry, type Entry } from '../../core/types/ids.js';
@@ -81,10 +104,6 @@ const REPLICA_CONNECT_MS = 600_000;
 /** An application that lags by more entries counts as replaying the log. */
 const MAX_LACKING_ENTRIES = 4096;
 
-/**
- * Manages all consumers of the log: the application, whether a child process or a connection, as well as log
- * readers and agents that are catching up (spec.md, "Applications").
- */
 export class Application {
   readonly #options: ApplicationOptions;
   /** Checks the application's responses against those that clients received. */

@@ -1,3 +1,16 @@
+/**
+ * Logs the cluster time, if an application requests it (spec.md, "Time").
+ *
+ * An application that read its machine's clock would compute different results on each node and in each
+ * replay. It therefore receives the time from the log. `ClusterClock` derives that time from the voters'
+ * clocks, and the leader logs it ahead of a request if its last time entry is older than `FRESH_MS`.
+ *
+ * Invariants:
+ *
+ * - The first time entry is logged only when all members support it.
+ * - That entry records below which entry clients may already have received responses (`calls_from`). A replay
+ *   makes no calls for those entries, because their original responses requested none.
+ */
 import { servesReads } from '../../core/clients/reads.js';
 import type { LeaderState } from '../../core/state/proposer-state.js';
 import type { AgentState } from '../../core/state/state.js';
@@ -45,7 +58,6 @@ export interface TimekeeperOptions {
 /** The greeting fields that concern the cluster time. */
 export type ClockReport = Pick<Greeting, 'time_ms' | 'later' | 'answered'>;
 
-/** Logs the cluster time, but only if an application requests it (spec.md, "Time"). */
 export class Timekeeper implements TimeSource {
   readonly #options: TimekeeperOptions;
   readonly clock: ClusterClock;

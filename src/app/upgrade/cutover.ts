@@ -1,3 +1,26 @@
+/**
+ * Switches to a new version of the application between two requests, on the leader (spec.md, "Application
+ * versions").
+ *
+ * The new version must not replay the requests of the old one, to which it may respond differently. It starts
+ * from the old version's state instead. If the leader runs the old version, the steps are:
+ *
+ * 1. Trial: save a snapshot, and wait until a majority has loaded it. Clients are still served.
+ * 2. Wait for the running outbound calls, and let the members prestart a process of the new version.
+ * 3. Pause proposals, wait for the pending responses, and save the final snapshot.
+ * 4. Wait until a majority has loaded that snapshot into the new version.
+ * 5. Log the new version as active, and transfer leadership to a member that runs it.
+ *
+ * If no member runs the old version, the new one continues from the snapshot that it has loaded, provided
+ * that it reproduces all later responses.
+ *
+ * Invariants:
+ *
+ * - Nothing changes until the entry of step 5 is chosen. If a step fails, the old version resumes, and the
+ *   cutover is retried with a backoff.
+ * - Clients wait only from step 3 on, under one deadline.
+ * - At most one attempt is in progress, and it fails when the leadership term ends.
+ */
 import { isQuiesced } from '../../core/handover.js';
 import type { AgentState } from '../../core/state/state.js';
 import { runsActiveVersion } from '../../core/state/versions.js';
@@ -79,12 +102,6 @@ export interface CutoverOptions {
   readonly log: Log;
 }
 
-/**
- * Switches to a new application version between two requests (spec.md, "Application versions"). The leader
- * pauses new proposals, saves a snapshot of the old version, waits until a majority has loaded it into the
- * new version, and logs the new version as active. Nothing changes until that entry is chosen: if any step
- * fails, the old version resumes.
- */
 export class Cutover {
   readonly #options: CutoverOptions;
   readonly #waiter: ConditionWaiter;

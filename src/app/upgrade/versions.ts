@@ -1,3 +1,24 @@
+/**
+ * Coordinates the upgrades of the application on a node (spec.md, "Application versions").
+ *
+ * Two versions may respond differently to the same entry, so the log names the active version, and only that
+ * one serves clients. An operator restarts the nodes with the new version, one at a time. On such a node it
+ * runs as a standby: it follows the log, and its responses are only compared. Once a majority runs it, the
+ * leader performs the cutover. This class polls the components and exchanges their state in the greetings:
+ *
+ *     Cutover            on the leader: logs the new version as active
+ *     StandbyReloader    fetches the snapshot that the local application needs, and restarts it from there
+ *     CrashSnapshot      saves the state before an entry that crashes the active version
+ *     rolloutState       explains why the local version is not active yet
+ *
+ * Invariants:
+ *
+ * - The active version changes only by a log entry, so all nodes switch at the same entry.
+ * - A new version starts from the state of the old one, and must reproduce all responses that clients have
+ *   received since that state. Only the operator's `rewrite` overrides that.
+ * - Before a node stops, it tries to save a snapshot if the remaining nodes may need it, because they may all
+ *   restart with a new version.
+ */
 import { isBehind } from '../../core/liveness/catchup.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import { knowsVersion, runsActiveVersion } from '../../core/state/versions.js';
@@ -97,7 +118,6 @@ export interface VersionsOptions extends Pick<FinalSnapshotOptions, 'watchProgre
   readonly log: Log;
 }
 
-/** Coordinates application upgrades on a node (spec.md, "Application versions"). */
 export class Versions {
   readonly #options: VersionsOptions;
   readonly #cutover: Cutover;

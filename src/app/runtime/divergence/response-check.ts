@@ -1,3 +1,20 @@
+/**
+ * Checks each run of the application against the responses that clients received.
+ *
+ * A replay must reproduce these responses, or the application's state contradicts what clients were told. A
+ * difference has one of two causes, which a second run distinguishes:
+ *
+ *     first difference                  suspected           the application is restarted
+ *     the same difference again         changed             it is another program, and must not serve
+ *     another difference                nondeterministic    it never offered that guarantee, and may continue
+ *
+ * Invariants:
+ *
+ * - Once a run has diverged, none of its later responses is forwarded, because they depend on the incorrect
+ *   state. Only a nondeterministic application is exempt.
+ * - An entry without a recorded digest is never a difference.
+ * - The number of restarts is bounded: after `MAX_SUSPICIONS`, the application counts as nondeterministic.
+ */
 import type { Entry } from '../../../core/types/ids.js';
 import { textOf, type Value } from '../../../core/types/value.js';
 import { digestOf } from './digests.js';
@@ -36,11 +53,6 @@ export type Verdict = 'suspected' | 'changed' | 'nondeterministic';
 /** An application that is suspected more often counts as nondeterministic. */
 const MAX_SUSPICIONS = 2;
 
-/**
- * Checks each run of the application against the responses that clients received. A changed program must not
- * replace its predecessor, because acknowledged responses would become invalid. A nondeterministic program
- * never offered that guarantee and may continue. A second run distinguishes the two cases.
- */
 export class ResponseCheck {
   #difference: Difference | undefined;
   #verdict: Verdict | undefined;

@@ -1,3 +1,20 @@
+/**
+ * Supervises the `--app` program: starts it when needed, restarts it when it exits, and stops it when it is
+ * no longer needed (spec.md, "Applications").
+ *
+ * Each start is an `AppRun`. After an unrequested exit, the next begins with a delay that doubles until a run
+ * stays healthy. The application replays the log, so an entry that crashes it does so in every run. The next
+ * run therefore receives the suspected entries one at a time, and after repeated crashes at the same one,
+ * that entry is reported as the cause.
+ *
+ * Invariants:
+ *
+ * - There is at most one run. The next begins only after the previous process has exited, because both may
+ *   use the same files.
+ * - A requested stop or restart is not counted as a failure.
+ * - Restarts never end while the application is wanted, so a corrected program takes effect without a restart
+ *   of the node.
+ */
 import type { AppRead } from '../../../core/types/effect.js';
 import type { Entry, ReadTicket } from '../../../core/types/ids.js';
 import type { PendingAction } from '../../../core/types/pending-action.js';
@@ -145,10 +162,6 @@ export interface AppStatus {
   readonly has_failed?: true;
 }
 
-/**
- * Supervises the `--app` program: starts it when needed, restarts it with exponential backoff and stops it
- * when it is no longer needed (spec.md, "Applications"). Its failures surface only through the callbacks.
- */
 export class AppProcess {
   readonly #options: AppProcessOptions;
   readonly #timing: AppProcessTiming;

@@ -1,3 +1,21 @@
+/**
+ * One run of the application: a private listener, a process that is directed to connect to it, and the log
+ * stream (spec.md, "Applications").
+ *
+ *     open the listener ──► start the process ──► it requests the log ──► it exits ──► close the listener
+ *
+ * Each run has its own listener, so a connection of an earlier process cannot be mistaken for the current
+ * one.
+ *
+ * Invariants:
+ *
+ * - `onOver` is called exactly once, after the process has exited or failed to start, and the listener is
+ *   closed.
+ * - After an unrequested exit, the responses that are still in the socket are read first. Otherwise an entry
+ *   that was executed could be blamed for the crash.
+ * - A process that does not request the log in time is terminated.
+ * - After `end`, no response is passed on.
+ */
 import type { Address } from '../../../core/types/address.js';
 import type { AppRead } from '../../../core/types/effect.js';
 import type { Entry } from '../../../core/types/ids.js';
@@ -134,10 +152,6 @@ export interface AppRunOptions {
   readonly onOver: (end: AppRunEnd) => void;
 }
 
-/**
- * One run of the application: a private listener, a process that is directed to connect to it, and the log
- * stream (spec.md, "Applications"). The run and the process end together.
- */
 export class AppRun {
   readonly #options: AppRunOptions;
   readonly #readers: LogReaders;
