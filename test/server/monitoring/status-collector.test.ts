@@ -331,7 +331,7 @@ describe('monitoring: StatusCollector', () => {
     const { troubles } = await collectorWith({}, { members }).collect();
     expect(troubles.map(({ text }) => text)).to.eql([
       'The clock of node 2 is 24 h ahead.',
-      'The clock of node 3 is 2 h behind.',
+      'The clock of node 3 is 90 min behind.',
     ]);
   });
 
