@@ -18,7 +18,9 @@ export const SHELL = IS_SELF_CONTAINED ? `${BUNDLED_DIRECTORY}/sh` : '/bin/sh';
 export const SHELL_PATH = IS_SELF_CONTAINED ? BUNDLED_DIRECTORY : '/usr/bin:/bin';
 
 /** Returns the file to execute for a utility. */
-export function utility(name: 'env' | 'id' | 'mkfifo' | 'script' | 'stty' | 'sync'): string {
+export function utility(
+  name: 'env' | 'id' | 'mkfifo' | 'nsenter' | 'script' | 'stty' | 'sync' | 'unshare',
+): string {
   return IS_SELF_CONTAINED ? `${BUNDLED_DIRECTORY}/${name}` : name;
 }
 

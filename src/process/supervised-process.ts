@@ -3,6 +3,14 @@ import type { Writable } from 'node:stream';
 import type { Log } from '../common/logging.js';
 import { AppGuard } from './app-guard.js';
 import type { AppPipes } from './app-pipes.js';
+import {
+  acceptsSignal,
+  inNamespace,
+  inNewNamespace,
+  type Identity,
+  type Invocation,
+  type PidNamespace,
+} from './pid-namespace.js';
 import { newProcessTag } from './process-tags.js';
 import { ProcessTree, signal } from './process-tree.js';
 import { allProcesses, isRunning, linkTarget, type ProcessInfo } from './processes.js';
@@ -27,8 +35,11 @@ const OUTPUT_DRAIN_MS = 1_000;
 /** `su` can suspend itself just after it was resumed, so SIGCONT is repeated after this time. */
 const RESUME_AGAIN_MS = 100;
 
-/** On SIGTERM these kill their child after 2 s. Without the signal they exit when it does. */
-const KILLING_WRAPPERS: ReadonlySet<string> = new Set(['su', 'runuser']);
+/**
+ * On SIGTERM, `su` and `runuser` kill their child after 2 s, and `nsenter` loses its exit code. Without the signal they
+ * exit when it does.
+ */
+const UNSIGNALLED_WRAPPERS: ReadonlySet<string> = new Set(['su', 'runuser', 'nsenter']);
 
 /**
  * The process groups to kill when this process exits. They share one listener, because Node.js warns about
@@ -63,6 +74,10 @@ export interface SupervisedProcessOptions {
   readonly has_input?: boolean;
   /** An additional descriptor for the child to inherit. */
   readonly inherited?: number;
+  /** By default the node's user. */
+  readonly user?: Identity | undefined;
+  /** The PID namespace to enter, or `new` to make the command process 1 of its own. Both need `database`. */
+  readonly namespace?: PidNamespace | 'new' | undefined;
   readonly log: Log;
 }
 
@@ -88,6 +103,8 @@ export class SupervisedProcess {
   #is_suspension_partial = false;
   /** The exit of the first process. */
   #exit: ProcessExit | undefined;
+  /** While process 1 of a new namespace is being stopped: the signal, and the executable that has received it. */
+  #init_stop: { readonly name: NodeJS.Signals; image?: string } | undefined;
   #inconclusive_scans = 0;
   #has_warned = false;
   #onExited: (exit: ProcessExit) => void = () => undefined;
@@ -110,7 +127,8 @@ export class SupervisedProcess {
   }
 
   #spawn(): void {
-    const { file, args, env, database, pipes, has_input, inherited } = this.#options;
+    const { env, database, pipes, has_input, inherited } = this.#options;
+    const { file, args, ...user } = invocationOf(this.#options);
     const tag = database === undefined ? undefined : { ...newProcessTag(database), older: allProcesses() };
     const [input, ...output] = pipes.stdio;
     const outputs = tag ? output.flatMap((fd) => linkTarget(`/proc/self/fd/${fd}`) || []) : [];
@@ -119,7 +137,7 @@ export class SupervisedProcess {
       ...output,
       ...(inherited === undefined ? [] : [inherited]),
     ];
-    const child = spawn(file, args, { env: { ...env, ...tag?.env }, detached: true, stdio });
+    const child = spawn(file, args, { env: { ...env, ...tag?.env }, detached: true, stdio, ...user });
     this.#child = child;
     child.on('error', (error) => this.#onStartFailure(error));
     pipes.show(child, () => {
@@ -173,6 +191,17 @@ export class SupervisedProcess {
     return this.#state === 'killed';
   }
 
+  /** Undefined unless the command runs as process 1 of its own namespace. */
+  get namespace(): PidNamespace | undefined {
+    if (this.#options.namespace !== 'new') return undefined;
+    const init = this.#initAmong(this.#scan());
+    return init && { parent_pid: init.parent, init_pid: init.pid };
+  }
+
+  #initAmong(members: readonly ProcessInfo[]): ProcessInfo | undefined {
+    return members.find(({ parent, is_exiting }) => parent === this.#child?.pid && !is_exiting);
+  }
+
   pids(): number[] {
     return this.#scan().map(({ pid }) => pid);
   }
@@ -203,7 +232,10 @@ export class SupervisedProcess {
     this.#resumeTimer = setTimeout(() => this.#tree.resume(), RESUME_AGAIN_MS);
   }
 
-  /** Sends `name` to all processes, and SIGKILL after `timeout_ms`. `onTimeout` is called before that. */
+  /**
+   * Sends `name` to all processes, and SIGKILL after `timeout_ms`. `onTimeout` is called before that. In a new
+   * namespace only process 1 gets `name`, so that it can stop its services in their order.
+   */
   terminate(timeout_ms: number, name: NodeJS.Signals = 'SIGTERM', onTimeout?: () => void): void {
     if (this.#state !== 'running') return;
     this.#state = 'stopping';
@@ -217,12 +249,21 @@ export class SupervisedProcess {
   }
 
   #signalTree(name: NodeJS.Signals): void {
-    const members = this.#scan();
+    if (this.#options.namespace === 'new') this.#init_stop = { name };
+    const members = this.#init_stop === undefined ? this.#scan() : [];
     for (const { pid, command } of members) {
-      if (!KILLING_WRAPPERS.has(command) || members.length === 1) signal(pid, name);
+      if (!UNSIGNALLED_WRAPPERS.has(command) || members.length === 1) signal(pid, name);
     }
     // A process that was suspended from outside would not handle the signal.
     if (!this.#is_suspended) this.#tree.resume();
+  }
+
+  /** While process 1 boots, it discards the signal or loses it in an exec, so each of its executables gets it once. */
+  #signalInit(): void {
+    const stop = this.#init_stop;
+    const { pid, image } = this.#initAmong(this.#tree.members) ?? {};
+    if (stop === undefined || pid === undefined || image === undefined || image === stop.image) return;
+    if (acceptsSignal(pid, stop.name) && signal(pid, stop.name)) stop.image = image;
   }
 
   kill(): void {
@@ -239,6 +280,7 @@ export class SupervisedProcess {
     if (this.#is_suspended && this.#is_suspension_partial) this.#suspendTree();
     const is_alive =
       this.#state === 'killed' ? this.#tree.kill() : this.#scan().length > 0 || this.#tree.is_outdated;
+    this.#signalInit();
     this.#checkPermissions();
     if (is_alive) this.#inconclusive_scans = 0;
     const is_inconclusive = !is_alive && this.is_detached && this.#tree.is_inconclusive;
@@ -283,6 +325,18 @@ export class SupervisedProcess {
     }
     this.#onExited(exit);
   }
+}
+
+function invocationOf({
+  file,
+  args,
+  user,
+  namespace,
+}: SupervisedProcessOptions): Invocation & Partial<Identity> {
+  if (namespace === 'new') return inNewNamespace({ file, args });
+  // Only root can enter the namespace, so the user changes afterwards.
+  if (namespace !== undefined) return inNamespace(namespace, { file, args }, user);
+  return { file, args, ...(user && { uid: user.uid, gid: user.gid }) };
 }
 
 /** Describes an error of `spawn`. */

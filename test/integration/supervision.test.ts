@@ -111,6 +111,10 @@ describe('integration: supervision and administration', function () {
     expect(refused).to.include({ code: 125 });
     expect(refused.stderr).to.include(`Run it on the primary, ${first.node.name}`).and.include('--move');
     expect(existsSync(join(replica.directory, 'ran'))).to.equal(false);
+    const as_user = await runToEnd(exec(first, '--user', '1234:5678', '--', 'sh', '-c', 'id -u; id -G'));
+    expect(as_user).to.include(
+      process.getuid?.() === 0 ? { code: 0, stdout: '1234\n5678\n' } : { code: 125 },
+    );
     expect(readFileSync(`/proc/${first.pid}/cmdline`, 'utf8')).to.include('program.py');
     // On a busy machine the program is briefly paused now and then.
     const prints = async (words: string[], text: string): Promise<string> => {

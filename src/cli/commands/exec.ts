@@ -10,6 +10,7 @@ import { parseAddress } from '../../index.js';
 import {
   openSocketPath,
   receive,
+  runRequest,
   send,
   type ExecResponse,
   type NotPrimary,
@@ -31,8 +32,9 @@ Examples:
   paxosd exec --data-dir data -- python3 manage.py migrate
   paxosd exec --data-dir data -- sqlite3 notes/data.db             an interactive shell
   paxosd exec --data-dir data --move -- ntfy user add bob          on a replica, switch over to it first
+  paxosd exec --data-dir data --user git -- gitea admin user list  as the user to which the program switches
 
-The node starts the command with the program's user, environment and working directory. Run this as that user or as root.
+The command gets the node's user, and the program's environment and working directory. Run this as that user or as root.
 Exit codes: the command's own, once its writes are replicated; ${NOT_RUN} it was not run; ${OUTCOME_UNKNOWN} it was aborted, and some of its
 writes may be lost.`;
 
@@ -40,6 +42,7 @@ interface ExecFlags {
   readonly dataDir: string;
   readonly move?: true;
   readonly tty: boolean;
+  readonly user?: string;
 }
 
 /** An exit code, with a message unless it is the command's own. */
@@ -72,6 +75,10 @@ export function addExec(program: Command): void {
     .argument('<command...>', 'the command and its arguments, after --')
     .requiredOption('--data-dir <dir>', 'data directory of the node on this machine')
     .option('--move', 'if this node is a replica, switch over to it first')
+    .option(
+      '--user <user[:group]>',
+      "run the command as this user, by name or number (default: the node's user)",
+    )
     .option('--no-tty', 'do not give the command a terminal, even if this command has one')
     .addHelpText('after', EXAMPLES);
   exec.action(async (words: readonly string[], flags: ExecFlags) => {
@@ -83,11 +90,12 @@ export function addExec(program: Command): void {
 }
 
 async function execute(words: readonly string[], flags: ExecFlags): Promise<Outcome> {
-  const { dataDir, move } = flags;
+  const { dataDir, move, user } = flags;
   const first = await runOnNode(words, flags);
   if (first.type === 'outcome') return first;
   if (move !== true) {
-    const again = commandLine([...ownCommand(), 'exec', '--data-dir', dataDir, '--move', '--', ...words]);
+    const options = ['--data-dir', dataDir, ...(user === undefined ? [] : ['--user', user]), '--move'];
+    const again = commandLine([...ownCommand(), 'exec', ...options, '--', ...words]);
     return notRun(
       `this node is a replica. Run it on the primary, ${first.primary}, or switch over to this node:\n  ${again}`,
     );
@@ -107,12 +115,12 @@ async function execute(words: readonly string[], flags: ExecFlags): Promise<Outc
 
 async function runOnNode(
   words: readonly string[],
-  { dataDir, tty }: ExecFlags,
+  { dataDir, tty, user }: ExecFlags,
 ): Promise<Outcome | NotPrimary> {
   const socket = await connectTo(dataDir).catch((error: unknown) => whyUnreachable(dataDir, error));
   if (typeof socket === 'string') return notRun(socket);
   const in_terminal = tty ? withTerminal(words) : undefined;
-  send(socket, { type: 'run', words: in_terminal ?? words });
+  send(socket, runRequest(in_terminal ?? words, user));
   try {
     for await (const response of receive<ExecResponse>(socket)) {
       if (response.type === 'started') forwardInput(socket, in_terminal !== undefined);

@@ -7,8 +7,27 @@ import { closeSync, constants, openSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 
+export interface RunRequest {
+  readonly type: 'run';
+  readonly words: readonly string[];
+  /** Replaces `words` for a command with `--user`. */
+  readonly as?: { readonly user: string; readonly words: readonly string[] };
+}
+
+/**
+ * A node of 0.6.0 or earlier ignores `as`, and must not run the command as its own user. It gets a program that does
+ * not exist, and quotes this name in its refusal.
+ */
+const UNSUPPORTED_USER = '--user needs a node of 0.7.0 or later';
+
+export function runRequest(words: readonly string[], user: string | undefined): RunRequest {
+  return user === undefined
+    ? { type: 'run', words }
+    : { type: 'run', words: [UNSUPPORTED_USER], as: { user, words } };
+}
+
 export type ExecRequest =
-  | { readonly type: 'run'; readonly words: readonly string[] }
+  | RunRequest
   /** The client sends the next input only after `input-taken`, so a signal never waits behind it. */
   | { readonly type: 'input'; readonly data: string }
   | { readonly type: 'input-end' }

@@ -15,8 +15,16 @@ import { printable, type Log } from '../../common/logging.js';
 import { findProgram } from '../../process/app-command.js';
 import { AppPipes } from '../../process/app-pipes.js';
 import type { SupervisedProcess } from '../../process/supervised-process.js';
+import { findUser, type User } from '../../process/users.js';
 import { ABORT_TIMEOUT_MS, commandOptions, type CommandEnd, type Program } from '../program/supervisor.js';
-import { receive, send, type ExecRequest, type ExecResponse, type NotPrimary } from './protocol.js';
+import {
+  receive,
+  send,
+  type ExecRequest,
+  type ExecResponse,
+  type NotPrimary,
+  type RunRequest,
+} from './protocol.js';
 
 /** A command waits this long for a failover or a start to complete. */
 const ADMISSION_TIMEOUT_MS = 30_000;
@@ -46,6 +54,14 @@ export interface ExecHost {
   /** Calls `release` once all earlier writes are replicated, and never if the epoch ends first (R4). */
   readonly gate: (release: () => void) => void;
   readonly log: Log;
+}
+
+/** Throws unless this node can start a process as the user. */
+function permittedUser(text: string): User {
+  const user = findUser(text);
+  const uid = process.geteuid?.();
+  if (uid === 0 || (user.uid === uid && user.gid === process.getegid?.())) return user;
+  throw new Error(`--user: the node runs as user ${uid}, and only root can switch to ${printable(text)}`);
 }
 
 export class ExecSession {
@@ -96,7 +112,7 @@ export class ExecSession {
     for await (const request of receive<ExecRequest>(this.#socket)) {
       if (request.type === 'run' && !has_command) {
         has_command = true;
-        this.#run(request.words).catch((error: unknown) =>
+        this.#run(request).catch((error: unknown) =>
           this.#end({ type: 'refused', text: describeError(error) }),
         );
       } else if (request.type === 'input') {
@@ -111,7 +127,9 @@ export class ExecSession {
   }
 
   /** Rejects only if the command has not started. */
-  async #run([name = '', ...args]: readonly string[]): Promise<void> {
+  async #run(request: RunRequest): Promise<void> {
+    const [name = '', ...args] = (request.as ?? request).words;
+    const user = request.as && permittedUser(request.as.user);
     const { program, admission, gate, log } = this.#host;
     const found = await findProgram(name, commandOptions(name, 'exec'));
     if (typeof found === 'string') {
@@ -137,6 +155,7 @@ export class ExecSession {
       args,
       pipes,
       has_input: true,
+      user,
     });
     this.#command = command;
     this.#pipes = pipes;

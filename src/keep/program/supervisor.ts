@@ -33,10 +33,12 @@ import { checkCommand, inheritedEnvironment, type CommandOptions } from '../../p
 import { logOutput } from '../../process/app-output.js';
 import { AppPipes, type PipeUse } from '../../process/app-pipes.js';
 import { LastOutput } from './last-output.js';
+import { namespaceFault, needsPidNamespace } from '../../process/pid-namespace.js';
 import { missingProgram } from '../../process/program-files.js';
 import { taggedFor } from '../../process/process-tags.js';
 import { ProcessTree } from '../../process/process-tree.js';
 import { SupervisedProcess, type SupervisedProcessOptions } from '../../process/supervised-process.js';
+import type { User } from '../../process/users.js';
 import { DEFAULT_STOP_TIMEOUT_MS, type Supervision } from './supervision.js';
 
 /** The reason for a pause while the epoch may have ended. */
@@ -48,7 +50,10 @@ const UNCONFIRMED = 'unconfirmed';
  */
 export const ABORT_TIMEOUT_MS = 2_000;
 
-type Launch = Pick<SupervisedProcessOptions, 'file' | 'args' | 'pipes' | 'has_input' | 'inherited'>;
+type Launch = Pick<
+  SupervisedProcessOptions,
+  'file' | 'args' | 'pipes' | 'has_input' | 'inherited' | 'namespace'
+> & { readonly user?: User | undefined };
 
 /** Called after a command has exited. */
 export type CommandEnd = () => Promise<void>;
@@ -124,8 +129,14 @@ export class Program {
       if (missing !== undefined) {
         return `${command.flag}: ${missing} does not exist. Install the program on every machine`;
       }
+      const fault = this.#isInit(command, checked.file) ? await namespaceFault(checked.file) : undefined;
+      if (fault !== undefined) return fault;
     }
     return undefined;
+  }
+
+  #isInit(command: CommandOptions, file: string): boolean {
+    return command === this.#run && needsPidNamespace(file);
   }
 
   /**
@@ -200,16 +211,17 @@ export class Program {
       logOutput(stream, name, this.#log, undefined, (text) => last_output.note(name, text));
     const [checked, pipes] = await Promise.all([checkCommand(command), AppPipes.open(this.#log, { take })]);
     if (checked.ok && !this.#is_ending) {
-      this.#current = this.#launch({ ...checked, pipes, inherited });
+      const namespace = this.#isInit(command, checked.file) ? 'new' : undefined;
+      this.#current = this.#launch({ ...checked, pipes, inherited, namespace });
       return this.#current;
     }
     pipes.drop();
     return checked.ok ? 'was stopped before it started' : checked.text;
   }
 
-  /** Starts a command with the program's environment and working directory. */
+  /** Starts a command with the program's environment and working directory, and in its PID namespace if it has one. */
   startCommand(launch: Launch): SupervisedProcess {
-    const command = this.#launch(launch);
+    const command = this.#launch({ ...launch, namespace: this.#current?.namespace });
     this.#commands.add(command);
     void command.exited.then(() => this.#commands.delete(command));
     return command;
@@ -217,7 +229,7 @@ export class Program {
 
   #launch(launch: Launch): SupervisedProcess {
     // PYTHONUNBUFFERED makes the output of Python programs appear in the log immediately.
-    const env = { PYTHONUNBUFFERED: '1', ...inheritedEnvironment(this.#run) };
+    const env = { PYTHONUNBUFFERED: '1', ...inheritedEnvironment(this.#run), ...launch.user?.env };
     const started = new SupervisedProcess({ ...launch, env, database: this.#database, log: this.#log });
     if (this.is_suspended) started.suspend();
     return started;
