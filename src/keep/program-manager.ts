@@ -57,6 +57,7 @@ import { ProgramProxy, type ProxySettings } from './proxy/proxy.js';
 import type { Upstream } from './proxy/router.js';
 import { readReplicaState, watchReplicaState } from './replica/replica.js';
 import { sizeOf } from './sqlite/paths.js';
+import { FirstRun } from './program/first-run.js';
 import { Stats } from './stats.js';
 import { StrayDatabases } from './databases/node/stray-database.js';
 import { ProgramData, type DataSettings } from './program-data.js';
@@ -126,6 +127,7 @@ export interface ProgramManagerOptions extends DataSettings {
 export class ProgramManager {
   readonly #options: ProgramManagerOptions;
   readonly #stats: Stats;
+  readonly #first_run: FirstRun;
   readonly #data: ProgramData;
   readonly #program: Program;
   readonly #exec: ExecServer;
@@ -173,6 +175,7 @@ export class ProgramManager {
   constructor(options: ProgramManagerOptions) {
     const { files: paths, run, fronts } = options;
     this.#stats = new Stats(options.log);
+    this.#first_run = new FirstRun(options.data_dir);
     const { log } = this.#stats;
     const ports = fronts.map(({ port }) => port);
     this.#options = { ...options, log };
@@ -873,6 +876,7 @@ export class ProgramManager {
     this.#stats.traffic.setRunning(this.#is_serving);
     if (!this.#is_serving) return;
     this.#failures.program = undefined;
+    this.#first_run.noteServing();
     const text =
       `this node is the primary: ${run} accepts connections. ` +
       `Clients can use any node; here the port is ${this.#proxy_ports.join(', ')}`;
@@ -895,6 +899,7 @@ export class ProgramManager {
       health: programCondition(state, this.#epoch?.health?.condition),
       ...(state.primary?.is_stalled === true && { is_stalled: true }),
       ...(this.#options.is_last_resort && { is_last_resort: true }),
+      ...(!this.#first_run.has_served && { is_untried: true }),
     });
   }
 

@@ -42,10 +42,42 @@ describe('the members table', () => {
         .split('\n')
         .slice(1, -1),
     ).to.deep.equal([
-      '2   10.0.0.2:7001  voter  follows; see below  0       now    0.3.0',
+      '2     10.0.0.2:7001  follower  reachable; see below  0              0.3.0',
       '1 of 1 voters is reachable: the cluster tolerates no failure.',
       'Member 2: its application crashes repeatedly at entry 7: it exited with code 1',
     ]);
+  });
+
+  it('names the primary, and reports the fault tolerance only while the program runs', () => {
+    const common = {
+      role: 'voter',
+      presence: 'here',
+      behind: 0,
+      last_heard_ms_ago: 0,
+      release: '0.7.0',
+    } as const;
+    const linesWith = (first: Partial<MemberStatus>): string[] => {
+      const members = [1, 2, 3].map((id) => ({
+        ...common,
+        id,
+        address: `n${id}:1`,
+        state: 'follows',
+        ...(id === 1 && first),
+      }));
+      const list = { self: 1, leader: 2, members, answering: 3, may_fail: 1, change: null, waits_for: null };
+      return membersText({ ...list, has_program: true }, false).split('\n');
+    };
+    expect(linesWith({ runs_program: true, state: 'follows; runs the program; leaves' })).to.deep.equal([
+      'NODE  ADDRESS  ROLE             STATE              LAG (ENTRIES)  RELEASE',
+      '1     n1:1     primary          reachable; leaves  0              0.7.0',
+      '2     n2:1     replica, leader  reachable          0              0.7.0',
+      '3     n3:1     replica          reachable          0              0.7.0',
+      '3 of 3 voters are reachable: the cluster tolerates 1 failure.',
+      '',
+    ]);
+    for (const first of [{}, { program: { health: 'starting', pid: 7 } }]) {
+      expect(linesWith(first)[4]).to.include('3 of 3 voters are reachable, but the program is not running');
+    }
   });
 
   it('omits the version note if all reported versions are equal or none is reported', () => {

@@ -126,6 +126,7 @@ describe('the status summary', () => {
     const cases: [Partial<ShownView>, string][] = [
       [{}, 'Yes|Yes|Yes'],
       [{ may_fail: 0 }, 'Yes|No|Yes'],
+      [{ kept: { ...kept, member: null } }, 'Yes|Unknown|Yes'],
       [{ voters: 1, may_fail: 0 }, 'No|No|Yes'],
       [{ kept: { ...kept, bytes: 0 } }, 'Nothing yet|Yes|Yes'],
       [{ kept: { ...KEPT, member: 1 } }, 'See the notes|Yes|Yes'],

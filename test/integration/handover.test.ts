@@ -77,7 +77,7 @@ describe('integration: leadership transfer', function () {
       .filter((line) => !line.startsWith('Member '));
     expect(lines).to.have.length(5);
     expect(lines[all.nodes.indexOf(successor) + 1])
-      .to.match(/ voter +leads.* now +/)
+      .to.match(/ leader +reachable/)
       .and.satisfy((line: string) => line.endsWith(` ${VERSION}`));
     expect(lines.at(-1)).to.match(/^[23] of 3 voters are reachable: /);
     const unknown = await all.command('transfer-leader', '7', '--ask', other.name);

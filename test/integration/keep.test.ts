@@ -55,6 +55,15 @@ async function expectStatusAndMetrics(machines: readonly NotesMachine[]): Promis
 async function expectSwitchover(all: Cluster, machines: readonly NotesMachine[]): Promise<void> {
   const before = await servingMachine(machines);
   const to = machines.find((machine) => machine !== before)!;
+  const untried = async (): Promise<string> =>
+    (JSON.parse(await getText(to, '/cluster')) as ClusterView).kept?.untried ?? '';
+  const suggestion = `move-program ${all.nodes.indexOf(to.node) + 1} `;
+  if (to.logged('keep-runs') === '') {
+    await eventually(
+      'the note on untried nodes',
+      async () => (await untried()).includes(suggestion) || undefined,
+    );
+  }
   const moved = await all.command('move-program', to.node.name);
   expect(moved.stdout, moved.stderr).to.match(/^the program runs at member \d\n$/);
   await eventually('the program to run on the target', async () =>
@@ -62,7 +71,8 @@ async function expectSwitchover(all: Cluster, machines: readonly NotesMachine[])
   );
   expect(before.node.process.stderr, 'a planned stop').to.not.include('keep-ended');
   const { stdout } = await all.command('members', to.node.name);
-  expect(stdout.match(/^.*runs the program.*$/gm)?.join()).to.include(to.node.name);
+  expect(stdout.match(/^\d.* primary\b.*$/gm)?.join()).to.include(to.node.name);
+  await eventually('a shorter note', async () => !(await untried()).includes(suggestion) || undefined);
   const unknown = await all.command('move-program', '7', '--ask', before.node.name);
   expect(unknown).to.include({ code: 1 });
   expect(unknown.stderr).to.match(/7/);

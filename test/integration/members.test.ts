@@ -160,7 +160,7 @@ describe('integration: membership changes', function () {
     expect(await all.command(...init, '--join', leader.name)).to.deep.include({ code: 0, stderr: '' });
     await follower.start();
     const { stdout } = await all.command('members', leader.name, '--wait');
-    expect(stdout).to.match(new RegExp(`^4 +${follower.name} +voter`, 'm'));
+    expect(stdout).to.match(new RegExp(`^4 +${follower.name} +(follower|leader)`, 'm'));
     expect((await all.executed(follower, 1))[0]?.value).to.equal('before');
 
     // The old disk has not seen its removal, and starts at the address that now belongs to another member.

@@ -76,7 +76,7 @@ describe('integration: a new application version', function () {
         const { stdout } = await all.command('members', second.name);
         return /has 2000/.test(stdout) ? stdout : undefined;
       });
-      expect(members).to.match(/follows; version \w+ is on standby/);
+      expect(members).to.match(/version \w+ is on standby/);
       expect(members).to.match(
         /the first difference is at entry \d+: bob 2000\n +\w+ +bob has 2000\n +\w+ +too much/,
       );

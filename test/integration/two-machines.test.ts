@@ -84,7 +84,7 @@ describeWithMinio('two machines and a bucket', function () {
     await untilPair(a, 'alone', /has run alone since \d{4}-.* UTC/);
     await all.client().request('alone');
     expect((await all.command('members', a.name)).stdout).to.match(
-      / demoted +silent[^]*paxosd replace \d HOST:PORT/,
+      / demoted +unreachable[^]*paxosd replace \d HOST:PORT/,
     );
     expect((await a.get('/readyz')).body).to.nested.include({ ready: true, 'pair.state': 'alone' });
     expect(JSON.stringify((await a.get('/cluster')).body['troubles'])).to.include('has run alone');

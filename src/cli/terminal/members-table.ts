@@ -1,5 +1,5 @@
-import { durationText } from '../../core/types/duration.js';
 import {
+  CAUGHT_UP_ENTRIES,
   foreignClusters,
   pairText,
   type MemberList,
@@ -10,36 +10,45 @@ import { commandsVia } from '../../cluster/members/commands.js';
 import { conditionText } from '../../cluster/members/program-status.js';
 import { versionLines } from '../../cluster/members/version-lines.js';
 import { table } from './columns.js';
+import { MEMBER_HEADINGS, memberRow } from './member-row.js';
 
-const HEADINGS = ['ID', 'ADDRESS', 'ROLE', 'STATE', 'BEHIND', 'HEARD', 'RELEASE'];
+/** A longer remark would overflow the terminal, so it is printed below the table. */
+const MAX_REMARK_LENGTH = 31;
 
-/** A longer state would overflow the terminal, so its details are printed below the table. */
-const MAX_STATE_LENGTH = 40;
+/** The parts of a state that the role and the line about the program already show. */
+const ABOUT_PRIMARY = /^(runs the program|primary, [\w-]+)$/;
 
 /** Formats the member table and the fault tolerance. With `has_key`, suggested commands include `--as`. */
 export function membersText(list: MemberList, has_key: boolean): string {
-  return `${table([HEADINGS, ...list.members.map(rowOf)])}${faultToleranceText(list, has_key)}\n`;
+  const rows = list.members.map((member) => rowOf(member, list));
+  return `${table([MEMBER_HEADINGS, ...rows])}${faultToleranceText(list, has_key)}\n`;
 }
 
-function rowOf(member: MemberStatus): string[] {
-  const { id, address, role, state, behind, last_heard_ms_ago, release, runs_program } = member;
-  const lag = behind === null ? '?' : behind.toLocaleString('en');
-  const [part = ''] = state.split('; ', 1);
-  const shown = isLong(state)
-    ? `${part}; see below${runs_program === true ? '; runs the program' : ''}`
-    : state;
-  return [
-    String(id),
-    address,
-    member.demoted === true ? 'demoted' : role,
-    shown,
-    lag,
-    lastHeardText(last_heard_ms_ago),
-    release ?? '?',
-  ];
+function rowOf(member: MemberStatus, list: MemberList): string[] {
+  const { id, behind } = member;
+  const keeps_up = behind !== null && behind < CAUGHT_UP_ENTRIES;
+  const kept = hasProgram(list) ? { member: isPrimary(member) ? id : null } : null;
+  const remark = remarkOf(member);
+  const view = { ...member, keeps_up, leads: id === list.leader, report: null };
+  return memberRow(view, kept, isLong(remark) ? 'see below' : remark);
 }
 
-const isLong = (state: string): boolean => state.length > MAX_STATE_LENGTH;
+/** Releases up to 0.6.0 reveal a managed program only by its primary. */
+function hasProgram({ has_program, members }: MemberList): boolean {
+  return has_program === true || members.some(isPrimary);
+}
+
+function isPrimary({ runs_program, program }: MemberStatus): boolean {
+  return runs_program === true || program !== undefined;
+}
+
+/** The first part of a state is the member's role or presence. */
+function remarkOf({ state }: MemberStatus): string {
+  const parts = state.split('; ').slice(1);
+  return parts.filter((part) => !ABOUT_PRIMARY.test(part)).join('; ');
+}
+
+const isLong = (remark: string): boolean => remark.length > MAX_REMARK_LENGTH;
 
 function faultToleranceText(list: MemberList, has_key: boolean): string {
   const { change, waits_for, members, self } = list;
@@ -51,8 +60,8 @@ function faultToleranceText(list: MemberList, has_key: boolean): string {
     ...members.flatMap(({ id, program }) =>
       program ? [`The program on member ${id}: ${conditionText(program)}.`] : [],
     ),
-    ...members.flatMap(({ id, state }) =>
-      isLong(state) ? [`Member ${id}: ${state.slice(state.indexOf('; ') + 2)}`] : [],
+    ...members.flatMap((member) =>
+      isLong(remarkOf(member)) ? [`Member ${member.id}: ${remarkOf(member)}`] : [],
     ),
     ...(change === null ? [] : [`Membership change in progress: ${change}${reason}.`]),
     ...versionLines(list),
@@ -77,20 +86,17 @@ function pairLines({ pair, members }: MemberList): string[] {
     : [];
 }
 
-function chances({ members, answering, may_fail }: MemberList): string {
+function chances(list: MemberList): string {
+  const { members, answering, may_fail } = list;
   const voters = members.filter(({ role }) => role === 'voter').length;
   const found = `${answering} of ${voters} voters ${answering === 1 ? 'is reachable' : 'are reachable'}`;
+  // The guides wait for the usual sentence, so it must imply that clients are served.
+  if (may_fail >= 0 && hasProgram(list) && !members.some(({ runs_program }) => runs_program)) {
+    return `${found}, but the program is not running. "paxosd status" shows the reason.`;
+  }
   if (may_fail > 0) {
     return `${found}: the cluster tolerates ${may_fail} ${may_fail === 1 ? 'failure' : 'failures'}.`;
   }
   if (may_fail === 0) return `${found}: the cluster tolerates no failure.`;
   return `${found}: no quorum until ${-may_fail} more ${may_fail === -1 ? 'is' : 'are'} back.`;
-}
-
-/** Members send a greeting at least once per second, so a healthy one is always shown as "now". */
-const NOW_MS = 1_500;
-
-function lastHeardText(ms_ago: number | null): string {
-  if (ms_ago === null) return 'never';
-  return ms_ago < NOW_MS ? 'now' : durationText(ms_ago);
 }

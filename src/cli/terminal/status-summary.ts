@@ -1,18 +1,16 @@
 import { durationText } from '../../core/types/duration.js';
 import type { AgentStatus } from '../../index.js';
 import { backupView } from '../../server/backup/status.js';
-import type { KeptView, MemberView, Problem } from '../../server/monitoring/cluster-view.js';
+import type { KeptView, Problem } from '../../server/monitoring/cluster-view.js';
 import { conditionText } from '../../cluster/members/program-status.js';
 import { printable } from '../../common/logging.js';
-import { number } from '../../pages/live/format.js';
-import { remarkOf, roleOf } from '../../pages/live/member-role.js';
+import { remarkOf } from '../../pages/live/member-role.js';
 import { notesOnFiles, overviewOf } from '../../pages/live/overview.js';
 import { verdictOf } from '../../pages/live/verdict.js';
 import { paragraph, table } from './columns.js';
+import { MEMBER_HEADINGS, memberRow } from './member-row.js';
 import { backupOf, notReadyOf, warningsOf, type ShownView, type Typist } from './status-details.js';
 import { sizeText } from './task.js';
-
-const HEADINGS = ['NODE', 'ADDRESS', 'ROLE', 'STATE', 'LAG (ENTRIES)', 'RELEASE'];
 
 /** The width of the longest label in `fieldsOf`. */
 const LABEL_WIDTH = 'Application: '.length;
@@ -27,7 +25,7 @@ export function summaryText(view: ShownView, nodes: readonly AgentStatus[], type
   return [
     `${headline}\n${summary}\n`,
     fieldsText(overviewFields(view, nodes)),
-    table([HEADINGS, ...view.members.map((member) => rowOf(member, view))]),
+    table([MEMBER_HEADINGS, ...view.members.map((member) => memberRow(member, view.kept))]),
     fieldsText(fieldsOf(view, nodes)),
     section(
       'Problems',
@@ -48,23 +46,6 @@ export function summaryText(view: ShownView, nodes: readonly AgentStatus[], type
 
 function section(heading: string, items: readonly string[]): string {
   return items.length === 0 ? '' : `${heading}:\n${items.join('')}`;
-}
-
-function rowOf(member: MemberView, view: ShownView): string[] {
-  const { id, address, presence, behind, release } = member;
-  const lag = presence === 'here' && behind !== null ? number(behind) : '-';
-  return [String(id), address, roleOf(member, view.kept), stateOf(member), lag, release ?? '-'];
-}
-
-function stateOf({ presence, exclusion, last_heard_ms_ago, behind, keeps_up, report }: MemberView): string {
-  if (presence === 'refused') return 'rejected';
-  if (exclusion !== undefined) return `excluded (${exclusion})`;
-  if (presence !== 'here') {
-    return last_heard_ms_ago === null ? 'never seen' : `unreachable for ${durationText(last_heard_ms_ago)}`;
-  }
-  if (behind !== null && !keeps_up) return 'catching up';
-  if (report === null) return 'reachable';
-  return report.ready ? 'ready' : 'not ready';
 }
 
 type Field = readonly [label: string, text: string];
@@ -135,6 +116,7 @@ function notesOf(view: ShownView, nodes: readonly AgentStatus[]): string[] {
     }),
     ...(kept ? notesOnFiles(kept) : []),
     ...(kept?.placement === undefined ? [] : [kept.placement]),
+    ...(kept?.untried === undefined ? [] : [kept.untried]),
     // The primary's own status has the same lines.
     ...(nodes.some(({ address }) => address === kept?.primary) ? [] : (kept?.costly ?? [])),
     ...nodes.flatMap((node) => warningsOf(node, isReachable)),

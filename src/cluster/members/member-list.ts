@@ -55,6 +55,8 @@ export interface MemberList {
   readonly broken_links?: readonly BrokenLink[];
   /** The IDs of the running members that report themselves as slow; absent if there are none. */
   readonly slow_members?: readonly number[];
+  /** Present if a member has a managed program, running or not. Releases up to 0.6.0 omit it. */
+  readonly has_program?: true;
 }
 
 /** The state of two members with a tiebreaker (docs/small-clusters.md). */
@@ -113,6 +115,8 @@ export interface MemberStatus {
   readonly rollout?: Rollout;
   /** Present if it runs the managed program. */
   readonly runs_program?: true;
+  /** Present if it reports that the program has never accepted clients there. */
+  readonly untried?: true;
   /** Present on the primary: the program's condition and main process. */
   readonly program?: { readonly health: string; readonly pid: number | undefined };
   /**
@@ -251,10 +255,11 @@ function own(
   };
 }
 
-function primaryFlag(keeps: PeerState['keeps']): Pick<MemberStatus, 'runs_program' | 'program'> {
-  const { runs = 0, health, pid } = keeps ?? {};
+function primaryFlag(keeps: PeerState['keeps']): Pick<MemberStatus, 'runs_program' | 'program' | 'untried'> {
+  const { runs = 0, health, pid, is_untried } = keeps ?? {};
   return {
     ...(runs > 0 && { runs_program: true }),
+    ...(is_untried === true && { untried: true }),
     ...(health !== undefined && { program: { health, pid } }),
   };
 }
@@ -309,10 +314,14 @@ function protection(
   voters: number,
   pair: PairStatus | undefined,
   broken_links: readonly BrokenLink[],
-): Pick<MemberList, 'may_fail' | 'pair'> {
+): Pick<MemberList, 'may_fail' | 'pair' | 'has_program'> {
   const has_failover = pair?.state === 'protected';
   const may_fail = tolerance(reachable, has_failover ? 1 : quorumSize(voters), broken_links);
-  return { may_fail, ...(pair && { pair: has_failover && may_fail < 1 ? INELIGIBLE_PAIR : pair }) };
+  return {
+    may_fail,
+    ...(pair && { pair: has_failover && may_fail < 1 ? INELIGIBLE_PAIR : pair }),
+    ...(reachable.some(({ keeps }) => keeps !== undefined) && { has_program: true }),
+  };
 }
 
 /** How many of the reachable voters may fail; negative if they are no quorum. */

@@ -164,6 +164,8 @@ const KEEPS = {
   is_last_resort: optional(FLAG),
   /** The latest failovers that the member knows of, separated by commas. */
   failovers: optional(TEXT),
+  /** The program has never accepted clients on the member. */
+  is_untried: optional(FLAG),
 };
 
 /** The sender's access to the tiebreaker (spec.md, "Tiebreaker"). */

@@ -2,8 +2,8 @@ import type { KeptView, MemberView } from '../../server/monitoring/cluster-view.
 
 /** The primary of a managed program is not always the leader, so a member can have two roles. */
 export function roleOf(
-  { id, role, leads, witness, demoted }: MemberView,
-  kept: KeptView | null | undefined,
+  { id, role, leads, witness, demoted }: Pick<MemberView, 'id' | 'role' | 'leads' | 'witness' | 'demoted'>,
+  kept: Pick<KeptView, 'member'> | null | undefined,
 ): string {
   if (demoted) return 'demoted';
   if (role !== 'voter') return role;

@@ -77,7 +77,7 @@ function assessReplication(view: OverviewInputs): Assessment {
 }
 
 function assessFailover(view: OverviewInputs): Assessment {
-  const { may_fail, members } = view;
+  const { may_fail, members, kept } = view;
   if (may_fail < 0) return { severity: 'bad', answer: 'No', detail: 'Too many nodes have already failed.' };
   if (may_fail === 0) {
     return { severity: 'fair', answer: 'No', detail: 'The next failure can stop the service.' };
@@ -88,6 +88,9 @@ function assessFailover(view: OverviewInputs): Assessment {
       answer: 'No',
       detail: 'The program would continue without the unreplicated data.',
     };
+  }
+  if (kept?.member === null) {
+    return { severity: 'fair', answer: 'Unknown', detail: 'The program is not running on any node.' };
   }
   const tolerance = `The service survives the loss of ${may_fail === 1 ? 'any one node' : `any ${may_fail} nodes`}`;
   const together = mostVotersOnOneHost(members);

@@ -55,6 +55,7 @@ export function Program({ kept }: { kept: KeptView }): JSX.Element {
         </p>
         {kept.last_failover !== undefined && <p>Last failover: {kept.last_failover}</p>}
         {kept.placement !== undefined && <p>{kept.placement}</p>}
+        {kept.untried !== undefined && <p>{kept.untried}</p>}
         <dl>
           {rows.map(([name, value]) => (
             <div key={name}>

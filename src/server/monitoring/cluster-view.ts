@@ -82,6 +82,8 @@ export interface KeptView extends Omit<KeptStatus, 'runs_on'> {
   readonly last_failover?: string;
   /** Advice if another member would be a much faster primary; absent otherwise. */
   readonly placement?: string;
+  /** Names the voters that have not run the program, with the command to try it; absent if there are none. */
+  readonly untried?: string;
 }
 
 /** One value per second, oldest first; null if unknown or if there was nothing to measure. */

@@ -1,4 +1,5 @@
 import type { MemberList } from '../../cluster/members/member-list.js';
+import { commandsVia } from '../../cluster/members/commands.js';
 import { list as listed } from '../../cluster/members/plan.js';
 import { IMPORT_GUIDE, type KeptStatus } from '../../cluster/members/program-status.js';
 import type { Problem, SelfReport } from './cluster-view.js';
@@ -32,6 +33,16 @@ function describeFirstCopy(programs: readonly MemberProgram[]): string | undefin
   const percent = Math.min(100, Math.floor((100 * done_bytes) / Math.max(1, total_bytes)));
   const next = describeReasons([source]) ?? 'The program starts afterwards.';
   return `Node ${source.member} is replicating its files for the first time: ${percent}% done. ${next}`;
+}
+
+/** Returns a note if the program runs, but is not known to work on every voter that could replace the primary. */
+export function untriedNote({ members }: MemberList, has_key: boolean): string | undefined {
+  const primary = members.find(({ runs_program }) => runs_program);
+  const ids = members.filter(({ role, untried }) => role === 'voter' && untried).map(({ id }) => id);
+  if (primary === undefined || ids.length === 0) return undefined;
+  const commands = ids.map((id) => `"${commandsVia(primary.address, has_key)(`move-program ${id}`)}"`);
+  const nodes = `${ids.length > 1 ? 'nodes' : 'node'} ${listed(ids)}`;
+  return `The program has not run on ${nodes} yet. Try it before a failover depends on it: ${commands.join(', then ')}.`;
 }
 
 /** Nodes with the same reason are listed together. */

@@ -26,6 +26,7 @@ import { formatEvents } from './format-events.js';
 import { readReport } from './read-report.js';
 import { Timeline } from './timeline.js';
 import { problemsOf } from './problems.js';
+import { untriedNote } from './program-problems.js';
 import { failoverText, placementNote } from './failover-problems.js';
 
 /** Requests within this time share one result, so many open pages cost no more than one. */
@@ -160,7 +161,7 @@ export class StatusCollector {
     }));
     const backup = reports.get(self)?.backup;
     const backup_state = backupState(reports, known);
-    const kept = keptView(reports, known);
+    const kept = keptView(reports, known, this.#options.has_key);
     return {
       asked: self,
       leader,
@@ -232,7 +233,11 @@ function backupState(
  * Combines the primary's statistics with the reporting node's own fields, such as its proxy ports. A witness
  * has none, and uses those of the leader.
  */
-function keptView(reports: ReadonlyMap<number, SelfReport>, list: MemberList): KeptView | null {
+function keptView(
+  reports: ReadonlyMap<number, SelfReport>,
+  list: MemberList,
+  has_key: boolean,
+): KeptView | null {
   const { self, leader, members } = list;
   const own_status = reports.get(self)?.kept ?? reports.get(leader ?? self)?.kept;
   if (own_status === undefined || own_status === null) return null;
@@ -254,6 +259,7 @@ function keptView(reports: ReadonlyMap<number, SelfReport>, list: MemberList): K
   const costly = directory?.costly ?? [];
   const failover = own.failovers?.at(-1);
   const placement = placementNote(list, reports, member);
+  const untried = untriedNote(list, has_key);
   return {
     ...own,
     since_ms,
@@ -269,5 +275,6 @@ function keptView(reports: ReadonlyMap<number, SelfReport>, list: MemberList): K
     costly,
     ...(failover && { last_failover: failoverText(failover, Date.now()) }),
     ...(placement !== undefined && { placement }),
+    ...(untried !== undefined && { untried }),
   };
 }
