@@ -37,7 +37,7 @@ const STEPS = {
   checks: { reads: ['schema', 'scripts/compile-schemas.js'], makes: 'dist/checks.cjs' },
   scan: { reads: ['src/wire/bytes/scan.wat', 'scripts/compile-scan.js'], makes: 'dist/scan.cjs' },
   native: { reads: ['scripts/copy-native.js'], makes: 'dist/native/LICENSE.txt' },
-  bundle: { reads: PROGRAM, makes: 'dist/main.js' },
+  bundle: { reads: [...PROGRAM, 'scripts/lazy-http.cjs'], makes: 'dist/main.js' },
   pages: { reads: ['src', 'tools', 'scripts/make-pages.js'], makes: 'dist/pages/lab.html' },
   manual: { reads: [...PROGRAM, 'package.json', 'scripts/make-manual.js'], makes: 'dist/paxosd.1' },
 };
