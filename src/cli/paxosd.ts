@@ -19,7 +19,10 @@ if (process.pid === 1) {
 
 const problem = checkPlatform();
 if (problem === undefined) {
-  if (process.argv[2] === 'start') (await import('../common/allocator.js')).shareArena();
+  if (process.argv[2] === 'start') {
+    (await import('../common/allocator.js')).shareArena();
+    (await import('../common/heap.js')).holdYoungSpace();
+  }
   const { main } = await import('#main');
   await main();
 } else {

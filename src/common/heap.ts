@@ -42,12 +42,32 @@ export function configureHeap(kind: keyof typeof HEAPS = 'app'): void {
   limitYoungSpace(young_mib * 1024 * 1024);
 }
 
+/**
+ * Stops the growth of the young generation until `configureHeap`. Call this before loading the program:
+ * nearly all objects of that phase survive, so V8 would grow it to 16 MiB, and never shrink it in a process
+ * that is not idle.
+ */
+export function holdYoungSpace(): void {
+  setFlagsFromString('--semi-space-growth-factor=1');
+}
+
 /** Undefined in a process that has not configured its heap. */
 let usual_percent: number | undefined;
 let bulk_timer: NodeJS.Timeout | undefined;
 
-/** While large buffers are allocated, the heap may grow by this much between full collections. */
-const BULK = { min_buffer_bytes: 128 * 1024, growth_bytes: 48 * 1024 * 1024, ms: 2_000 };
+/** The size of the large buffers that were allocated without a pause of `BULK.ms`. */
+let bulk_bytes = 0;
+
+/**
+ * While large buffers are allocated, the heap may grow by this much between full collections. V8 retains that
+ * limit until its next full collection, so the few buffers of a SQLite checkpoint must not raise it.
+ */
+const BULK = {
+  min_buffer_bytes: 128 * 1024,
+  min_total_bytes: 8 * 1024 * 1024,
+  growth_bytes: 48 * 1024 * 1024,
+  ms: 2_000,
+};
 
 function setGrowth(percent: number): void {
   setFlagsFromString(`--heap-growing-percent=${percent}`);
@@ -60,12 +80,15 @@ function setGrowth(percent: number): void {
 export function noteBulkBuffer(bytes: number): void {
   const usual = usual_percent;
   if (usual === undefined || bytes < BULK.min_buffer_bytes) return;
-  if (bulk_timer !== undefined) return void bulk_timer.refresh();
-  setGrowth(Math.max(usual, Math.round((100 * BULK.growth_bytes) / getHeapStatistics().used_heap_size)));
-  bulk_timer = setTimeout(() => {
-    bulk_timer = undefined;
+  bulk_timer ??= setTimeout(() => {
+    bulk_bytes = 0;
     setGrowth(usual);
   }, BULK.ms).unref();
+  bulk_timer.refresh();
+  const was_bulk = bulk_bytes >= BULK.min_total_bytes;
+  bulk_bytes += bytes;
+  if (was_bulk || bulk_bytes < BULK.min_total_bytes) return;
+  setGrowth(Math.max(usual, Math.round((100 * BULK.growth_bytes) / getHeapStatistics().used_heap_size)));
 }
 
 /** Code that runs only during startup is not worth optimizing. */

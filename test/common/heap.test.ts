@@ -134,7 +134,7 @@ describe('heap configuration', () => {
         for (let i = 0; i < 1_000; i++) {
           const { length } = Buffer.allocUnsafeSlow(2 ** 20);
           if (${is_noted}) noteBulkBuffer(length);
-          if (i === 0) gc();
+          if (i === 8) gc();
           for (let k = 0; k < 4; k++) await setImmediate(live[i].last = Array.from({ length: 300 }, () => ({})) && 0);
         }
         console.log(count);
