@@ -423,7 +423,6 @@ export class ProgramManager {
         this.#notePromotion();
         return void this.#await(effect.request_id, this.#client?.request(effect.text));
       case 'send':
-        this.#poller.wake();
         return void this.#send(effect);
       case 'confirmed':
         return this.#epoch?.capture.confirm();
