@@ -49,6 +49,13 @@ const LEADER_GROWTH = 2;
  */
 const TRANSACTION_GROWTH = 8;
 
+/**
+ * The log is retained back to the older of two snapshots, so that of a large import would stay until much
+ * more is written. A snapshot that covers more than this growth is therefore followed by another after a
+ * while.
+ */
+const FOLLOW_UP = { min_growth: 2, after_ms: 60_000 };
+
 /** If there was no snapshot to fetch, retry after this much further growth, relative to the threshold. */
 const COPY_RETRY_GROWTH = 0.25;
 
@@ -124,6 +131,8 @@ export class SnapshotScheduler {
   readonly #urgent_retry_ms = { save: -Infinity, fetch: -Infinity };
   /** The hold for the snapshot that the application was last given. */
   #load: { readonly hold: Hold; has_connected: boolean } | undefined;
+  /** When a `FOLLOW_UP` snapshot is due. */
+  #follow_up_ms = Infinity;
   #is_measuring = false;
   readonly #compactor: LogCompactor;
 
@@ -243,6 +252,7 @@ export class SnapshotScheduler {
     // The node could not restart, because every snapshot of its compacted entries was found damaged.
     const is_uncovered = (snapshots.complete.at(-1)?.entry ?? 0) < journal.first;
     if (is_uncovered && this.can_save) return now_ms() >= this.#urgent_retry_ms.save;
+    if (this.#is_follow_up_due) return true;
     const since = snapshots.newest?.entry ?? state.learner.first;
     if (state.learner.committed > since) return this.#growth >= this.#due_growth || this.#is_urgent;
     // Compaction needs two snapshots. A full disk prevents commits, so the second may have the same entry.
@@ -251,10 +261,18 @@ export class SnapshotScheduler {
     return frees_space && this.can_save && this.#is_urgent;
   }
 
-  get #due_growth(): number {
+  get #is_follow_up_due(): boolean {
+    if (this.#options.now_ms() < this.#follow_up_ms) return false;
+    return this.can_save && this.#may_interrupt && !this.#is_postponed;
+  }
+
+  get #is_postponed(): boolean {
     const { state, attachments } = this.#options;
-    const is_postponed = attachments?.isWithinTransaction(state.learner.committed) === true;
-    return is_postponed ? Math.max(this.#delay, TRANSACTION_GROWTH) : this.#delay;
+    return attachments?.isWithinTransaction(state.learner.committed) === true;
+  }
+
+  get #due_growth(): number {
+    return this.#is_postponed ? Math.max(this.#delay, TRANSACTION_GROWTH) : this.#delay;
   }
 
   /** Growth of the journal and its attachments since the last snapshot, relative to the threshold. */
@@ -325,10 +343,13 @@ export class SnapshotScheduler {
     const { state, snapshots, copy, log, now_ms } = this.#options;
     const saves = this.can_save && this.#may_interrupt;
     const before = snapshots.newest;
+    const needs_follow_up = saves && this.#growth > FOLLOW_UP.min_growth;
+    this.#follow_up_ms = Infinity;
     try {
       if (saves) await this.#save(configuration);
       else await copy(((snapshots.newest?.entry ?? state.learner.first) + 1) as Entry);
       this.#delay = this.#randomDelay();
+      if (needs_follow_up) this.#follow_up_ms = now_ms() + FOLLOW_UP.after_ms;
       await this.compact();
     } catch (error) {
       const action = saves ? 'save' : 'fetch';

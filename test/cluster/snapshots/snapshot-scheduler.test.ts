@@ -179,6 +179,22 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
     expect(fixture.saves).to.deep.equal([80, 101, 121]);
   });
 
+  it('releases the log of a large transaction a minute after its commit, without further writes', async () => {
+    const fixture = (await Fixture.of()).configure();
+    fixture.is_within_transaction = true;
+    await fixture.grow(49);
+    fixture.is_within_transaction = false;
+    await fixture.grow(1);
+    const tickAt = async (now_ms: number) => {
+      fixture.now_ms = now_ms;
+      await fixture.tick();
+      return [fixture.saves.length, fixture.state.learner.first];
+    };
+    expect(await tickAt(58_000)).to.deep.equal([1, 0]);
+    expect(await tickAt(60_000)).to.deep.equal([2, 50]);
+    expect(await tickAt(600_000)).to.deep.equal([2, 50]);
+  });
+
   it('takes no snapshot on a new member until it has applied its own membership entry', async () => {
     const fixture = (await Fixture.of()).configure();
     fixture.state.learner.is_membership_ahead = true;
