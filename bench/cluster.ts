@@ -2,6 +2,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Address, AgentStatus } from '../src/index.js';
 import type { AppPlace } from '../src/cluster/common/options.js';
+import { makeKey } from './key.js';
 import { BenchNode } from './node.js';
 import { LOOPBACK } from './paths.js';
 import { freePorts } from './ports.js';
@@ -30,6 +31,8 @@ export interface ClusterOptions {
   readonly runs?: (node: number, directory: string) => readonly string[];
   /** Additional environment variables for the nodes and their applications. */
   readonly env?: Readonly<Record<string, string>>;
+  /** Whether the nodes have a cluster key. The load generator has no credentials, so only proxies can be loaded then. */
+  readonly has_key?: boolean;
   /** Parent of the data directories. */
   readonly directory: string;
   /** If set, nodes write CPU profiles here on exit. */
@@ -69,6 +72,7 @@ export class BenchCluster {
     const address = (port: number | undefined): Address => ({ address: LOOPBACK, port: String(port) });
     const addresses = ports.slice(0, options.nodes).map(address);
     const { app_on = 'leader', env = {}, profile_dir } = options;
+    const key = options.has_key === true ? await makeKey(directory) : undefined;
     const nodes = addresses.map(
       (own, i) =>
         new BenchNode({
@@ -77,6 +81,7 @@ export class BenchCluster {
           http: address(ports[options.nodes + i]),
           peers: addresses.filter((other) => other !== own),
           directory,
+          key,
           env,
           flags: [
             ...(options.runs?.(i, directory) ?? ['--app', 'kvapp', '--app-on', app_on]),

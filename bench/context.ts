@@ -30,7 +30,7 @@ export interface Context {
   /** Starts a new cluster, which the caller must remove. */
   readonly freshCluster: (
     nodes?: number,
-    options?: Pick<ClusterOptions, 'app_on' | 'env' | 'runs' | 'script'>,
+    options?: Pick<ClusterOptions, 'app_on' | 'env' | 'has_key' | 'runs' | 'script'>,
   ) => Promise<BenchCluster>;
 }
 

@@ -1,7 +1,10 @@
 /** `npm run bench`: benchmarks a local cluster of real nodes, and writes results.md. */
-import { existsSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
+import { bundledRuntime } from '../test/runner/bundled-runtime.js';
 import { paxosdIn, PROJECT } from './paths.js';
 import { isPeerName, PEER_NAMES, type PeerName } from './peer/peers.js';
 import { startProgress } from './progress.js';
@@ -96,7 +99,26 @@ for (const [signal, number] of [
   process.once(signal, () => process.exit(SIGNALLED + number));
 }
 
+/** Nodes run on the benchmark's own runtime, which by default is the one that the packages bundle. */
+function wantedRuntime(): string {
+  const named = process.env['BENCH_NODE'];
+  if (named !== undefined) return realpathSync(named);
+  const runtime = bundledRuntime();
+  if ('node' in runtime) return realpathSync(runtime.node);
+  process.stderr.write(`bench: using this machine's Node.js; the bundled runtime needs ${runtime.missing}\n`);
+  return process.execPath;
+}
+
 const flags = program.parse().opts<Flags>();
+
+const node = wantedRuntime();
+if (node !== process.execPath) {
+  const env = { ...process.env, BENCH_NODE: node };
+  const child = spawn(node, process.argv.slice(1), { stdio: 'inherit', env });
+  process.once('exit', () => child.kill());
+  const [code] = (await once(child, 'exit')) as [number | null];
+  process.exit(code ?? 1);
+}
 
 const scale = flags.quick ? QUICK : flags.full ? FULL : USUAL;
 const directory = { ...scale.directory, large_gb: flags.gb ?? scale.directory.large_gb };

@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline';
 import type { Address, AgentStatus } from '../src/index.js';
 import { fetchStatus } from '../src/cli/commands/http-status.js';
 import { endWithBench } from './children.js';
+import type { BenchKey } from './key.js';
 import { PAXOSD } from './paths.js';
 import { BenchError } from './wait.js';
 
@@ -27,6 +28,7 @@ export interface BenchNodeOptions {
   readonly http: Address;
   readonly peers: readonly Address[];
   readonly directory: string;
+  readonly key?: BenchKey | undefined;
   /** Additional environment variables. */
   readonly env: Readonly<Record<string, string>>;
   /** Additional flags for `paxosd start`. */
@@ -74,8 +76,9 @@ export class BenchNode {
 
   /** Runs `paxosd start`. Resolves when the node listens. */
   start(): Promise<void> {
-    const { http, flags, node_flags, env, script = PAXOSD } = this.#options;
+    const { http, key, flags, node_flags, env, script = PAXOSD } = this.#options;
     const words = ['start', '--data-dir', this.directory, '--http', `${http.address}:${http.port}`];
+    if (key !== undefined) words.push('--key', key.path);
     const format = ['--log-format', 'json'];
     const child = spawn(
       process.execPath,
@@ -120,7 +123,8 @@ export class BenchNode {
 
   /** Returns undefined while the node does not respond. */
   async status(): Promise<AgentStatus | undefined> {
-    const answer = await fetchStatus(this.#options.http, STATUS_TIMEOUT_MS);
+    const { http, key } = this.#options;
+    const answer = await fetchStatus(http, STATUS_TIMEOUT_MS, key?.credentials);
     return answer.ok ? answer.status : undefined;
   }
 

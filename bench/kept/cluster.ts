@@ -81,7 +81,8 @@ export class KeptCluster {
       BENCH_DELAY_MS: String(round_trip_ms / 2),
     };
     const env = round_trip_ms > 0 ? delay : {};
-    return new KeptCluster(await context.freshCluster(NODES, { runs, env, script }), ports, bare_port);
+    const cluster = await context.freshCluster(NODES, { runs, env, script, has_key: true });
+    return new KeptCluster(cluster, ports, bare_port);
   }
 
   get directory(): string {

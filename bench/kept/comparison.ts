@@ -1,9 +1,13 @@
 import type { Context } from '../context.js';
+import { descendants, pss_bytes, treeCpu_us } from '../proc.js';
 import type { Table } from '../report.js';
 import { figure, median, over } from '../stats.js';
+import { pause } from '../wait.js';
 import type { KeptCluster } from './cluster.js';
 import { ProgramClient } from './program-client.js';
 import { runWrk, type HttpLoad, type Sample, type System } from './wrk.js';
+
+const MIB = 2 ** 20;
 
 /** A cluster whose clients use the primary's proxy. */
 export async function systemOf(name: string, cluster: KeptCluster): Promise<System> {
@@ -57,6 +61,22 @@ export async function compare(
       [median(pairs, (pair) => pair.reference.cpu_us), median(pairs, (pair) => pair.subject.cpu_us)]
         .map(figure)
         .join(', '),
+    ]),
+  };
+}
+
+/** Memory right after the load, then CPU use once the work that the load left has ended. */
+export async function resources(all: readonly System[], idle_ms: number): Promise<Table> {
+  const bytes = all.map(({ pids }) => descendants(pids).reduce((sum, pid) => sum + pss_bytes(pid), 0));
+  await pause(2 * idle_ms);
+  const before_us = all.map(({ pids }) => treeCpu_us(pids));
+  await pause(idle_ms);
+  return {
+    headings: ['system', 'MiB per machine after the load', '% of a core per machine when idle'],
+    rows: all.map(({ name, pids }, i) => [
+      name,
+      figure((bytes[i] ?? 0) / MIB / 3),
+      figure((treeCpu_us(pids) - (before_us[i] ?? 0)) / (10 * idle_ms) / 3),
     ]),
   };
 }

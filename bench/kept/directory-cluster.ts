@@ -8,6 +8,7 @@ import { joinWords } from '../../src/process/shell-words.js';
 import { endWithBench } from '../children.js';
 import { profilingInto } from '../cluster.js';
 import type { Context } from '../context.js';
+import { makeKey } from '../key.js';
 import { BenchNode } from '../node.js';
 import { LOOPBACK, PAXOSD } from '../paths.js';
 import { freePorts } from '../ports.js';
@@ -46,6 +47,8 @@ export function paxosd(...words: string[]): Promise<string> {
 export class DirectoryCluster {
   private constructor(
     readonly directory: string,
+    /** The flags that authorize a command. */
+    readonly as_operator: readonly string[],
     readonly voters: readonly [Member, Member, Member],
     /** A fourth node, which `join` starts. */
     readonly learner: Member,
@@ -55,6 +58,7 @@ export class DirectoryCluster {
   static async create(context: Context, has_witness = false): Promise<DirectoryCluster> {
     const directory = await mkdtemp(join(context.directory, 'cluster-'));
     const ports = await freePorts(16);
+    const key = await makeKey(directory);
     const address = (i: number): { address: string; port: string } => ({
       address: LOOPBACK,
       port: String(ports[i]),
@@ -73,13 +77,15 @@ export class DirectoryCluster {
         http: address(4 + i),
         peers: [0, 1, 2].filter((other) => other !== i).map(address),
         directory,
+        key,
         env: {},
         flags: has_witness && i === 2 ? ['--witness'] : [...keep, ...joining],
         node_flags: context.profile_dir === undefined ? [] : profilingInto(context.profile_dir),
       });
       return { node, front, home };
     };
-    const cluster = new DirectoryCluster(directory, [member(0), member(1), member(2)], member(3));
+    const voters = [member(0), member(1), member(2)] as const;
+    const cluster = new DirectoryCluster(directory, ['--as', key.path], voters, member(3));
     await Promise.all(cluster.voters.map(({ node }) => node.init()));
     return cluster;
   }
@@ -101,7 +107,7 @@ export class DirectoryCluster {
   /** Adds the learner. Resolves when it listens. */
   async join(): Promise<void> {
     const [, { node }] = this.voters;
-    await paxosd('add', this.learner.node.name, '--ask', node.name, '--learner');
+    await paxosd('add', this.learner.node.name, '--ask', node.name, '--learner', ...this.as_operator);
     await this.learner.node.start();
   }
 

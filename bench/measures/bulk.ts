@@ -164,7 +164,7 @@ async function serve(
   if (digestBelow(join(cluster.learner.home, 'files')) !== digest) {
     throw new BenchError('the file of the new replica differs');
   }
-  await paxosd('backup', backup, '--ask', cluster.voters[0].node.name);
+  await paxosd('backup', backup, '--ask', cluster.voters[0].node.name, ...cluster.as_operator);
   await untilQuiet();
   return { empty, digest, upload, 'catch-up': catch_up, wait_ms };
 }

@@ -131,7 +131,9 @@ class SizeRun {
     await cluster.learner.node.end('SIGTERM');
     await this.#compare(cluster.learner.home, original);
     await cluster.discard(cluster.learner);
-    await this.#stage('backup', () => paxosd('backup', backup, '--ask', second.node.name));
+    await this.#stage('backup', () =>
+      paxosd('backup', backup, '--ask', second.node.name, ...cluster.as_operator),
+    );
     return original;
   }
 

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import type { Context, Measure } from '../context.js';
 import { KeptCluster, type KeptOptions } from '../kept/cluster.js';
-import { compare, systemOf } from '../kept/comparison.js';
+import { compare, resources, systemOf } from '../kept/comparison.js';
 import { LOADS, WRITES, type HttpLoad, type System } from '../kept/wrk.js';
 import type { Table } from '../report.js';
 
@@ -21,11 +21,11 @@ export const proxyModes: Measure = {
     if (!hasWrk()) return { title, text: ['Skipped: this needs wrk.'], tables: [] };
     const tcp: Variant = { name: 'TCP', kept: 'directory' };
     const http: Variant = { ...tcp, name: 'HTTP', flags: ['--front-mode', 'http'] };
-    return { title, text: [METHOD], tables: [await compareVariants(context, tcp, http, LOADS)] };
+    return { title, text: [METHOD], tables: await compareVariants(context, tcp, http, LOADS) };
   },
 };
 
-/** Shows whether small writes have become slower since the checkout that `--against` names. */
+/** Shows whether small writes, memory or idle time cost more than in the checkout that `--against` names. */
 export const checkouts: Measure = {
   name: 'checkouts',
   title: 'Small writes in two checkouts',
@@ -38,9 +38,9 @@ export const checkouts: Measure = {
     const tables: Table[] = [];
     for (const kept of ['database', 'directory'] as const) {
       const other = { name: 'other', kept, script: context.against };
-      tables.push(await compareVariants(context, other, { name: 'this', kept }, WRITES));
+      tables.push(...(await compareVariants(context, other, { name: 'this', kept }, WRITES)));
     }
-    return { title, text: [METHOD, 'The tables are for `--keep FILE` and `--keep DIR`.'], tables };
+    return { title, text: [METHOD, 'Two tables are for `--keep FILE`, and two for `--keep DIR`.'], tables };
   },
 };
 
@@ -53,7 +53,7 @@ async function compareVariants(
   reference: Variant,
   subject: Variant,
   loads: readonly HttpLoad[],
-): Promise<Table> {
+): Promise<Table[]> {
   const clusters: KeptCluster[] = [];
   const start = async (variant: Variant): Promise<System> => {
     const cluster = await KeptCluster.start(context, variant);
@@ -61,7 +61,8 @@ async function compareVariants(
     return systemOf(variant.name, cluster);
   };
   try {
-    return await compare(context, await start(reference), await start(subject), loads);
+    const systems = [await start(reference), await start(subject)] as const;
+    return [await compare(context, ...systems, loads), await resources(systems, context.scale.measure_ms)];
   } finally {
     await Promise.all(clusters.map((cluster) => cluster.remove()));
   }

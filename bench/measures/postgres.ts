@@ -5,17 +5,11 @@ import { dirname, join } from 'node:path';
 import { endWithBench } from '../children.js';
 import type { Measure } from '../context.js';
 import { KeptCluster, PROGRAM, type KeptOptions } from '../kept/cluster.js';
-import { compare, systemOf } from '../kept/comparison.js';
+import { compare, resources, systemOf } from '../kept/comparison.js';
 import { PostgresCluster, postgresPrograms } from '../kept/postgres.js';
 import { ProgramClient } from '../kept/program-client.js';
 import { LOADS, type System } from '../kept/wrk.js';
 import { freePorts } from '../ports.js';
-import { descendants, pss_bytes, treeCpu_us } from '../proc.js';
-import type { Table } from '../report.js';
-import { figure } from '../stats.js';
-import { pause } from '../wait.js';
-
-const MIB = 2 ** 20;
 
 /** The system's Python has Debian's psycopg2. Both systems run the program with the same interpreter. */
 const PYTHONS = ['python3', '/usr/bin/python3'];
@@ -79,20 +73,4 @@ async function withPostgres<T>(
     if (program.kill('SIGKILL')) await once(program, 'exit');
     await postgres.remove();
   }
-}
-
-/** Memory right after the load, then CPU use once the work that the load left has ended. */
-async function resources(all: readonly System[], idle_ms: number): Promise<Table> {
-  const bytes = all.map(({ pids }) => descendants(pids).reduce((sum, pid) => sum + pss_bytes(pid), 0));
-  await pause(2 * idle_ms);
-  const before_us = all.map(({ pids }) => treeCpu_us(pids));
-  await pause(idle_ms);
-  return {
-    headings: ['system', 'MiB per machine after the load', '% of a core per machine when idle'],
-    rows: all.map(({ name, pids }, i) => [
-      name,
-      figure((bytes[i] ?? 0) / MIB / 3),
-      figure((treeCpu_us(pids) - (before_us[i] ?? 0)) / (10 * idle_ms) / 3),
-    ]),
-  };
 }
