@@ -1,3 +1,16 @@
+/**
+ * Loads a node's optional cluster key, and derives the authentication of peers (`trust`) and of clients
+ * (`guard`) from it. Without a key, both are undefined.
+ *
+ * The key file and a custom certificate are read again periodically, so a rotation or a revocation needs no
+ * restart.
+ *
+ * Invariants:
+ *
+ * - A data directory is marked before its node first uses a key, and a marked one does not start without a
+ *   key. A forgotten flag thus cannot disable authentication.
+ * - If a reloaded file is invalid, the previous keys or the previous certificate stay in use.
+ */
 import { statSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
@@ -63,7 +76,6 @@ export interface SecurityDeps {
   readonly log: Log;
 }
 
-/** A node's optional cluster key, and the authentication of peers and clients that derives from it. */
 export class Security {
   readonly trust: PeerAuth | undefined;
   /** Whether the node has no key, is reachable from other machines and was started without `--insecure`. */

@@ -1,3 +1,18 @@
+/**
+ * Finds the first entry at which a follower's application responds differently from the leader's (spec.md,
+ * "Response digests").
+ *
+ * A follower's responses reach no client, so a divergence would stay unnoticed until that node leads. The
+ * follower therefore fetches the digests of the leader's responses periodically, and compares them with its
+ * own. It also stores them, so that a later run or a standby can be checked.
+ *
+ * Invariants:
+ *
+ * - A response that either node no longer has is not a difference.
+ * - The initial replay of a run is compared completely. Afterwards a node that lags skips entries, but a
+ *   difference makes it go back, so that the earliest one that it can still find is reported.
+ * - A result is discarded if the application has restarted during the query.
+ */
 import type { AgentState } from '../../../core/state/state.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../../core/types/ids.js';
 import type { ResponseDigests } from '../../../journal/response-digests.js';
@@ -60,10 +75,6 @@ export interface ComparisonOptions {
   readonly here: LocalEndpoint;
 }
 
-/**
- * Fetches response digests from the leader and finds the first entry at which the local application diverges
- * (spec.md, "Response digests").
- */
 export class Comparison {
   readonly #options: ComparisonOptions;
   #cancelWait: (() => void) | undefined;

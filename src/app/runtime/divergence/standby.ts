@@ -1,3 +1,17 @@
+/**
+ * Compares the responses of a standby version with those that clients received (spec.md, "Application
+ * versions"). The standby's responses are never sent to clients.
+ *
+ * A response often precedes the leader's digest, so it waits in `waiting` until `compare` finds that digest.
+ * `agreed` is the result on which a cutover relies.
+ *
+ * Invariants:
+ *
+ * - An unknown digest is not a match. A response stops waiting without one only if no client can have
+ *   received a response for its entry.
+ * - `agreed` never passes a difference or a waiting response. If one was dropped to bound the memory, the run
+ *   proves nothing beyond its snapshot.
+ */
 import { ResponseCache } from '../../../core/collections/response-cache.js';
 import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
 import type { Value } from '../../../core/types/value.js';
@@ -50,10 +64,6 @@ interface StandbyRun {
   first: Divergence | undefined;
 }
 
-/**
- * Compares the responses of a standby version with those that clients received (spec.md, "Application
- * versions"). The standby's responses are never sent to clients.
- */
 export class Standby {
   #run: StandbyRun | undefined;
   /** Totals across runs, because a standby restarts from each new snapshot. */

@@ -1,3 +1,14 @@
+/**
+ * Derives the version of an application from its command, unless `--app-version` names it.
+ *
+ * The nodes must recognize a changed program, so that it starts as a standby. The version is therefore a hash
+ * of the command's words, the files that they refer to, and the dependencies. Launchers such as `sudo` and
+ * `sh -c` are looked through, and the directories of absolute paths are left out, so that the same program
+ * has the same version on every machine.
+ *
+ * This is a heuristic. If it finds no program file, or too many files, `note` advises `--app-version`. A
+ * change that it misses is found only when a response differs (`ResponseCheck`).
+ */
 import { createHash } from 'node:crypto';
 import { open, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, isAbsolute, resolve } from 'node:path';
