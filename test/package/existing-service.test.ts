@@ -129,8 +129,7 @@ describeSystems('an existing service under systemd', () => {
     const output = await source.run(`${command} --write`);
     for (const text of expected) expect(output).to.include(text);
     expect(preview + output).not.to.include('hunter2');
-    // On a busy host, the default leader timeout would move the program before the test does.
-    await source.run(`sed -i -e '${edit}' -e '$a leader-timeout-ms: 5000' /etc/paxosd/${name}.yaml`);
+    await source.run(`sed -i -e '${edit}' /etc/paxosd/${name}.yaml`);
     return output.match(/(^ {2}\S.*\n)+/gm) ?? [];
   }
 
