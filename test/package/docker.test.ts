@@ -1,196 +1,259 @@
 import { expect } from 'chai';
-import { parse, stringify } from 'yaml';
 import { readText } from '../docs/markdown.js';
 import { containerGuide } from './systems/guide.js';
 import {
-  bootWithPaxosd,
-  DEBIAN,
-  importImage,
-  MUSL,
-  SCRATCH,
-  writeContainerfile,
-  type Image,
-} from './systems/images.js';
-import { Notes } from './systems/notes.js';
-import { describeSystems, useSite, type System } from './systems/systems.js';
+  GATEWAY_ADDRESS,
+  guideSettings,
+  Hosts,
+  LACKS_MINIO,
+  PAXOSD,
+  UP,
+  type Deployment,
+} from './systems/hosts.js';
+import { DEBIAN, importImage, MUSL, SCRATCH, type Image } from './systems/images.js';
+import { formClient, Notes } from './systems/notes.js';
+import { describeSystems, succeed, useSite, type System } from './systems/systems.js';
 
-/** Runs the commands of docs/containers.md with Debian's Docker, on a system that reaches no registry. */
+/** Runs the commands of docs/containers.md with Debian's Docker, on three systems that reach no registry. */
 
-const SERVICES = ['notes-1', 'notes-2', 'notes-3'];
-const IN_FIRST = 'docker compose exec notes-1';
+const EXEC = 'docker compose exec notes';
+const RECREATE = containerGuide('up --detach --wait');
+
+/** Builds a version of the Debian image that renames its table. The earlier version would then find no notes. */
+const UPGRADE = `docker build --tag notes - <<'END'
+FROM notes
+RUN sed -i -E -e 's/(from|into) notes/\\1 entries/' \\
+  -e 's/^    db.execute."create table.*/    db.execute("pragma table_info(entries)").fetchall() or db.execute("alter table notes rename to entries")/' /notes.py
+END`;
 
 describe('the container recipe', () => {
   it('shows the files in docs/deploy', () => {
-    expect(containerGuide('x-node', 'yaml').trim()).to.equal(readText('docs/deploy/compose.yaml').trim());
+    expect(containerGuide('PAXOSD_KEEP', 'yaml').trim()).to.equal(
+      readText('docs/deploy/compose.yaml').trim(),
+    );
     expect(containerGuide('FROM', 'dockerfile').trim()).to.equal(
       readText('docs/deploy/notes.Containerfile').trim(),
     );
   });
 });
 
-describeSystems('an existing image under Docker', () => {
+function onThreeHosts(): void {
   const site = useSite();
-  let system: System;
+  let hosts: Hosts;
   let notes: Notes;
 
-  async function healthy(): Promise<void> {
-    await system.until('docker ps --quiet --filter health=healthy | wc -l', '3');
-    await system.until(containerGuide('members --wait'), 'the cluster tolerates 1 failure');
+  /** Requests a URL as a client. */
+  function curl(...args: string[]): Promise<string> {
+    const options = ['--silent', '--show-error', '--fail', '--noproxy', '*', '--cacert', hosts.certificate];
+    return succeed([...site().within, 'curl', ...options, ...args]);
   }
 
-  async function primary(): Promise<string> {
-    const find = `for name in ${SERVICES.join(' ')}; do
-      if ${IN_FIRST} /paxosd/busybox wget -qO /dev/null http://$name:8001/primary; then echo $name; fi
-    done`;
-    await system.until(find, 'notes');
-    return (await system.run(find)).trim();
-  }
+  const about = (...args: string[]): Promise<string> => curl(...args, `https://${GATEWAY_ADDRESS}/about`);
+  const except = (system: System): System[] => hosts.systems.filter((other) => other !== system);
 
-  /** Adds settings to every service. The long leader timeout tolerates a busy machine. */
-  async function override(settings: object, variables: object = {}): Promise<void> {
-    const service = { ...settings, environment: { PAXOSD_LEADER_TIMEOUT_MS: '5000', ...variables } };
-    const services = Object.fromEntries(SERVICES.map((name) => [name, service]));
-    await system.write('compose.override.yaml', stringify({ services }));
-  }
-
-  async function interruptPrimary(command: 'stop' | 'kill'): Promise<void> {
-    await notes.writeDuring(async (more) => {
-      const name = await primary();
-      await system.run(`docker compose ${command} ${name}`);
-      const code = await system.run(`docker wait root-${name}-1`);
-      expect(Number(code)).to.equal(command === 'stop' ? 0 : 137);
-      await more();
-      await system.run(`docker compose start ${name}`);
-      await healthy();
+  /** Runs `event` while clients write, and waits until the cluster is healthy again. */
+  function underLoad(event: (more: () => Promise<void>) => Promise<unknown>): Promise<void> {
+    return notes.writeDuring(async (more) => {
+      await event(more);
+      await hosts.healthy();
     });
   }
 
-  /** Declares the steps that all images share. `adapt` makes the changes to the recipe for this image. */
-  function followRecipe(image: Image, adapt: () => Promise<void>): void {
+  /** Declares the steps that all images share. */
+  function followRecipe(image: Image, deployment: Deployment): void {
     before(async () => {
-      await importImage(system, image);
-      await system.run(`install -d -o 1000 backups
-        docker run --detach --name notes --volume notes:/data --publish 8091:8000 --publish 8092:8000 --publish 8093:8000 notes`);
-      const urls = [8091, 8092, 8093].map((port) => `http://${system.address}:${port}${image.path}`);
-      notes = new Notes(site(), urls, urls[0]! + image.query);
-      await notes.writeDuring(() => Promise.resolve());
+      await Promise.all(hosts.systems.map((system) => importImage(system, image)));
+      await hosts.first
+        .run(`docker run --volume notes-config:/config paxosd /paxosd/busybox sh -c 'echo theme=light > /config/notes.conf'
+        docker run --detach --name notes --volume notes:/data --volume notes-config:/config --publish 8000:8000 notes`);
+      const url = `http://${hosts.first.address}:8000${image.path}`;
+      notes = new Notes(site(), formClient([url], url + image.query));
+      await notes.writeDuring();
     });
 
     afterEach(async function () {
-      if (this.currentTest?.state !== 'failed') return;
-      process.stderr.write((await system.attempt('docker compose logs --tail 20')).stdout);
+      if (this.currentTest?.state === 'failed') await hosts.printLogs();
     });
 
-    after(() =>
-      system.run('docker compose down --volumes --timeout 0 && docker volume rm notes && rm -r backups'),
-    );
+    after(() => hosts.clear());
 
     it('replicates the data of the running container', async () => {
-      await writeContainerfile(system, image);
-      await system.write('compose.yaml', containerGuide('x-node', 'yaml'));
-      await adapt();
-      await system.run(containerGuide('docker stop notes'));
-      await healthy();
+      await hosts.deploy(deployment);
+      const url = `https://${GATEWAY_ADDRESS}${image.path}`;
+      notes.client = formClient([url], url + image.query, hosts.certificate);
       await notes.verify();
     });
 
-    it('loses no write when the primary is killed', () => interruptPrimary('kill'));
+    it('loses no write when the primary is killed', () =>
+      notes.writeDuring((more) => hosts.interruptPrimary('kill', more)));
 
-    it('loses no write when all containers are recreated', async () => {
-      await notes.writeDuring(async () => {
-        await system.run('docker compose down && docker compose up --detach');
-        await healthy();
-      });
-    });
+    it('loses no write when all containers are recreated', () =>
+      underLoad(async () => {
+        await hosts.onAll('docker compose down');
+        await hosts.onAll(UP);
+      }));
 
-    it('restores a backup as a new cluster', async () => {
-      await system.run(containerGuide('backup /backups'));
-      const in_backup = notes.acknowledged.length;
-      await notes.writeDuring(() => Promise.resolve());
-      const later = notes.acknowledged.splice(in_backup);
-      await system.run(containerGuide('restore /backups'));
-      await healthy();
-      await notes.writeDuring(() => Promise.resolve());
-      expect(await notes.verify()).to.not.include(later[0]);
-    });
+    it('restores an earlier time as a new cluster', () => hosts.restore(notes));
   }
 
   before(async () => {
-    system = await bootWithPaxosd(site());
+    hosts = await Hosts.boot(site());
+    await hosts.buildGateway();
   });
 
-  describeSystems('without a shell, read-only and with its own user', () => {
-    followRecipe(SCRATCH, async () => {
-      await override(
-        { read_only: true, volumes: ['./backups:/archive'] },
-        { PAXOSD_BACKUP_TO: '/archive/continuous' },
-      );
-      await system.run(
-        `docker build --tag notes-replicated - < notes.Containerfile\n${containerGuide('chown 1000')}`,
-      );
+  describeSystems('with Debian and two volumes', () => {
+    followRecipe(DEBIAN, {
+      instructions: containerGuide('ln -s', 'dockerfile'),
+      before_start: containerGuide('notes-config:/old'),
     });
 
-    it('checks the databases in its continuous backup', async () => {
-      await system.until(
-        `${IN_FIRST} /paxosd/paxosd backup --check /archive/continuous`,
-        '2 of 2 databases passed integrity_check',
-      );
+    it('runs the program on each host', () =>
+      underLoad(() => hosts.first.run(containerGuide('move-program'))));
+
+    it("passes on the client's address and scheme, and no forged ones", async () => {
+      const forged = ['--header', 'X-Forwarded-For: 203.0.113.7', '--header', 'X-Forwarded-Proto: http'];
+      expect(await about(...forged)).to.include("['10.0.0.9', 'https']");
     });
 
-    it('gives a command a terminal, and returns its exit code', async () => {
-      const exec = `docker exec --tty root-notes-1-1 /paxosd/paxosd exec --move -- /paxosd/busybox sh -c 'tty; exit 7'`;
-      const { code, stdout } = await system.attempt(exec);
-      expect(stdout).to.include('/dev/pts/');
-      expect(code).to.equal(7);
+    it('exposes neither the program nor the proxy', async () => {
+      const sockets = (await hosts.onAll('cat /proc/net/tcp')).join('');
+      const [any_address, listening] = ['00000000', '0A'];
+      expect(sockets).to.not.match(new RegExp(`: ${any_address}:(1F40|1F9A) \\S+ ${listening}`));
     });
 
-    it('reaps orphans', async () => {
-      const pid = await system.run(`${IN_FIRST} /paxosd/busybox sh -c 'sleep 1 >/dev/null 2>&1 & echo $!'`);
-      await system.until(`${IN_FIRST} /paxosd/busybox test ! -e /proc/${pid.trim()}`);
+    it('reports a healthy cluster and backup, also to the holder of the token', async () => {
+      await hosts.first.until(containerGuide('members --wait'), 'the cluster tolerates 1 failure');
+      const [status = '', token = ''] = containerGuide('key client').split('\n');
+      await hosts.first.until(`${status} | grep -cE '^(Replicated|Failover|Backup): +Yes'`, '3');
+      await hosts.first.run(`${token} > watcher.client`);
+      const page = `curl --fail --cacert watcher.client --connect-to paxosd:8001:${hosts.systems[1]!.address}:8001`;
+      const header = `--header "Authorization: Bearer $(sed -n 's/^token //p' watcher.client)"`;
+      await hosts.first.run(`${page} https://paxosd:8001/ && ${page} ${header} https://paxosd:8001/cluster`);
     });
 
-    it('logs no missing utility or unknown variable', async () => {
-      expect(await system.run('docker compose logs')).to.not.match(
-        /app-sockets|app-unguarded|unknown-variable/,
-      );
-    });
-  });
-
-  describeSystems('with musl and BusyBox, and paxosd in a volume', () => {
-    followRecipe(MUSL, () => override(parse(containerGuide('./paxosd:/paxosd', 'yaml')) as object));
-  });
-
-  describeSystems('with Debian', () => {
-    followRecipe(DEBIAN, () => override({}));
-
-    it('replicates the writes of a command', async () => {
-      await system.run(containerGuide('migrate'));
-      await system.until('docker compose exec notes-2 ls /data', 'migrated');
+    it('replicates the writes of a command, with their owner', async () => {
+      await hosts.systems[1]!.run(containerGuide('notes-admin'));
+      await hosts.first.until(`${EXEC} stat --format %u /data/user-ann`, '1000');
     });
 
     for (const flag of ['--tty=false', '--tty']) {
       it(`gives a command the image's environment, with ${flag}`, async () => {
-        const output = await system.run(
-          `docker exec ${flag} root-notes-1-1 /paxosd/paxosd exec --move -- env`,
+        const output = await hosts.first.run(
+          `docker exec ${flag} notes-notes-1 /paxosd/paxosd exec --move -- env`,
         );
         expect(output).to.include('dotted.name=a=b').and.include('NODE_OPTIONS=--require=/missing.js');
-        expect(output).to.not.match(/PAXOSD_(HIDDEN|JOIN)|\/paxosd\/lib/);
+        expect(output).to.not.match(/PAXOSD_(HIDDEN|JOIN|S3)|\/paxosd\/lib/);
       });
     }
 
     it('lets a process open /dev/stdout after it has switched users', async () => {
       const command = `setpriv --reuid 1000 sh -c 'echo hello >/dev/stdout'`;
-      expect(await system.run(`${IN_FIRST} /paxosd/paxosd exec --move -- ${command}`)).to.equal('hello\n');
+      expect(await hosts.first.run(`${PAXOSD} exec --move -- ${command}`)).to.equal('hello\n');
     });
 
-    it('loses no write when the primary is stopped', () => interruptPrimary('stop'));
+    it('changes a file of the second volume', async () => {
+      expect(await about()).to.include('theme=light');
+      const edit = containerGuide('busybox vi').replace(' vi ', " vi -c '%s/light/dark/' -c wq ");
+      await underLoad(() => hosts.systems[2]!.run(edit));
+      expect(await about()).to.include('theme=dark');
+    });
 
-    it('loses no write in a power failure of the host', async () => {
-      await notes.writeDuring(async () => {
+    it('changes a variable', async () => {
+      await underLoad(async () => {
+        for (const system of hosts.systems) {
+          await system.run(`sed -i '/NOTES_ADDRESS/a\\      NOTES_TITLE: Ours' compose.yaml\n${RECREATE}`);
+        }
+      });
+      expect(await about()).to.include('Ours');
+    });
+
+    it('loses no write in an upgrade with a schema migration', async () => {
+      await hosts.onAll(`${UPGRADE}\n${containerGuide('docker volume create')}`);
+      await underLoad(async () => {
+        const primary = await hosts.primary();
+        for (const system of [...except(primary), primary]) await system.run(RECREATE);
+      });
+      const query = `import sqlite3; sqlite3.connect('/data/notes.db').execute('select * from entries')`;
+      await hosts.first.run(`${PAXOSD} exec --move -- python3 -c "${query}"`);
+    });
+
+    it('loses no write when the primary is stopped', () =>
+      notes.writeDuring((more) => hosts.interruptPrimary('stop', more)));
+
+    /** The host that has the address for clients. */
+    async function gateway(): Promise<System> {
+      const routes = await hosts.onAll('cat /proc/net/fib_trie');
+      return hosts.systems[routes.findIndex((text) => text.includes(GATEWAY_ADDRESS))]!;
+    }
+
+    it('moves the address when HAProxy stops', () =>
+      underLoad(async (more) => {
+        const system = await gateway();
+        await system.run('docker compose stop haproxy');
+        await more();
+        await system.run(UP);
+      }));
+
+    it('loses no write in a power failure of the host with the address and the program', () =>
+      underLoad(async (more) => {
+        const system = await gateway();
+        await system.run(containerGuide('busybox true'));
         await system.cutPower();
+        await more();
         await system.boot();
-        await healthy();
+        await system.until('docker compose logs --tail 3 keepalived', 'succeeded');
+      }));
+
+    it('loses no write in a power failure of all hosts', () =>
+      underLoad(async () => {
+        await Promise.all(hosts.systems.map((system) => system.cutPower()));
+        await Promise.all(hosts.systems.map((system) => system.boot()));
+      }));
+
+    it('loses no write when paxosd is removed', async () => {
+      const last = hosts.systems[1]!;
+      const url = `http://${last.address}:8000/`;
+      notes.client = formClient([`https://${GATEWAY_ADDRESS}/`, url], url, hosts.certificate);
+      await notes.writeDuring(async () => {
+        await last.run(containerGuide('busybox true'));
+        for (const system of except(last)) await system.run('docker compose down');
+        await last.run(containerGuide('stopped as the primary'));
+        await last.run(containerGuide('--publish 8000:8000'));
+        await last.until(`curl --fail ${url}`);
       });
     });
   });
-});
+
+  describeSystems('without a shell, read-only and with its own user', () => {
+    followRecipe(SCRATCH, {
+      service: { read_only: true, environment: { PAXOSD_HEALTH_URL: '/api/health' } },
+    });
+
+    it('checks the databases in its continuous backup', () =>
+      hosts.first.until(hosts.inspectBackup('--check'), '2 of 2 databases passed integrity_check'));
+
+    it('gives a command a terminal, and returns its exit code', async () => {
+      const exec = `docker exec --tty notes-notes-1 /paxosd/paxosd exec --move -- /paxosd/busybox sh -c 'tty; exit 7'`;
+      const { code, stdout } = await hosts.first.attempt(exec);
+      expect(stdout).to.include('/dev/pts/');
+      expect(code).to.equal(7);
+    });
+
+    it('reaps orphans', async () => {
+      const pid = await hosts.first.run(`${EXEC} /paxosd/busybox sh -c 'sleep 1 >/dev/null 2>&1 & echo $!'`);
+      await hosts.first.until(`${EXEC} /paxosd/busybox test ! -e /proc/${pid.trim()}`);
+    });
+
+    it('logs no missing utility or unknown variable', async () => {
+      const logs = await hosts.onAll('docker compose logs');
+      expect(logs.join('')).to.not.match(/app-sockets|app-unguarded|unknown-variable/);
+    });
+  });
+
+  describeSystems('with musl and BusyBox, and paxosd in a volume', () => {
+    const environment = { PAXOSD_HEALTH_URL: '/api/health' };
+    followRecipe(MUSL, { service: { ...guideSettings('./paxosd:/paxosd'), environment } });
+  });
+}
+
+describeSystems('an existing image on three Docker hosts', onThreeHosts, LACKS_MINIO);

@@ -3,8 +3,8 @@ import { expect } from 'chai';
 import { parseAllDocuments } from 'yaml';
 import { readText } from '../docs/markdown.js';
 import { containerGuide } from './systems/guide.js';
-import { bootWithPaxosd, DEBIAN, importImage, writeContainerfile } from './systems/images.js';
-import { Notes } from './systems/notes.js';
+import { bootWithPaxosd, DEBIAN, importImage, wrappingContainerfile } from './systems/images.js';
+import { formClient, Notes } from './systems/notes.js';
 import { describeSystems, prepare, useSite, type System } from './systems/systems.js';
 
 /** Runs the manifests and commands of docs/containers.md on a disposable Kubernetes cluster with one node. */
@@ -53,14 +53,15 @@ describeSystems('the manifests under Kubernetes', () => {
   before(async () => {
     await prepare('kubernetes');
     copyFileSync('test/package/systems/kubernetes.sh', `${site().files}/kubernetes.sh`);
-    system = await bootWithPaxosd(site());
+    system = (await bootWithPaxosd(site(), [1]))[0]!;
     await importImage(system, DEBIAN);
-    await writeContainerfile(system, DEBIAN);
-    await system.run(`docker build --tag notes-replicated - < notes.Containerfile
+    await system.write('notes.Containerfile', wrappingContainerfile(DEBIAN.command));
+    await system.run(`${containerGuide('key new').split('\n')[0]}
+      docker build --tag notes-replicated - < notes.Containerfile
       /mnt/files/kubernetes.sh ${system.address} paxosd notes notes-replicated`);
     for (const name of ['kubernetes.yaml', 'kubernetes-notes.yaml']) await system.write(name, manifest(name));
     const url = `http://${system.address}:${NODE_PORT}/`;
-    notes = new Notes(site(), [url], url);
+    notes = new Notes(site(), formClient([url], url));
   });
 
   it('forms a cluster around an unmodified image', async () => {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { eventually } from '../support/process.js';
 import { guide } from './systems/guide.js';
-import { MIGRATION, Notes } from './systems/notes.js';
+import { formClient, MIGRATION, Notes } from './systems/notes.js';
 import {
   buildPackages,
   describeSystems,
@@ -40,7 +40,7 @@ class Deployment {
     await buildPackages();
     const systems = await Promise.all([1, 2, 3].map((number) => site.boot(number, 'server.img')));
     const urls = systems.map(({ address }) => `http://${address}${RECORDS}`);
-    const notes = new Notes(site, urls, `${urls[0]}?perPage=1000&page=[1-9]`);
+    const notes = new Notes(site, formClient(urls, `${urls[0]}?perPage=1000&page=[1-9]`));
     const deployment = new Deployment(systems as [System, System, System], notes);
     await deployment.everywhere('ln -s /mnt/cache/packages/* .');
     return deployment;

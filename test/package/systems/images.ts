@@ -1,4 +1,5 @@
 /** Substitutes for the published images of programs. None contains paxosd; each serves notes on port 8000 from /data. */
+import { dirname } from 'node:path';
 import { readText } from '../../docs/markdown.js';
 import { containerGuide } from './guide.js';
 import { MIGRATION } from './notes.js';
@@ -19,20 +20,33 @@ export interface Image {
   readonly query: string;
 }
 
-/** The entrypoint switches users. Its NODE_OPTIONS would stop paxosd's runtime. */
+/** Responds to /about with the client, and with the settings that the program had at its start. */
+const ABOUT = `    settings = Path("/config/notes.conf").read_text().strip()
+
+    def do_GET(self) -> None:
+        if self.path == "/about":
+            client = [self.headers[name] for name in ("x-forwarded-for", "x-forwarded-proto")]
+            return self.answer(200, f"{client} {self.settings} {os.getenv('NOTES_TITLE')}".encode())`;
+
+/** The entrypoint switches users. Its NODE_OPTIONS would stop paxosd's runtime, and it has a file in /data. */
 export const DEBIAN: Image = {
   parts: ['python'],
   base: 'python',
   files: {
-    'notes.py': readText('examples/notes/notes.py').replace('"127.0.0.1"', '""'),
+    'notes.py': readText('examples/notes/notes.py')
+      .replace('import sys', 'import os, sys')
+      .replace('"127.0.0.1"', 'os.getenv("NOTES_ADDRESS", "")')
+      .replace('    def do_GET(self) -> None:', ABOUT),
+    'config/notes.conf': 'theme=default',
+    'data/welcome.txt': 'Welcome',
+    'usr/bin/notes-admin': '#!/bin/sh\ntouch "/data/user-$2"',
     'entrypoint.sh': `#!/bin/sh -e
       [ "$NODE_OPTIONS" = --require=/missing.js ]
       [ -z "$PAXOSD_KEY" ]
       chown -R 1000:1000 /data
-      [ "$1" = serve ] || exec touch /data/migrated
       exec setpriv --reuid 1000 --regid 1000 --clear-groups python3 /notes.py 8000 /data/notes.db`,
   },
-  setup: 'chmod +x entrypoint.sh',
+  setup: 'chmod +x entrypoint.sh usr/bin/notes-admin',
   instructions: ['ENV NODE_OPTIONS=--require=/missing.js dotted.name=a=b'],
   command: ['/entrypoint.sh', 'serve'],
   path: '/',
@@ -80,34 +94,52 @@ export const SCRATCH: Image = {
   ...RECORDS,
 };
 
-/** Boots a system with Docker, and follows the guide until it has the image "paxosd" and a cluster key. */
-export async function bootWithPaxosd(site: Site): Promise<System> {
+/** Boots systems with Docker, and follows the guide until they have the image "paxosd". */
+export async function bootWithPaxosd(site: Site, numbers: readonly number[]): Promise<System[]> {
   await prepare('docker.img', 'compose');
   await buildPackages();
-  const system = await site.boot(1, 'docker.img');
-  await system.until('docker info');
-  await system.run(`ln -s /mnt/cache/packages/*.tar.gz .
-    install -D /mnt/cache/compose/bin/docker-compose /usr/local/lib/docker/cli-plugins/docker-compose
-    ${containerGuide('docker import')}`);
-  return system;
+  const boot = async (number: number): Promise<System> => {
+    const system = await site.boot(number, 'docker.img');
+    await system.until('docker info');
+    await system.run(`ln -s /mnt/cache/packages/*.tar.gz .
+      install -D /mnt/cache/compose/bin/docker-compose /usr/local/lib/docker/cli-plugins/docker-compose
+      ${containerGuide('docker import')}`);
+    return system;
+  };
+  return Promise.all(numbers.map(boot));
+}
+
+/** Replaces the directory "image" with one that has these files. */
+export async function writeFiles(system: System, files: Readonly<Record<string, string>>): Promise<void> {
+  await system.run(
+    `rm -rf image && mkdir -p ${Object.keys(files)
+      .map((name) => dirname(`image/${name}`))
+      .join(' ')}`,
+  );
+  for (const [name, text] of Object.entries(files)) await system.write(`image/${name}`, text);
+}
+
+/** A command that archives a part of prepare.sh together with a directory. Docker rejects a path that occurs twice. */
+export function archiveOver(base: string | undefined, directory: string): string {
+  const tar = 'tar --create --numeric-owner';
+  if (base === undefined) return `${tar} --directory ${directory} .`;
+  const added = `comm -13 <(cd /mnt/cache/${base} && find . | sort) <(cd ${directory} && find . | sort)`;
+  const files = `--no-recursion --verbatim-files-from --no-unquote --files-from <(${added})`;
+  return `${tar} --directory /mnt/cache/${base} . --directory ${directory} ${files}`;
 }
 
 /** Creates `image` under the name "notes". */
 export async function importImage(system: System, image: Image): Promise<void> {
   await prepare(...image.parts);
-  await system.run('rm -rf image && mkdir -p image/{etc,migrations}');
-  for (const [name, text] of Object.entries(image.files)) await system.write(`image/${name}`, text);
+  await writeFiles(system, image.files);
   const changes = [...image.instructions, `ENTRYPOINT ${JSON.stringify(image.command)}`];
-  const base = image.base === undefined ? '' : `cp -a /mnt/cache/${image.base}/. .`;
   await system.run(`cd image
     ${image.setup}
-    ${base}
-    tar --create . | docker import ${changes.map((line) => `--change '${line}'`).join(' ')} - notes`);
+    ${archiveOver(image.base, '~/image')} | docker import ${changes.map((line) => `--change '${line}'`).join(' ')} - notes`);
 }
 
-/** Writes the Containerfile of the guide, with the command of `image`. */
-export async function writeContainerfile(system: System, image: Image): Promise<void> {
-  const command = JSON.stringify(image.command).slice(1, -1);
-  const text = containerGuide('COPY --from', 'dockerfile').replace('"/entrypoint.sh", "serve"', command);
-  await system.write('notes.Containerfile', text);
+/** The Containerfile of the guide, with the command of an image. */
+export function wrappingContainerfile(command: readonly string[]): string {
+  const words = JSON.stringify(command).slice(1, -1);
+  return containerGuide('COPY --from', 'dockerfile').replace('"/entrypoint.sh", "serve"', () => words);
 }

@@ -104,6 +104,15 @@ make_python() {
   rm -rf "$1"/var/{cache,lib}/apt "$1"/usr/share/{doc,locale,man}
 }
 
+# A substitute for the base image of gateway.Containerfile. It has the packages, which the systems cannot download.
+make_gateway() {
+  need minimal
+  cp -a "$cache/minimal" "$1"
+  apt_in "$1" haproxy keepalived curl
+  rm -rf "$1"/var/{cache,lib}/apt "$1"/usr/share/{doc,locale,man}
+  : >"$1/etc/apt/sources.list"
+}
+
 # A root file system like Alpine's: musl, BusyBox, and no glibc.
 make_musl() {
   unpack_debs "$1" musl busybox-static

@@ -6,7 +6,14 @@ import { expect } from 'chai';
 import { EVERY } from '../../support/depth.js';
 import { registryEnvironment } from '../../support/environment.js';
 import { eventually, Program, PROJECT, runToEnd } from '../../support/process.js';
-import { describeUnless, lacks, lacksPrograms, lacksRoot, skipIf } from '../../support/skipping.js';
+import {
+  describeUnless,
+  lacks,
+  lacksPrograms,
+  lacksRoot,
+  skipIf,
+  type SkipReason,
+} from '../../support/skipping.js';
 
 /** Disposable Debian systems with systemd, booted by systemd-nspawn on a network that has no route to the outside. */
 
@@ -35,13 +42,14 @@ function cgroupRoot(): string | undefined {
 }
 
 /** Declares a suite of `npm run test:faults`. Its tests are consecutive steps, so the first failure ends it. */
-export function describeSystems(title: string, body: () => void): void {
+export function describeSystems(title: string, body: () => void, lacking?: SkipReason): void {
   if (!EVERY) return;
   const missing =
     lacksPrograms(...TOOLS) ??
     lacksRoot() ??
     lacks('x64', process.arch === 'x64') ??
-    lacks('cgroup2', cgroupRoot() !== undefined);
+    lacks('cgroup2', cgroupRoot() !== undefined) ??
+    lacking;
   describeUnless(missing)(title, function () {
     this.timeout(STEP_TIMEOUT_MS);
     // In a parallel run, `bail` would also cancel all other files.
@@ -63,6 +71,18 @@ export async function succeed(command: readonly string[], env: NodeJS.ProcessEnv
 
 export async function prepare(...parts: readonly string[]): Promise<void> {
   await succeed([`${PROJECT}test/package/systems/prepare.sh`, CACHE, ...parts]);
+}
+
+/**
+ * Builds a part that prepare.sh does not define. `script` runs in its empty directory, and can use the functions of
+ * prepare.sh. It has its own lock, because a compilation can take long.
+ */
+export async function prepareWith(part: string, script: string): Promise<void> {
+  const build = `source test/package/systems/prepare.sh "$0"
+    exec 9>"$cache/${part}.lock" && flock 9
+    make_${part.replaceAll(/[-.]/g, '_')}() (\nmkdir "$1"\ncd "$1"\n${script}\n)
+    need ${part}`;
+  await succeed(['bash', '-c', build, CACHE]);
 }
 
 let built: Promise<string> | undefined;
@@ -118,9 +138,14 @@ export class Site {
     return [...inCgroup(this.cgroup), 'nsenter', `--target=${this.#holder.pid}`, '--net'];
   }
 
+  /** Resolves once the network exists. */
+  async ready(): Promise<void> {
+    await this.#holder.until('its namespaces', () => this.#holder.stdout.includes('ready') || undefined);
+  }
+
   /** Boots a new system with the address 10.0.0.`number` from a disk of prepare.sh. */
   async boot(number: number, disk: 'server.img' | 'docker.img' | 'services.img'): Promise<System> {
-    await this.#holder.until('its namespaces', () => this.#holder.stdout.includes('ready') || undefined);
+    await this.ready();
     const system = new System(this, `10.0.0.${number}`, this.#holder.pid);
     this.#systems.push(system);
     await succeed(['cp', '--sparse=always', join(CACHE, disk), system.disk]);
