@@ -215,6 +215,28 @@ describe('keep, candidates for primary', () => {
     expect(waitsAt(newCandidates(), 0), 'another member is ready').to.equal(false);
   });
 
+  it('logs the state of each voter once it has had no successor for 10 s', () => {
+    const reports = [{ session: clientId(0) }, { is_failing: true, problem: 'its disk is full' }];
+    const members = reports.map((report, i) => ({ ...PRIMARY, node: i + 1, idle_ms: 0, runs: 0, ...report }));
+    const peers = { self: 1, leads: true, leader_timeout_ms: 400, voters: 3, members };
+    const epochs = { ...NO_EPOCH, node: 3, has_files: true, is_directory: true } as const;
+    const logged: string[] = [];
+    try {
+      performance.now = () => 0;
+      const candidates = new Candidates(peers as unknown as ReplicationPeers, (_level, _code, text) =>
+        logged.push(text),
+      );
+      for (const now_ms of [0, 9_000, 10_000, 11_000]) {
+        performance.now = () => now_ms;
+        candidates.membersEvent(epochs, true);
+      }
+    } finally {
+      Reflect.deleteProperty(performance, 'now');
+    }
+    expect(logged).to.have.length(1);
+    expect(logged[0]).to.match(/member 1: it has not connected .*; member 2: its disk is full/);
+  });
+
   it('prefers a member of 0.4.0 while one can take over, and excludes it once the log has the new layout', () => {
     const members = [1, 2, 3].map((node) => ({ ...PRIMARY, node, idle_ms: 0 }));
     const supports = (node: number, format: number): boolean => node === 1 || format <= DIRECTORY_FORMAT;

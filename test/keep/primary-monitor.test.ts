@@ -110,6 +110,17 @@ describe('keep, when the primary is replaced', () => {
     it(`retains one that ${title}`, () => expect(new Replica().run(120_000, situation)).to.equal(undefined));
   }
 
+  it('distinguishes a primary that has worked from one of before a restart of all nodes', () => {
+    const replica = new Replica();
+    Object.assign(replica, {
+      monitor: new PrimaryMonitor({ grace_ms: 5_000, silence_ms: 400, heartbeat_ms: 200 }),
+    });
+    replica.run(1_000, { report: { session: clientId(8), runs: 0 } });
+    expect(replica.monitor.has_seen_primary).to.equal(false);
+    replica.run(1_000, { report: { runs: 0 } });
+    expect([replica.monitor.has_seen_primary, replica.monitor.served_ms]).to.eql([true, undefined]);
+  });
+
   it('forgets single stalls, and adds up frequent ones', () => {
     const stallsUntilVerdict = (quiet_ms: number): number => {
       const replica = new Replica();

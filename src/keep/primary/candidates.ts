@@ -57,6 +57,7 @@ export class Candidates {
   /** The commit index, and since when this node has been the leader without a change of it. */
   #progress: { readonly committed: number; readonly at_ms: number } | undefined;
   readonly #first_start: WaitLog;
+  readonly #failover: WaitLog;
   /** The last message that named the primary. */
   #primary = '';
   /** When this node, as the leader, could first have promoted a last resort. */
@@ -69,6 +70,7 @@ export class Candidates {
     this.#peers = peers;
     this.#log = log;
     this.#first_start = new WaitLog((reason) => log('warn', 'keep-waits', reason));
+    this.#failover = new WaitLog((reason) => log('warn', 'keep-waits', reason));
     this.legacy = new MixedCluster(peers);
   }
 
@@ -91,7 +93,18 @@ export class Candidates {
     const is_reachable = this.#reachable().some(({ node }) => node === epochs.node);
     const { leads } = this.#peers;
     const event = membersEvent(leads, this.eligible(epochs), epochs, { is_replaced, is_reachable });
+    const needs_successor = leads && is_replaced && contentsOf(epochs) !== 'empty';
+    this.#failover.note(needs_successor ? this.#describeCandidates() : undefined);
     return leads && this.#awaitsOtherThan(event.eligible[0]) ? { ...event, awaits_primary: true } : event;
+  }
+
+  #describeCandidates(): string {
+    const stateOf = ({ session, is_failing, problem }: ReplicationMember): string => {
+      if (is_failing) return problem ?? 'it is starting or stopping';
+      return session > 0 ? 'it is eligible' : 'it has not connected to the leader as a client yet';
+    };
+    const states = this.#reachableVoters().map((member) => `member ${member.node}: ${stateOf(member)}`);
+    return `waiting for a new primary. The reachable voters are ${states.join('; ')}`;
   }
 
   /**

@@ -22,8 +22,8 @@ const PROBE_SHARE = 0.75;
 interface Attempt {
   readonly failover: Failover;
   readonly session: number;
-  /** When the former program last served. */
-  readonly served_ms: number;
+  /** When a program last served; undefined if this node has not seen one, so that the outage is unknown. */
+  readonly served_ms: number | undefined;
 }
 
 export class Failovers {
@@ -68,7 +68,8 @@ export class Failovers {
     const { verdict, stalled_ms, served_ms } = this.monitor;
     const cause = has_failed && to !== epochs.node ? 'failed' : verdict;
     this.#proposed = undefined;
-    if (cause === undefined || served_ms === undefined) return;
+    const is_first_promotion = served_ms === undefined && !this.monitor.has_seen_primary;
+    if (cause === undefined || is_first_promotion) return;
     const waited_ms = Math.round(stalled_ms);
     const failover = { epoch: epochs.epoch + 1, from: epochs.node, to, cause, at_ms: Date.now(), waited_ms };
     this.#proposed = { failover, session, served_ms };
@@ -98,6 +99,7 @@ export class Failovers {
     const { failover, served_ms } = this.#accepted;
     if ((this.#peers.primary?.runs ?? 0) < failover.epoch) return;
     this.#accepted = undefined;
+    if (served_ms === undefined) return;
     const outage_ms = Math.round(now_ms - served_ms);
     this.#peers.failovers.add({ ...failover, outage_ms });
     const text = `the program serves again after the failover; the outage was ${secondsText(outage_ms)}`;

@@ -187,6 +187,9 @@ export class PrimaryMonitor {
   /** The last time at which a program is known to have served; undefined if this node has not seen one. */
   served_ms: number | undefined;
 
+  /** Whether this node has seen a primary that worked, even if its program has not served yet. */
+  has_seen_primary = false;
+
   constructor(times: MonitorTimes) {
     this.#times = times;
   }
@@ -236,6 +239,7 @@ export class PrimaryMonitor {
     this.#count(now_ms, health, isReplaceable(sample, this.#times, health));
     this.#stalled_ms = Math.min(this.#stalled_ms, limit_ms + OVERSHOOT_MS);
     this.#health = health;
+    this.has_seen_primary ||= health.type === 'working';
     if (primary !== undefined) this.#noteService(now_ms, primary);
 
     if (health.type !== 'failed') this.verdict = this.#stalled_ms >= limit_ms ? this.#stall : undefined;
