@@ -223,10 +223,11 @@ export class AttachmentStore {
     if (record.decree.id === NO_CLIENT && this.isWithinTransaction(record.entry)) {
       this.#staged_entries.add(record.entry);
     }
+    // A small chunk of a large transaction has no attachment.
+    if (isStagedChunk(record.decree.value)) this.#staged_entries.add(record.entry);
     const name = this.nameIn(record.decree.value);
     if (name === undefined) return;
     this.#last_entry.set(name, Math.max(record.entry, this.#last_entry.get(name) ?? 0) as Entry);
-    if (isStagedChunk(record.decree.value)) this.#staged_entries.add(record.entry);
     this.#growth = undefined;
   }
 

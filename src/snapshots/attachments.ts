@@ -55,12 +55,18 @@ export function attachmentOf(value: Value, format: number): string | undefined {
   return name !== undefined && isAttachmentName(name) ? name : undefined;
 }
 
+/** The key of a chunk's content is within this many characters from the start of its value. */
+const CHUNK_HEADER_LENGTH = 80;
+
 /**
- * Whether a value that names an attachment is a `part`: a chunk that a later entry of its transaction
- * commits.
+ * Whether a value is a `part`: a chunk that a later entry of its transaction commits. This runs for every
+ * record, so it decodes only the start of a raw value, in which the quotes are escaped.
  */
 export function isStagedChunk(value: Value): boolean {
-  return textOf(value).includes('"part":');
+  if (typeof value === 'string') return value.slice(0, CHUNK_HEADER_LENGTH).includes('"part":');
+  const { bytes, start, length } = value;
+  const header = Buffer.from(bytes.buffer, bytes.byteOffset + start, Math.min(length, CHUNK_HEADER_LENGTH));
+  return header.includes('"part\\":');
 }
 
 function prefixOf(size: number, checksum: number): string {

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { rawValue } from '../../src/core/types/value.js';
 import { ATTACHMENTS_FORMAT } from '../../src/core/types/configuration.js';
 import { entry } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
@@ -92,6 +93,17 @@ describe('attachments between two nodes (spec.md, "Attachments")', () => {
       store.recorded({ verdict: 'learnt', entry: entry(at), peer: agent(0), decree: one });
     }
     expect([0, 1, 2, 3, 4].filter((at) => store.isWithinTransaction(entry(at)))).to.deep.equal([1, 2]);
+  });
+
+  it('shows that a transaction is open after a staged chunk that is too small for an attachment', () => {
+    const chunk = (is_last: boolean): string =>
+      formatChunk({ epoch: 1, no: 1, is_last, content: 'A'.repeat(999) });
+    const values = [chunk(false), rawValue(chunk(false)), rawValue(chunk(true)), chunk(true)];
+    for (const [at, value] of values.entries()) {
+      const one = { ...decree('', 65537, at + 1), value };
+      receiver.recorded({ verdict: 'learnt', entry: entry(at), peer: agent(0), decree: one });
+    }
+    expect([0, 1, 2, 3, 4].filter((at) => receiver.isWithinTransaction(entry(at)))).to.deep.equal([1, 2]);
   });
 
   it('are sent from drafts and from flushed files over one connection', async () => {

@@ -51,8 +51,8 @@ const TRANSACTION_GROWTH = 8;
 
 /**
  * The log is retained back to the older of two snapshots, so that of a large import would stay until much
- * more is written. A snapshot that covers more than this growth is therefore followed by another after a
- * while.
+ * more is written. If more than this multiple of the threshold lies between the two, another snapshot follows
+ * after a while.
  */
 const FOLLOW_UP = { min_growth: 2, after_ms: 60_000 };
 
@@ -85,7 +85,7 @@ export function overheadBytes(
 ): number {
   if (objects === undefined) return app_bytes;
   const { bytes, new_bytes, count } = objects;
-  const added_bytes = Math.max(0, bytes - (previous?.objects?.bytes ?? bytes));
+  const added_bytes = Math.max(0, bytes - (previous?.objects?.bytes ?? 0));
   return app_bytes + Math.min(new_bytes, Math.max(new_bytes - added_bytes, count * LISTED_OBJECT_BYTES));
 }
 
@@ -207,6 +207,7 @@ export class SnapshotScheduler {
     await this.#compactor.measure();
     this.#is_measuring = false;
     this.#followApplication();
+    this.#planFollowUp();
     // The installation of a received snapshot moves the start of the journal itself.
     const is_installing = (snapshots.newest?.entry ?? 0) > state.learner.committed;
     if (this.#busy !== undefined || this.#stopped || is_installing) return;
@@ -215,6 +216,12 @@ export class SnapshotScheduler {
       await this.#busy;
     }
     if (state.learner.configuration !== undefined) this.poll();
+  }
+
+  #planFollowUp(): void {
+    const is_wanted = this.#compactor.covered_bytes > FOLLOW_UP.min_growth * this.#threshold_bytes;
+    const due_ms = this.#options.now_ms() + FOLLOW_UP.after_ms;
+    this.#follow_up_ms = is_wanted ? Math.min(this.#follow_up_ms, due_ms) : Infinity;
   }
 
   /** Retains a snapshot while the application loads it, and then the entries that it has not replayed. */
@@ -277,8 +284,12 @@ export class SnapshotScheduler {
 
   /** Growth of the journal and its attachments since the last snapshot, relative to the threshold. */
   get #growth(): number {
-    // This keeps snapshot writes from exceeding log writes.
-    return this.#new_bytes / Math.max(this.#options.log_bytes, this.#overhead_bytes);
+    return this.#new_bytes / this.#threshold_bytes;
+  }
+
+  /** The overhead keeps snapshot writes from exceeding log writes. */
+  get #threshold_bytes(): number {
+    return Math.max(this.#options.log_bytes, this.#overhead_bytes);
   }
 
   get #new_bytes(): number {
@@ -343,13 +354,11 @@ export class SnapshotScheduler {
     const { state, snapshots, copy, log, now_ms } = this.#options;
     const saves = this.can_save && this.#may_interrupt;
     const before = snapshots.newest;
-    const needs_follow_up = saves && this.#growth > FOLLOW_UP.min_growth;
     this.#follow_up_ms = Infinity;
     try {
       if (saves) await this.#save(configuration);
       else await copy(((snapshots.newest?.entry ?? state.learner.first) + 1) as Entry);
       this.#delay = this.#randomDelay();
-      if (needs_follow_up) this.#follow_up_ms = now_ms() + FOLLOW_UP.after_ms;
       await this.compact();
     } catch (error) {
       const action = saves ? 'save' : 'fetch';

@@ -190,6 +190,7 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
       await fixture.tick();
       return [fixture.saves.length, fixture.state.learner.first];
     };
+    await tickAt(0);
     expect(await tickAt(58_000)).to.deep.equal([1, 0]);
     expect(await tickAt(60_000)).to.deep.equal([2, 50]);
     expect(await tickAt(600_000)).to.deep.equal([2, 50]);
@@ -434,6 +435,11 @@ describe('the overhead of a snapshot with objects', () => {
   const before = { objects: { count: 10, bytes: 5 * GB, new_bytes: 0 } };
   const overhead = (count: number, bytes: number, new_bytes: number): number =>
     overheadBytes({ app_bytes: 0, objects: { count, bytes, new_bytes } }, before);
+
+  it('lacks the files of a first snapshot, which are all new', () => {
+    const objects = { count: 10, bytes: GB, new_bytes: GB };
+    expect(overheadBytes({ app_bytes: 0, objects }, undefined)).to.be.below(GB / 1_000);
+  });
 
   it('has the files that were saved again', () => expect(overhead(10, 6 * GB, 3 * GB)).to.equal(2 * GB));
 
