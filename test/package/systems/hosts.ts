@@ -182,7 +182,8 @@ export class Hosts {
 
   async switchTo(system: System): Promise<void> {
     await system.until(IS_READY);
-    await system.run(`${PAXOSD} move-program ${system.address}:7001`);
+    // On a busy host, a member can be ineligible for a moment.
+    await system.until(`${PAXOSD} move-program ${system.address}:7001`);
     await system.until('curl --fail 127.0.0.1:8001/primary');
   }
 

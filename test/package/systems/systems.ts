@@ -192,7 +192,8 @@ export class System {
     // The name also names the network interface, which the kernel removes only some time after a shutdown.
     const name = `m${this.address.split('.')[3]}-${++this.#boots}`;
     const network = `[Match]\nName=host0\n[Network]\nAddress=${this.address}/24\nLinkLocalAddressing=no\n`;
-    const script = `mkdir -p /run/${name} && mount -o loop ${this.disk} /run/${name} &&
+    // `cutPower` discards only the system's own cache, so its flushes need not reach the host's disk.
+    const script = `mkdir -p /run/${name} && mount -o loop,nobarrier ${this.disk} /run/${name} &&
       printf '${network}' > /run/${name}/etc/systemd/network/10-site.network &&
       exec systemd-nspawn --boot --directory /run/${name} --machine ${name} --register no --keep-unit --console passive \\
         --network-bridge br0 --resolv-conf off --link-journal no --system-call-filter 'bpf @keyring' \\
