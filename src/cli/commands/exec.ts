@@ -208,7 +208,9 @@ function withTerminal(words: readonly string[]): string[] | undefined {
   const { rows, columns } = process.stdout;
   // The bundled `script` runs without some of the program's variables (packaging/system/isolate.sh).
   const exec = IS_SELF_CONTAINED ? 'exec_restored' : 'exec';
-  const line = `${utility('stty')} rows ${rows} cols ${columns}; ${exec} ${commandLine(words)}`;
+  // The terminal of `docker exec --tty` has no size if the caller has none, and BusyBox's stty rejects 0.
+  const resize = rows > 0 && columns > 0 ? `${utility('stty')} rows ${rows} cols ${columns}; ` : '';
+  const line = `${resize}${exec} ${commandLine(words)}`;
   return [
     utility('env'),
     'SHELL=/bin/sh',
