@@ -123,7 +123,7 @@ function declareSteps(
   });
 
   it('loses no write in a restore onto empty volumes', async () => {
-    const empty = `docker compose run --rm --user 0 --entrypoint /paxosd/busybox notes find ${program.data} -mindepth 1 -delete`;
+    const empty = 'find /var/lib/docker/volumes/notes/_data -mindepth 1 -delete';
     await hosts.restore(notes, empty);
     process.stdout.write(`${name}: ${notes.acknowledged.length + lost} acknowledged writes, ${lost} lost\n`);
   });
