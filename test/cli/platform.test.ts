@@ -88,6 +88,7 @@ describe('a build from the sources without a compiler', () => {
       'package-lock.json',
       'scripts/compile-schemas.js',
       'scripts/copy-native.js',
+      'scripts/lazy-http.cjs',
       'scripts/make-pages.js',
     ]) {
       await copyFile(`${PROJECT}${file}`, path(file));
