@@ -66,7 +66,13 @@ async function expectService(
   );
   closing.catch(() => undefined);
   if (REPORT !== undefined) {
-    const outage_ms = await service.measureOutage(healthy, MEASURE_MS);
+    // A slow primary stays, and would need minutes for the writes of the usual measurement.
+    const untilFirstWrite = async (): Promise<number> => {
+      await service.untilServed(healthy.slice(0, 1));
+      return Math.round(performance.now() - began_ms);
+    };
+    const stays = service.is_slow && CHECKOUT === undefined;
+    const outage_ms = await (stays ? untilFirstWrite() : service.measureOutage(healthy, MEASURE_MS));
     const close_ms = await Promise.race([closing, Promise.resolve(Infinity)]);
     appendFileSync(REPORT, `${JSON.stringify({ title, outage_ms, close_ms })}\n`);
     if (CHECKOUT !== undefined) return;
