@@ -114,9 +114,11 @@ describe('integration: applications that fail', function () {
 
   describe('in a cluster per test', () => {
     const cluster = useClusters();
+    /** A raw connection does not retry, so its requests must outlast every restart of the application. */
+    const NO_REQUEST_TIMEOUT = ['--request-timeout-ms', String(TEST_TIMEOUT_MS)];
 
     it('row 62: an entry that repeatedly crashes the application is reported in the status and the log', async () => {
-      const all = await cluster({ nodes: 1, app: TEST_APP });
+      const all = await cluster({ nodes: 1, app: TEST_APP, flags: NO_REQUEST_TIMEOUT });
       const { raw, leader } = await all.session();
       const cure = join(all.directory, 'cured');
       raw.request(1, 'harmless').request(2, `die ${cure}`).request(3, 'behind it');
@@ -133,8 +135,7 @@ describe('integration: applications that fail', function () {
     });
 
     itSlow('row 62: all pending requests are answered in order after the application is killed', async () => {
-      // The requests must outlast the restart of the application on a busy machine.
-      const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--request-timeout-ms', '30000'] });
+      const all = await cluster({ nodes: 3, app: TEST_APP, flags: NO_REQUEST_TIMEOUT });
       const { raw, leader } = await all.session();
       const pid = await appPid(leader);
       const release = join(all.directory, 'killed');

@@ -28,8 +28,14 @@ describe('monitoring', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useSharedCluster(() => ({ nodes: 3, app: 'kvapp', flags: LONG_TIMEOUT }));
 
+  /** Scrapes a node, once it has a sample of every metric. Two have none until their first event. */
   async function metrics(): Promise<string> {
-    return (await scrape(cluster().nodes[0]!)) ?? expect.fail('nothing was scraped');
+    const node = cluster().nodes[0]!;
+    await node.until('an application version', ({ deciding: active }) => typeof active === 'string');
+    const raw = await cluster().connect(node);
+    await raw.write('not JSON\n').next('a refusal');
+    raw.close();
+    return (await scrape(node)) ?? expect.fail('nothing was scraped');
   }
 
   it('counts requests and responses and records their durations', async () => {
@@ -48,8 +54,6 @@ describe('monitoring', function () {
   });
 
   it('documents every metric and its type in docs/metrics-and-log-codes.md', async () => {
-    // One metric appears only after the log has recorded an application version.
-    await cluster().nodes[0]!.until('a version', ({ deciding: active }) => typeof active === 'string');
     const own = [...(await metrics()).matchAll(/^# TYPE (paxosd_\w+) (\w+)/gm)].map(([, name, type]) => [
       name,
       type,
