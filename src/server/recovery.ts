@@ -84,7 +84,7 @@ export interface Recovered {
   readonly record: ResponseDigests;
   /** The first entry for which this node has sent no response. */
   readonly unanswered_index: UnansweredIndex;
-  /** Entries below this index existed before the first start of a release that records this index. */
+  /** The length of the log when this directory was first opened by a release that records `earlier`. */
   readonly earlier: Entry;
   readonly journal: Journal;
   /** Number of batches in the journal at the start of this incarnation. */
@@ -111,6 +111,7 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const lock = await lockDirectory(data_dir);
   cleanup.add(() => lock.release());
   const identity = await readIdentity(data_dir);
+  // From here on the directory may vote, which one with a volume ID never has.
   await removeVolumeId(data_dir);
   const state = firstState(identity, options);
   const snapshots = await openSnapshots(data_dir, log);
@@ -133,11 +134,11 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   cleanup.add(() => flight_recorder.saveIfFailed());
   const flushes = new Flushes();
   const journal = await readJournal(state, identity, flushes, snapshots, deps);
-  const earlier = await note.begin(entryOf(Math.max(state.learner.committed, state.acceptor.length)));
   const { leader_timeout_ms } = state.config;
   const disk_watch = new DiskWatch({ leader_timeout_ms, log });
   flushes.watch(disk_watch);
   cleanup.add(() => journal.close().finally(() => disk_watch.stop()));
+  const earlier = await note.begin(entryOf(Math.max(state.learner.committed, state.acceptor.length)));
   if (isForgotten(state)) throw removalOf(state, identity, options);
   const began = journal.groups;
   await journal.writeStartRecord(state.learner.committed);

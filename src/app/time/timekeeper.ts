@@ -55,7 +55,9 @@ export interface TimekeeperOptions {
   readonly log: Log;
 }
 
-/** The greeting fields that concern the cluster time. */
+/**
+ * The greeting fields that concern the cluster time. `later` means that the sender's application wants it.
+ */
 export type ClockReport = Pick<Greeting, 'time_ms' | 'later' | 'answered'>;
 
 export class Timekeeper implements TimeSource {
@@ -191,9 +193,11 @@ export class Timekeeper implements TimeSource {
   #callsFrom({ gap, inherited }: LeaderState): number {
     const { state, answered } = this.#options;
     const { membership } = state.learner;
+    // Member IDs start at 1 and are never reused.
+    const members_ever = membership.next - 1;
     let elsewhere = 0;
     // A removed member can no longer report, so it counts as unbounded.
-    for (let member = 0; member < membership.next - 1; member++) {
+    for (let member = 0; member < members_ever; member++) {
       if (member !== state.config.self) {
         elsewhere = Math.max(elsewhere, this.#answered.get(agentIndex(member)) ?? Infinity);
       }

@@ -22,7 +22,7 @@
  *
  * Two exceptions preserve availability. After `timeout_ms`, a node stops waiting to be recorded, because a
  * peer may be down. And a peer that has never sent a greeting is accepted, because it may run a release
- * without them, except in a rebuilt cluster.
+ * without them, except in a cluster that a restore or recovery has rebuilt, which has a name (`cluster`).
  *
  * This class performs no I/O itself.
  */
@@ -423,6 +423,7 @@ export class Greetings {
     this.#grown ||= new_journals.length > 0;
     const noted = this.#notes.get(peer.index);
     if (reached > (noted?.reached ?? -1) || incarnation !== noted?.life) {
+      // A record that came from another peer has only a prefix of the journal ID.
       const is_same = noted !== undefined && journal.startsWith(noted.journal);
       this.#notes.set(peer.index, {
         journal,

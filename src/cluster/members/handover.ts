@@ -35,7 +35,10 @@ export interface HandoverOptions {
   /** The conditions of this node. */
   readonly conditions: () => readonly BlockingCondition[];
   readonly now_ms: () => number;
-  /** `Calls.drain`: a planned transfer waits for the running outbound calls. */
+  /**
+   * `Calls.drain`: a planned transfer waits for the running outbound calls. Its result ends the wait and
+   * resumes them.
+   */
   readonly drainCalls?: ((onDrained: () => void) => () => void) | undefined;
 }
 
@@ -79,7 +82,7 @@ export class Handover {
     this.#is_stopping = true;
     this.#options.peers.greetAll();
     await this.#attempt?.ended;
-    // Also without a successor, and never resumed.
+    // The running calls must finish even if there is no successor. This node stops, so it never resumes them.
     await new Promise<void>((resolve) => void this.drainCalls(resolve));
     const successor = this.#best();
     if (this.#options.state.proposer.term === undefined || successor === undefined) return;

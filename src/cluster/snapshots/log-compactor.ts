@@ -59,7 +59,8 @@ export class LogCompactor {
   /** The free space at the last successful `measure`. */
   free_bytes = Infinity;
   /**
-   * The size of the log that two more snapshots would release, up to the newest one, at the last `measure`.
+   * The size of the retained log that the newest snapshot already covers, at the last `measure`. Further
+   * snapshots release it.
    */
   covered_bytes = 0;
   /** The entry at which a hold stopped the last compaction; undefined if none did. */
@@ -178,7 +179,8 @@ export class LogCompactor {
   }
 
   /**
-   * The needed entries for which there is space. The work that needs another restarts from a newer snapshot.
+   * The needed entries for which there is space. If an entry is dropped, the transfer, application or backup
+   * that needed it restarts from a newer snapshot.
    */
   #affordableEntries(): Entry[] {
     const needed = this.#neededEntries();

@@ -6,8 +6,8 @@
  *
  * Invariants:
  *
- * - No operation runs on a store that has not passed `probeStore`. A store without an atomic condition or
- *   read-after-write consistency could let both voters win.
+ * - No operation runs on a store that has not passed `probeStore`. A store that has neither an atomic
+ *   condition nor read-after-write consistency could let both voters win.
  * - No method rejects. A failure sets `problem`, and a claim that fails is `unknown`, never `lost`.
  */
 import { setMaxListeners } from 'node:events';

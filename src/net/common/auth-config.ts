@@ -24,7 +24,9 @@ export interface AuthConfig {
   readonly plain: 'local' | 'all';
   /** The role of clients without a token; undefined denies them access. */
   readonly anonymous: Role | undefined;
-  /** Restricts writes to members and operators. */
+  /**
+   * Restricts writes to members and operators, because the log of `--keep` must contain only their entries.
+   */
   readonly members_write?: boolean;
   /** Unix time for checking token and certificate expiry. Defaults to the system clock. */
   readonly now_ms?: () => number;

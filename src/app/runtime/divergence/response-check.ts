@@ -91,6 +91,7 @@ export class ResponseCheck {
     if (entry >= this.sent_responses.end || this.#is_suppressed || this.#verdict === 'nondeterministic') {
       return undefined;
     }
+    // A digest of 0 means that there is nothing to compare.
     const sent_digest = this.sent_responses.get(entry);
     const digest = sent_digest === 0 || answer === undefined ? 0 : digestOf(answer, actions_digest);
     if (digest !== 0 && digest !== sent_digest) {

@@ -56,7 +56,9 @@ export interface ForwarderOptions {
 /** Request timeout, long enough to cover elections. */
 const TIMEOUT_MS = 10_000;
 
-/** An entry that no log reaches. Querying it opens a session without sending a request. */
+/**
+ * An entry that no log reaches. The client opens a session before any query, and this one executes nothing.
+ */
 const NO_ENTRY = Number.MAX_SAFE_INTEGER - 1;
 
 /** Opens the client's session without sending a request. If that fails, resolves to the reason. */
