@@ -41,7 +41,14 @@ describe('keep, the files of an earlier cluster', () => {
 
   it('exclude those of this cluster, and those of a cluster that had no other copy', () => {
     mark('own.db', { journal: 'own' });
-    mark('single.db', { is_only_copy: true });
+    mark('single.db', { state: 'stopped', is_only_copy: true });
     expect(find(markedPathsBelow(directory()))).to.equal(undefined);
   });
+
+  for (const state of ['replica', 'superseded'] as const) {
+    it(`include those of a node that followed the only voter, in the state ${state}`, () => {
+      const marker = mark('learner.db', { state, is_only_copy: true });
+      expect(find(markedPathsBelow(directory()))).to.equal(marker);
+    });
+  }
 });

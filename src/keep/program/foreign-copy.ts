@@ -13,7 +13,7 @@ import { readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { possibleStatePaths } from '../fs/state-directory.js';
 import { forStatus } from './for-status.js';
-import { markerPath, readMarker, rolePath } from './marker.js';
+import { markerPath, readMarker, rolePath, type Marker } from './marker.js';
 
 /** The search for the markers of databases ends after this many directories. */
 const MAX_SEARCHED = 1_000;
@@ -55,9 +55,14 @@ export function findForeignMarker(
 ): string | undefined {
   const found = paths.find((path) => {
     const marker = readMarker(path);
-    return marker !== undefined && !marker.is_only_copy && !isMemberJournal(marker.journal);
+    return marker !== undefined && !isOnlyPrimary(marker) && !isMemberJournal(marker.journal);
   });
   return found && markerPath(found);
+}
+
+/** A cluster with one voter can still have replicas: a learner, or the demoted half of a pair. */
+function isOnlyPrimary({ is_only_copy, state }: Marker): boolean {
+  return is_only_copy && state !== 'replica' && state !== 'superseded';
 }
 
 /** A greeting has room only for a short text. `consent` is how to start from these files nevertheless. */
