@@ -249,9 +249,9 @@ export class ProgramData {
 
   /** Ends the use of the files when the node stops, once the program has exited. */
   async release(): Promise<void> {
-    const { is_shared, log } = this.#options;
+    const { is_shared, state, log } = this.#options;
     if (this.#contents !== 'empty' && !is_shared) {
-      log('info', 'keep-stopped', this.#last_role.describe(this.#shown_files));
+      log('info', 'keep-stopped', this.#last_role.describe(this.#shown_files, state().node, this.#epochs));
     }
     await unlessUnavailable(this.control.request('finish', {}), true);
     await unlessUnavailable(this.control.request('release', {}), true);

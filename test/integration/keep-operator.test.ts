@@ -72,6 +72,12 @@ describe('integration: --keep DIR and its operator', function () {
     expect(readFileSync(`${primary.path}.paxosd/before-1/secret`, 'utf8')).to.equal('by hand');
   });
 
+  it('does not call its directory current if it has switched over at its shutdown', async () => {
+    const [primary] = await started(await threeNodes(), {});
+    await primary.node.process.end('SIGTERM');
+    expect(primary.logged('keep-stopped')).to.include('may be outdated');
+  });
+
   it('names the current directory after a shutdown, and starts a new cluster from another only with consent', async () => {
     const [primary, ...replicas] = await started(await threeNodes(), {});
     for (const { node } of [...replicas, primary]) await node.process.end('SIGTERM');

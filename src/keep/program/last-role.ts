@@ -5,6 +5,7 @@
  */
 import type { ReplicationMember } from '../../cluster/members/program-status.js';
 import { formatAddress } from '../../core/types/address.js';
+import type { Epochs } from '../common/log-entries.js';
 
 export class LastRole {
   /** The epoch in which this node was last promoted; 0 if it was not since its start. */
@@ -20,10 +21,18 @@ export class LastRole {
     if (primary !== undefined && primary.runs >= (this.#primary?.runs ?? 0)) this.#primary = primary;
   }
 
-  /** `files` names the replicated paths. */
-  describe(files: string): string {
+  /** `files` names the replicated paths, and `latest` is the last epoch that this node knows of. */
+  describe(files: string, self: number, latest: Pick<Epochs, 'epoch' | 'node'>): string {
     const primary = this.#primary;
     if (this.#promoted_epoch > 0 && this.#promoted_epoch >= (primary?.runs ?? 0)) {
+      // A successor may accept writes before this node has seen it serve, or may never start.
+      if (latest.epoch > this.#promoted_epoch && latest.node !== self) {
+        return (
+          `stopped after member ${latest.node} was appointed for epoch ${latest.epoch}, so the data in ${files} ` +
+          'may be outdated. To run the program without paxosd, use the data of the last primary. If no ' +
+          'node logs that role, start the cluster again, and stop the replicas first'
+        );
+      }
       return (
         `stopped as the primary of epoch ${this.#promoted_epoch}. The data in ${files} is current, ` +
         'and becomes outdated only if another node is the primary in a later epoch'
