@@ -19,6 +19,8 @@ export class MemberSettings {
   #own: SharedSettings;
   /** Undefined for a member without a backup. */
   readonly #peers = new Map<AgentIndex, Greeting['backup']>();
+  /** The members that have sent a greeting since this node started, including witnesses. */
+  readonly #greeted = new Set<AgentIndex>();
 
   constructor(
     private readonly state: AgentState,
@@ -45,6 +47,7 @@ export class MemberSettings {
   }
 
   greeted(from: AgentIndex, { backup, witness }: Pick<Greeting, 'backup' | 'witness'>): void {
+    this.#greeted.add(from);
     // A witness never leads, so it needs no backup settings.
     if (witness === true) this.#peers.delete(from);
     else this.#peers.set(from, backup);
@@ -60,8 +63,14 @@ export class MemberSettings {
     return (this.#peers.get(member)?.error ?? '') !== '';
   }
 
-  /** The longest retention of any member, so that a node with a forgotten flag deletes no history. */
+  /**
+   * The longest retention of any member, so that a node with a forgotten flag deletes no history. It is
+   * unlimited while that of a voter is unknown.
+   */
   get retain_ms(): number {
+    const { learner, config } = this.state;
+    const isKnown = (voter: AgentIndex): boolean => voter === config.self || this.#greeted.has(voter);
+    if (!learner.membership.voters.every(isKnown)) return Infinity;
     const all = [this.#own, ...this.#members.map(([, theirs]) => theirs)];
     const same = all.flatMap((one) => (one?.target === this.#own.target ? [one.retain_s || Infinity] : []));
     return Math.max(...same) * 1000;
@@ -97,7 +106,7 @@ export class MemberSettings {
       ];
     }
     if (theirs.retain_s !== own.retain_s) {
-      return ['has a different --backup-retain', 'The leader applies the longest period that it knows of'];
+      return ['has a different --backup-retain', 'The leader applies the longest period'];
     }
     return undefined;
   }

@@ -32,4 +32,11 @@ describe('continuous backup: the flags of other members', () => {
     const peers = [{ retain_s: 1 }, { retain_s: 30 * 86_400 }, { retain_s: 0 }, { retain_s: 0, target: 'x' }];
     expect(peers.map((changes) => greetedBy(changes).retain_ms / DAY_MS)).to.deep.equal([7, 30, Infinity, 7]);
   });
+
+  it('deletes nothing until every voter has reported its retention, or that it is a witness', () => {
+    const settings = greetedBy({}, 3);
+    expect(settings.retain_ms).to.equal(Infinity);
+    settings.greeted(agentIndex(2), { witness: true });
+    expect(settings.retain_ms).to.equal(7 * DAY_MS);
+  });
 });
