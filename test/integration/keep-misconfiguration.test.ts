@@ -69,15 +69,19 @@ db.close()`);
     expect((await one.node.refusal()).text).to.include('Start it with --run, --keep and --front');
     expect((await one.node.refusal(...one.flags(`${one.path}2`))).text).to.include('--keep-renamed');
     editByHand(one.path, "insert into t values ('offline')");
-    expect((await one.node.refusal(...one.flags())).text).to.include(
-      'was modified while the node was stopped',
-    );
+    const { text } = await one.node.refusal(...one.flags());
+    expect(text).to.include('was modified while the node was stopped');
+    const source = /\.restore (file:[^'"]+)/.exec(text)?.[1] ?? expect.fail(text);
+    const script =
+      'import sqlite3, sys\nsqlite3.connect(sys.argv[1], uri=True).backup(sqlite3.connect(sys.argv[2]))';
+    const restore = (): unknown =>
+      execFileSync('python3', ['-c', script, source, one.path], { stdio: 'pipe' });
+    // SQLite would otherwise create the missing file, and restore an empty database.
+    expect(restore).to.throw('unable to open database file');
     execFileSync('mv', [one.path, `${one.path}.edited`]);
     await one.start();
     expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
-    const restore =
-      'import sqlite3, sys\nsqlite3.connect(sys.argv[1] + ".edited").backup(sqlite3.connect(sys.argv[1]))';
-    execFileSync('python3', ['-c', restore, one.path]);
+    restore();
     expect(await one.rows()).to.deep.equal(['monday', 'tuesday', 'offline']);
   });
 

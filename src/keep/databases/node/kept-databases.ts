@@ -12,6 +12,8 @@
  */
 import { closeSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { quote } from 'shlex';
 import { describeError } from '../../../common/errors.js';
 import type { CopyProgress, SetAside } from '../../../cluster/members/program-status.js';
 import { runSliced } from '../../common/work.js';
@@ -97,11 +99,13 @@ export class KeptDatabases implements KeptData {
         return `--keep: ${path} is a mount point, so it cannot be replaced at a failover or restart. Mount its directory instead`;
       }
       if (contentsOf(epochs) !== 'empty' && (await this.#wasEditedOffline(path, number, epochs.epoch))) {
+        // Without mode=ro, sqlite3 would create a missing source and restore it as an empty database.
+        const restore = `.restore ${pathToFileURL(`${path}.edited`).href}?mode=ro`;
         return (
           `--keep: ${path} was modified while the node was stopped, and the cluster does not have those changes. ` +
           `Rename it to ${path}.edited, together with its -wal file if there is one, and start the node. ` +
-          "To replace the cluster's database with it, including any later writes, run on the primary: " +
-          `sqlite3 ${path} ".restore ${path}.edited"`
+          "To replace the cluster's database with it, which discards any later writes, copy those files to " +
+          `the primary and run there: sqlite3 ${quote(path)} ${quote(restore)}`
         );
       }
       const type = unsupportedFileSystem(dirname(path));
