@@ -225,6 +225,13 @@ describe('paxosd config derive', function () {
     expect(chosen([])).to.equal(undefined);
   });
 
+  it('warns of a directory that the command names outside the replicated one', () => {
+    for (const name of ['state', 'closed']) mkdirSync(path(name));
+    const service = serviceOf(MAIN, unitWith({}, ['/bin/shop', `--data=${path('closed')}`]));
+    expect(caveatsOf(service, path('state')).join()).to.include(`The command names ${path('closed')}`);
+    expect(caveatsOf(service, path('closed')).join()).not.to.include('The command names');
+  });
+
   it('takes the command from the process if the unit forks or uses variables', () => {
     expect(serviceOf(MAIN, unitWith({})).launch.command).to.eql(['/bin/shop']);
     for (const unit of [unitWith({ Type: 'forking' }), unitWith({}, ['/bin/shop', '$OPTIONS'])]) {

@@ -3,7 +3,7 @@ import { FILE_SYSTEM_ENTRIES } from '../../common/file-system-entries.js';
 import { formatAddress } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
 import { whyUnsupported } from '../../keep/program/keep-paths.js';
-import { writablePaths } from './data-directory.js';
+import { namedDirectories, writablePaths } from './data-directory.js';
 import { variablesOf } from './environment.js';
 import { pathsFor } from './files.js';
 import { omittedSettings } from './override.js';
@@ -35,7 +35,8 @@ export function caveatsOf(service: Service, keep: string | undefined): string[] 
   ];
 }
 
-function fileCaveats({ main, unit }: Service, keep: string | undefined): string[] {
+function fileCaveats(service: Service, keep: string | undefined): string[] {
+  const { main, unit } = service;
   const caveats = [
     'Unknown: whether all data is in the "keep" directory. Closed files and external databases are not visible, so ' +
       "check the program's own configuration.",
@@ -48,6 +49,11 @@ function fileCaveats({ main, unit }: Service, keep: string | undefined): string[
   if (outside.length > 0) {
     const rest = outside.length > MAX_LISTED_PATHS ? ` and ${outside.length - MAX_LISTED_PATHS} more` : '';
     caveats.push(`Writable, but not replicated: ${outside.slice(0, MAX_LISTED_PATHS).join(', ')}${rest}.`);
+  }
+  for (const { path } of namedDirectories(service)) {
+    if (keep !== undefined && !isWithin(path, keep)) {
+      caveats.push(`The command names ${path}, which is not replicated. Check that it holds no data.`);
+    }
   }
   if (
     keep !== undefined &&

@@ -46,11 +46,21 @@ export function stateDirectories(unit: Unit | undefined): string[] {
   return listIn(unit?.properties, 'StateDirectory').map((name) => `/var/lib/${name}`);
 }
 
-export function findDataDirectory({ name, main, unit, launch }: Service): DataDirectory {
-  const declared = usable(writablePaths(unit), 'the unit declares it as writable');
+/** Returns the command's arguments as absolute paths, whether they exist or not. */
+function argumentPaths({ main, launch }: Service): string[] {
   const values = (launch.command ?? []).slice(1).map((word) => word.replace(/^[\w-]+=/, ''));
-  const paths = values.filter((value) => value !== '').map((value) => resolve(main.working_directory, value));
-  const named = usable(paths, 'the command names it');
+  return values.filter((value) => value !== '').map((value) => resolve(main.working_directory, value));
+}
+
+/** Returns the directories that the command names, and that could hold data. */
+export function namedDirectories(service: Service): Candidate[] {
+  return usable(argumentPaths(service), 'the command names it');
+}
+
+export function findDataDirectory(service: Service): DataDirectory {
+  const { name, main, unit } = service;
+  const declared = usable(writablePaths(unit), 'the unit declares it as writable');
+  const named = namedDirectories(service);
   const data_files = main.written_files.filter((file) => !INCIDENTAL_FILE.test(file));
   // An open file shows only a part of the data, so the enclosing directory of the service is preferred to its
   // own.
@@ -64,7 +74,7 @@ export function findDataDirectory({ name, main, unit, launch }: Service): DataDi
   if (only !== undefined && data_files.every((file) => isWithin(file, only.path))) {
     return { chosen: only, candidates: proven };
   }
-  const named_files = paths.filter((path) => isAccessible(path) && !isDirectory(path));
+  const named_files = argumentPaths(service).filter((path) => isAccessible(path) && !isDirectory(path));
   const hints = [
     ...named,
     ...usable(named_files.map(dirname), 'the command names a file in it'),
