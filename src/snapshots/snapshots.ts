@@ -301,7 +301,7 @@ export class Snapshots {
       fetch.signal?.throwIfAborted();
       const text =
         'a snapshot lacks objects that no peer has provided; using another snapshot if there is one. ' +
-        'Otherwise copy the file from a backup, or restore the backup';
+        'Otherwise start the other members. If none has the file, copy it from a backup, or restore the backup';
       const file = this.objects.files.path(objectName(first));
       if (!is_known) {
         log('error', 'snapshot-incomplete', text, { ...details, file, reason: describeError(error) });

@@ -69,6 +69,7 @@ db.close()`);
     expect((await one.node.refusal()).text).to.include('Start it with --run, --keep and --front');
     expect((await one.node.refusal(...one.flags(`${one.path}2`))).text).to.include('--keep-renamed');
     editByHand(one.path, "insert into t values ('offline')");
+    writeFileSync(`${one.path}.edited-1-wal`, 'from an earlier import');
     const { text } = await one.node.refusal(...one.flags());
     expect(text).to.include('was modified while the node was stopped');
     const source = /\.restore (file:[^'"]+)/.exec(text)?.[1] ?? expect.fail(text);
@@ -78,7 +79,7 @@ db.close()`);
       execFileSync('python3', ['-c', script, source, one.path], { stdio: 'pipe' });
     // SQLite would otherwise create the missing file, and restore an empty database.
     expect(restore).to.throw('unable to open database file');
-    execFileSync('mv', [one.path, `${one.path}.edited`]);
+    execFileSync('mv', [one.path, `${one.path}.edited-2`]);
     await one.start();
     expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
     restore();

@@ -63,7 +63,8 @@ export async function prepareBackup(
   if (archive.store.is_directory === true && (await createStoreDirectory(url).catch(refuse)) && restores) {
     const text =
       `created ${url}, which did not exist. ` +
-      `If its file system is not mounted, stop this node, remove ${data_dir}, mount it and start again`;
+      `If its file system is not mounted, stop this node, move ${data_dir} away, mount it and start again. ` +
+      'Retain that directory, which has any writes since this start';
     log('warn', 'backup-restore', text);
   }
   const catalog = await testStore(archive, retain_ms !== Infinity).catch(refuse);

@@ -216,7 +216,8 @@ export class NodeSnapshots {
     if (refused !== undefined) throw refused;
     const text =
       `The log in ${directory} begins with entry ${first}, but no complete snapshot covers the ` +
-      'earlier entries. Stop another member briefly and copy its "snapshots" directory here.';
+      'earlier entries. Replace this member with "paxosd replace". Alternatively, stop another member and ' +
+      'copy its "snapshots" directory here; with three nodes, that interrupts the service.';
     throw new JournalError('missing', text, directory);
   }
 

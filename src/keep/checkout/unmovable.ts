@@ -28,7 +28,7 @@ function remedyFor(error: Error): string {
   if (code === 'ENAMETOOLONG') return 'Shorten the path on the primary, or the path of --keep on this node';
   return code === 'EBUSY' || code === 'EXDEV'
     ? `Unmount it, ${OR_IGNORE}`
-    : "As root, give it to the node's user and run chattr -i -a on it, or remove it";
+    : "As root, give it to the node's user and run chattr -i -a on it, or move it elsewhere";
 }
 
 /** An entry keeps the directory from equalling the store. The message is the same at every attempt. */

@@ -39,7 +39,7 @@ export const QUIET_MS = 200;
 /** Eight times the size at which SQLite checkpoints by default. */
 export const LONG_WAL_BYTES = 32 * 2 ** 20;
 
-const RESTORE_ADVICE = 'To load a backup, use ".restore" in the sqlite3 shell';
+const RESTORE_ADVICE = 'To load a backup, use ".restore file:BACKUP?mode=ro" in the sqlite3 shell';
 
 export class PinnedDatabase {
   readonly #path: string;

@@ -47,13 +47,20 @@ export function bytesWithJournals(database: string): number {
   return JOURNALS.reduce((sum, suffix) => sum + sizeOf(database + suffix), sizeOf(database));
 }
 
-/** Moves a database that may hold the user's data to an unused `DATABASE.before-N`. */
-export function setAsideDatabase(path: string, log: Log): void {
-  const pathOf = (number: number): string =>
-    `${number <= MAX_SET_ASIDE ? path : overflowPath(path)}.before-${number}`;
+/**
+ * Returns the first of the paths 1, 2, … that has no database, and no journal that SQLite would apply to one.
+ */
+export function unusedDatabasePath(pathOf: (number: number) => string): string {
   let number = 1;
   while (['', ...JOURNALS].some((suffix) => pathExists(pathOf(number) + suffix))) number++;
-  const to = pathOf(number);
+  return pathOf(number);
+}
+
+/** Moves a database that may hold the user's data to an unused `DATABASE.before-N`. */
+export function setAsideDatabase(path: string, log: Log): void {
+  const to = unusedDatabasePath(
+    (number) => `${number <= MAX_SET_ASIDE ? path : overflowPath(path)}.before-${number}`,
+  );
   mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
   moveDatabase(path, to);
   const text =

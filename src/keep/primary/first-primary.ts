@@ -84,7 +84,9 @@ export function databaseSources(voters: readonly ReplicationMember[]): Sources {
   const other = owners.find(({ file }) => file !== owners[0]?.file);
   if (owners[0] !== undefined && other !== undefined) {
     const names = [owners[0], other].map(({ address }) => formatAddress(address)).join(' and ');
-    return waitFor(`${names} have different databases at the --keep path. Move one of them away`);
+    return waitFor(
+      `${names} have different databases at the --keep path. Move one of them away, together with its -wal file`,
+    );
   }
   return { members: owners.length > 0 ? owners : voters };
 }

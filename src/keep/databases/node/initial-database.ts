@@ -39,7 +39,7 @@ export async function digestOf(path: string, signal: AbortSignal): Promise<strin
     throw new KeepError(
       'unsupported',
       `${path} is ${(bytes / GIB).toFixed(1)} GiB, but the limit for an initial database is ${MAX_FIRST_BYTES / GIB} GiB. ` +
-        'Delete old data and run VACUUM, or run the program without paxosd.',
+        'Replicate its directory with --keep DIR, which has no such limit.',
     );
   }
   const hash = createHash('sha256');

@@ -44,7 +44,7 @@ import {
   writeMarker,
   type EpochState,
 } from '../../program/marker.js';
-import { bytesWithJournals, discardedPath, setAsidePaths } from '../set-aside.js';
+import { bytesWithJournals, discardedPath, setAsidePaths, unusedDatabasePath } from '../set-aside.js';
 import { CopyMonitor } from '../../program/copy-monitor.js';
 import { findForeignMarker, foreignCopyText, markedPathsAround } from '../../program/foreign-copy.js';
 import { legacyStoredCopy } from '../../legacy/markers.js';
@@ -99,14 +99,7 @@ export class KeptDatabases implements KeptData {
         return `--keep: ${path} is a mount point, so it cannot be replaced at a failover or restart. Mount its directory instead`;
       }
       if (contentsOf(epochs) !== 'empty' && (await this.#wasEditedOffline(path, number, epochs.epoch))) {
-        // Without mode=ro, sqlite3 would create a missing source and restore it as an empty database.
-        const restore = `.restore ${pathToFileURL(`${path}.edited`).href}?mode=ro`;
-        return (
-          `--keep: ${path} was modified while the node was stopped, and the cluster does not have those changes. ` +
-          `Rename it to ${path}.edited, together with its -wal file if there is one, and start the node. ` +
-          "To replace the cluster's database with it, which discards any later writes, copy those files to " +
-          `the primary and run there: sqlite3 ${quote(path)} ${quote(restore)}`
-        );
+        return offlineEditText(path);
       }
       const type = unsupportedFileSystem(dirname(path));
       if (type !== undefined) {
@@ -396,4 +389,16 @@ export class KeptDatabases implements KeptData {
 /** A reader may create an empty WAL. */
 function walStamp(path: string): string {
   return sizeOf(`${path}-wal`) > 0 ? stampAt(`${path}-wal`) : '';
+}
+
+function offlineEditText(path: string): string {
+  const edited = unusedDatabasePath((number) => `${path}.edited-${number}`);
+  // Without mode=ro, sqlite3 would create a missing source and restore it as an empty database.
+  const restore = `.restore ${pathToFileURL(edited).href}?mode=ro`;
+  return (
+    `--keep: ${path} was modified while the node was stopped, and the cluster does not have those changes. ` +
+    `Rename it to ${edited}, and its -wal file, if there is one, to ${edited}-wal. Then start the node. ` +
+    "To replace the cluster's database with it, which discards any later writes, copy those files to " +
+    `the primary and run there: sqlite3 ${quote(path)} ${quote(restore)}`
+  );
 }
