@@ -109,7 +109,7 @@ export class ProgramData {
       control,
       cluster,
       isOwn,
-      isAlone: () => peers()?.voters === 1,
+      isAlone: () => peers()?.is_only_voter === true,
       epoch: () => this.#epochs.epoch,
       log,
     };

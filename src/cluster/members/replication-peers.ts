@@ -268,6 +268,12 @@ export class ReplicationPeers {
     return this.#options.state.learner.membership.voters.length - this.witnesses.length;
   }
 
+  /** Whether this node is the only such voter. A learner or the demoted half of a pair also counts one. */
+  get is_only_voter(): boolean {
+    const { learner, config } = this.#options.state;
+    return this.voters === 1 && learner.membership.voters.includes(config.self);
+  }
+
   /** The voters that have reported that they are witnesses. */
   get witnesses(): readonly { readonly is_present: boolean }[] {
     const { state, peers } = this.#options;

@@ -60,7 +60,7 @@ export function findForeignMarker(
   return found && markerPath(found);
 }
 
-/** A cluster with one voter can still have replicas: a learner, or the demoted half of a pair. */
+/** Release 0.6.0 also set `is_only_copy` on a learner, and on the demoted half of a pair. */
 function isOnlyPrimary({ is_only_copy, state }: Marker): boolean {
   return is_only_copy && state !== 'replica' && state !== 'superseded';
 }

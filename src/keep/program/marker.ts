@@ -31,8 +31,8 @@ export interface Marker {
   readonly entry: number;
   readonly state: EpochState;
   /**
-   * Whether no other path can have a newer working file than the primary's: there is one voter, or all nodes
-   * share this path.
+   * Whether no other path can have a newer working file than the primary's: this node is the only voter, or
+   * all nodes share this path.
    */
   readonly is_only_copy: boolean;
   /**
