@@ -382,7 +382,7 @@ export class Capture {
     this.#is_applied = true;
     if (this.#cut === undefined) {
       this.#checkShortcuts(request);
-      this.owners.beginCut(request.format ?? 0);
+      this.owners.beginCut(request.format ?? 0, this.is_replacing);
       if (this.owners.is_recording_all) this.#tree.markSubtree(this.#tree.root);
     }
     this.#applyNextRules();

@@ -33,14 +33,17 @@ export class OwnerRecorder {
     this.#owners = owners;
   }
 
-  /** Call before each cut, when the store has applied the last one. */
-  beginCut(format: number): void {
+  /**
+   * Call before each cut, when the store has applied the last one. With `are_originals`, the files were never
+   * a replica's.
+   */
+  beginCut(format: number, are_originals: boolean): void {
     this.is_recording_all = false;
     if (this.#is_active || this.#owners === undefined || format < OWNERS_FORMAT) return;
     const top = this.#store.table.get(ROOT)?.owner;
     const is_recorded = this.#owners.is_root ? isKnownOwner(top) : top !== undefined;
     const needs_all = this.#store.has_root && !is_recorded;
-    this.#is_active = !needs_all || this.has_served;
+    this.#is_active = !needs_all || this.has_served || are_originals;
     this.is_recording_all = this.#is_active && needs_all;
   }
 

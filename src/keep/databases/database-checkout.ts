@@ -14,15 +14,15 @@
  * 3. If a file is still unproven, remove the whole database from its path (`#displace`).
  * 4. Update, create or delete each file, and admit readers again.
  *
- * Step 3 has three outcomes. A database with the same commits as the store is deleted. One whose unproven
- * files changed while this node was watching, before this checkout began, has only unacknowledged commits
- * beyond the log, and becomes `DATABASE.discarded`. Any other may be the user's only copy, and becomes
- * `DATABASE.before-N`.
+ * Step 3 has three outcomes. A database with the same commits as the store is deleted. A replicated one whose
+ * unproven files changed while this node was watching, before this checkout began, has only unacknowledged
+ * commits beyond the log, and becomes `DATABASE.discarded`. Any other may be the user's only copy, and
+ * becomes `DATABASE.before-N`.
  *
  * Invariants:
  *
  * - An unproven file is never written to, and leaves its path only together with the rest of its database
- *   (D8).
+ *   (D8). The journal of a database that it has replaced is no part of that.
  * - A file that another process has open is never changed, and leaves only through `FileUsers.remove` (D18,
  *   D19).
  * - After a pass that fails or cannot finish a file, `is_current` is false, so another pass follows.
@@ -33,7 +33,13 @@ import { isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { Work } from '../common/work.js';
 import { isPlaceholder } from '../legacy/placeholder.js';
-import { discardDatabase, removeDatabase, setAsideDatabase, setAsidePaths } from './set-aside.js';
+import {
+  detachJournal,
+  discardDatabase,
+  removeDatabase,
+  setAsideDatabase,
+  setAsidePaths,
+} from './set-aside.js';
 import { dropSuperJournal } from '../checkout/super-journals.js';
 import { haveEqualCommits } from '../sqlite/committed-state.js';
 import { inodeOfDatabase, nameOf, storedFiles, SUFFIXES, type Suffix } from '../store/database-layout.js';
@@ -59,6 +65,8 @@ export interface DatabaseCheckoutOptions {
   readonly users: FileUsers;
   readonly owners: Owners;
   readonly marker: Pick<MarkerWriter, 'suspend'>;
+  /** The identities of WALs whose main file a primary has found replaced. */
+  readonly orphaned_wals: Set<string>;
   readonly log: Log;
 }
 
@@ -253,17 +261,38 @@ export class DatabaseCheckout implements Updater {
     // A placeholder (legacy/placeholder.ts) holds no data.
     const is_placeholder = unproven.length === 1 && isPlaceholder(path);
     const is_redundant = is_placeholder || (yield* this.#hasCommitsOfStore(number));
+    const is_replicated = inodeOfDatabase(this.#store, number, '') !== undefined;
     users.remove(toBytePath(path), () => {
       if (is_redundant) {
         removeDatabase(path);
-      } else if (unproven.every((stats) => displaced.wasWatched(stats))) {
+      } else if (is_replicated && unproven.every((stats) => displaced.wasWatched(stats))) {
         discardDatabase(path, log);
       } else {
         marker.suspend(true);
         displaced.countSetAside(toBytePath(path), setAsidePaths(path).length);
+        this.#detachClusterJournals(number);
         setAsideDatabase(path, log);
       }
     });
+  }
+
+  /**
+   * If a user has changed the main file, but a journal has only the cluster's writes, the change did not go
+   * through SQLite's journal. The main file is then another database, as after `cp backup.db app.db`.
+   */
+  #detachClusterJournals(number: number): void {
+    const { displaced, orphaned_wals, log } = this.#options;
+    const isOfCluster = (local: NonNullable<DatabaseFile['local']>): boolean =>
+      isProven(local) || displaced.wasWatched(local.stats);
+    const [main, ...journals] = this.#examineAll(number);
+    if (main?.local === undefined || isProven(main.local)) return;
+    for (const { suffix, local } of journals) {
+      if (local === undefined || local.stats.size === 0n) continue;
+      const is_orphaned = orphaned_wals.delete(identityOf(local.stats));
+      if (is_orphaned || (isOfCluster(local) && !isOfCluster(main.local))) {
+        detachJournal(main.path, suffix, log);
+      }
+    }
   }
 
   /** Whether the database differs from the store only by a checkpoint, or by frames without a commit. */

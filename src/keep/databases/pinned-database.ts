@@ -29,7 +29,7 @@ import { KeepError } from '../common/errors.js';
 import { attach, detach, type Attached } from '../sqlite/attach.js';
 import { openToUse } from '../sqlite/database-file.js';
 import { isCheckpointRunning } from '../sqlite/locks.js';
-import { isAt } from '../sqlite/paths.js';
+import { isAt, stampAt } from '../sqlite/paths.js';
 import { WAL_SALTS_OFFSET } from '../sqlite/wal-frames.js';
 import { identityOf } from '../fs/paths.js';
 
@@ -49,6 +49,14 @@ export class PinnedDatabase {
   /** `#checkpoints` before the current cut began, and before the last valid one. */
   #before_cut: string | undefined;
   #before_last_cut: string | undefined;
+  /** The stamp of the main file before the current cut began. */
+  #stamp_before_cut: string | undefined;
+  /** While the main file has this stamp, it is the one that the last valid cut has found with the WAL. */
+  verified_stamp: string | undefined;
+  /**
+   * The identity of the WAL, if a cut has found that the main file was replaced or overwritten beneath it.
+   */
+  orphaned_wal: string | undefined;
   /** The size of the frames that no checkpoint had reached at the last `checkGrowth`. */
   #backlog_bytes = 0;
   #has_warned = false;
@@ -107,6 +115,7 @@ export class PinnedDatabase {
 
   beginCut(): void {
     this.#before_cut = this.#checkpoints;
+    this.#stamp_before_cut = this.is_pinned ? stampAt(this.#path) : undefined;
   }
 
   /** See `DatabaseFilter.endCut`. `identity` and `is_changed` describe the main file in the cut. */
@@ -116,21 +125,25 @@ export class PinnedDatabase {
     this.#before_last_cut = this.#before_cut;
     if (files === undefined) return;
     if (identity !== files.identity) {
-      throw new KeepError(
-        'replaced',
-        `cannot replicate ${this.#path}: it was deleted or replaced. ${RESTORE_ADVICE}`,
-      );
+      throw this.#orphanWal('replaced', `it was deleted or replaced. ${RESTORE_ADVICE}`);
     }
     this.verifyWal();
-    if (!is_changed) return;
     const hasCheckpointed = (): boolean => before === undefined || before !== this.#checkpoints;
     // A checkpoint may end between the first two tests, which both miss it, so the first is repeated.
-    if (hasCheckpointed() || isCheckpointRunning(files.shm) || hasCheckpointed()) return;
-    throw new KeepError(
-      'bypassed',
-      `cannot replicate ${this.#path}: the file was overwritten directly instead of through its WAL. ` +
-        `${RESTORE_ADVICE} instead of cp. Libraries that rewrite the file, like sql.js, are not supported`,
-    );
+    if (is_changed && !(hasCheckpointed() || isCheckpointRunning(files.shm) || hasCheckpointed())) {
+      throw this.#orphanWal(
+        'bypassed',
+        `the file was overwritten directly instead of through its WAL. ${RESTORE_ADVICE} instead of cp. ` +
+          'Libraries that rewrite the file, like sql.js, are not supported',
+      );
+    }
+    this.verified_stamp = this.#stamp_before_cut;
+  }
+
+  /** Records that the WAL no longer belongs to the main file, and returns the error that ends the epoch. */
+  #orphanWal(code: KeepError['code'], reason: string): KeepError {
+    if (this.#wal !== undefined) this.orphaned_wal = identityOf(fstatSync(this.#wal, { bigint: true }));
+    return new KeepError(code, `cannot replicate ${this.#path}: ${reason}`);
   }
 
   /**

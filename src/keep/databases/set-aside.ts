@@ -1,5 +1,5 @@
 /**
- * Moves a database away from its `--keep` path, always together with its journals, which may hold commits.
+ * Moves a database away from its `--keep` path, together with its journals, which may hold commits.
  *
  * A database that may hold the user's data becomes `DATABASE.before-N`, which paxosd never overwrites or
  * deletes. One that has only unacknowledged commits beyond the log becomes `DATABASE.discarded`, and replaces
@@ -67,6 +67,21 @@ export function setAsideDatabase(path: string, log: Log): void {
     `moved ${path} to ${to}: it may contain changes that are not in the replicated database. ` +
     'Apply them on the primary if they are needed';
   log('warn', 'keep-aside', text);
+}
+
+/**
+ * Takes a journal away from a main file that has replaced its own. SQLite would apply it at the next open,
+ * and so destroy the user's database. The journal is retained in case that judgement is wrong.
+ */
+export function detachJournal(path: string, suffix: string, log: Log): void {
+  const to = unusedDatabasePath((number) => `${overflowPath(path)}.replaced-${number}`) + suffix;
+  mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
+  renameSync(path + suffix, to);
+  log(
+    'warn',
+    'keep-aside',
+    `moved ${path}${suffix} to ${to}: it belongs to the database that ${path} has replaced`,
+  );
 }
 
 /** Moves a database whose last commits were never acknowledged to `DATABASE.discarded`. */

@@ -73,6 +73,8 @@ export interface Methods {
    * copies.
    */
   storedFiles(request: object): Promise<(DatabaseFiles | null)[]>;
+  /** Returns the `PinnedDatabase.verified_stamp` of each database of `--keep FILE`. */
+  verifiedStamps(request: object): Promise<(string | null)[]>;
   cut(request: CutRequest): Promise<Cut>;
   /** Reports whether the program is paused because the log has not confirmed its epoch. */
   pause(request: { readonly is_paused: boolean }): Promise<true>;

@@ -4,6 +4,8 @@ import {
   closeSync,
   copyFileSync,
   existsSync,
+  readFileSync,
+  renameSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -129,6 +131,47 @@ describe("keep, a node's view of the databases of --keep FILE", function () {
       expect(rows).to.deep.equal(['of the user']);
     });
   }
+
+  describe('at the shutdown of a primary', () => {
+    /** Replicates a commit in the WAL, calls `change` without a further cut, and stops. Returns the database. */
+    async function stopAfter(change: (path: string, other: string) => void): Promise<string> {
+      const pair = withDatabases(newPair());
+      const [path, other] = [databaseOf(pair.primary), `${pair.top}/other.db`];
+      await sqlite.program.runAll(
+        other,
+        'create table other (v)',
+        'insert into other values (zeroblob(99999))',
+      );
+      await sqlite.program.run(path, 'create table t (v)');
+      for (const one of [path, other]) await sqlite.program.close(one);
+      await promote(pair);
+      await sqlite.program.run(path, 'insert into t values (1)');
+      await sqlite.program.close(path);
+      await pair.cut();
+      const view = viewOf(pair.primary, [path]);
+      view.record('unconfirmed');
+      change(path, other);
+      await view.endEpoch('stopped', false);
+      return path;
+    }
+
+    it('checkpoints the database', async () => {
+      const path = await stopAfter(() => undefined);
+      expect(existsSync(`${path}-wal`)).to.equal(false);
+      expect(await sqlite.program.run(path, 'select v from t')).to.deep.equal([[1]]);
+    });
+
+    for (const [title, change] of Object.entries({ copied: copyFileSync, moved: renameSync })) {
+      it(`does not write the WAL into a file that was ${title} over it`, async () => {
+        let bytes = Buffer.alloc(0);
+        const path = await stopAfter((database, other) => {
+          bytes = readFileSync(other);
+          change(other, database);
+        });
+        expect(readFileSync(path).equals(bytes)).to.equal(true);
+      });
+    }
+  });
 
   for (const is_logged of [true, false]) {
     const when = is_logged ? 'its replica was behind' : 'it had unacknowledged commits';

@@ -26,6 +26,8 @@ import { LONG_WAL_BYTES } from '../../../src/keep/databases/pinned-database.js';
 import { MAX_SET_ASIDE } from '../../../src/keep/databases/set-aside.js';
 import { contentPath } from '../../../src/keep/store/contents.js';
 import { inodeOfDatabase } from '../../../src/keep/store/database-layout.js';
+import { ROOT } from '../../../src/keep/store/inode-table.js';
+import { OWNERS_FORMAT } from '../../../src/core/types/configuration.js';
 import { needsPython } from '../../support/python.js';
 import { usePair, type Machine, type Pair } from '../directory/support.js';
 import { encodeChangeset } from '../legacy/encoder.js';
@@ -284,18 +286,47 @@ describe('keep, the databases of --keep FILE', function () {
       'is replaced': [(path, other) => renameSync(other, path), 'deleted or replaced'],
     };
     for (const [title, [change, text]] of Object.entries(CHANGES)) {
-      it(`if a database ${title}`, async () => {
-        const { pair, path } = await started();
-        const other = join(pair.top, 'other.db');
-        await create(other, 'other');
-        const bytes = readFileSync(other);
-        change(path, other);
-        expect(await failureOf(pair.cut())).to.include(text);
-        await promote(pair);
-        expect(await values(pair, path)).to.deep.equal(['a', 'b']);
-        expect(readFileSync(`${path}.before-1`).equals(bytes)).to.equal(true);
-      });
+      for (const is_busy of [false, true]) {
+        it(`if a database ${title}${is_busy ? ' right after a commit' : ''}`, async () => {
+          const { pair, path } = await started();
+          const other = join(pair.top, 'other.db');
+          await create(other, 'other');
+          const bytes = readFileSync(other);
+          if (is_busy) await run(path, "insert into t values ('unacknowledged')");
+          change(path, other);
+          expect(await failureOf(pair.cut())).to.include(text);
+          await promote(pair);
+          expect(await values(pair, path)).to.deep.equal(['a', 'b']);
+          expect(readFileSync(`${path}.before-1`).equals(bytes)).to.equal(true);
+          expect(await values(pair, `${path}.before-1`)).to.deep.equal(['other']);
+        });
+      }
     }
+  });
+
+  for (const [title, change] of Object.entries({ copied: copyFileSync, moved: renameSync })) {
+    it(`sets aside a database that was ${title} over a replica's, without the cluster's WAL`, async () => {
+      const { pair, copy } = await started();
+      const other = join(pair.top, 'other.db');
+      await create(other, 'other');
+      const wal = readFileSync(`${copy}-wal`);
+      change(other, copy);
+      await pair.replica.follow();
+      expect(await values(pair, copy)).to.deep.equal(['a', 'b']);
+      expect(await values(pair, `${copy}.before-1`)).to.deep.equal(['other']);
+      expect(readFileSync(`${copy}.paxosd/m2.db.replaced-1-wal`).equals(wal)).to.equal(true);
+    });
+  }
+
+  it('sets aside, and does not discard, a database that the cluster has never had', async () => {
+    const pair = withDatabases(newPair(), 2);
+    const [first, second] = pair.machines;
+    await create(databaseOf(first), 'a');
+    await promote(pair);
+    await create(databaseOf(first, 1), 'only copy');
+    await promote(pair, second);
+    await first.follow();
+    expect(await values(pair, `${databaseOf(first, 1)}.before-1`)).to.deep.equal(['only copy']);
   });
 
   describe('ends the epoch, and retains the replicated commits,', () => {
@@ -483,8 +514,11 @@ describe('keep, the databases of --keep FILE', function () {
     expect(await primary.service.restore({ ...primary.settings, epoch })).to.equal(true);
     for (const machine of pair.machines) machine.filter = undefined;
     expect(await primary.service.promote({ ...primary.settings, epoch })).to.equal(true);
+    pair.request = { format: OWNERS_FORMAT };
     expect(await pair.cut()).to.be.below(20_000);
     await replica.follow();
+    // The program has not served yet, but these files are the user's originals.
+    expect(replica.replica.store.table.get(ROOT)?.owner).to.not.equal(undefined);
     expect(readFileSync(replica.at('upload'), 'utf8')).to.equal('upload');
     expect(await values(pair, replica.at('d0', basename(copy)))).to.have.length(3);
     expect(replica.displaced('before-1')).to.deep.equal({});

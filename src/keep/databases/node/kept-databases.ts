@@ -255,19 +255,39 @@ export class KeptDatabases implements KeptData {
     if (this.#is_last_user) this.record('superseded');
   }
 
-  /** Ends the epoch if no other node takes over. Afterwards each database is complete without its WAL. */
+  /**
+   * Ends the epoch if no other node takes over. Afterwards each database is complete without its WAL, unless
+   * `#checkpoint` refuses.
+   */
   async #shutDown(): Promise<void> {
+    const stamps = await unlessUnavailable(this.#options.control.request('verifiedStamps', {}), []);
     const copies = await unlessUnavailable(this.#options.control.request('storedFiles', {}), []);
     await unlessUnavailable(this.#options.control.request('release', {}), true);
     const lock = openLocked(this.lock_path);
     try {
       if (!this.#is_last_user) return;
-      for (const path of lock === undefined ? [] : this.paths) await checkpointIfClosed(path);
+      for (const [number, path] of this.paths.entries()) {
+        if (lock !== undefined) await this.#checkpoint(path, stamps[number] ?? undefined);
+      }
       if (this.#epoch_state_path !== undefined) extendDirectoryMarker(this.#epoch_state_path);
       this.record('stopped', copies);
     } finally {
       if (lock !== undefined) closeSync(lock);
     }
+  }
+
+  /**
+   * No cut runs while the program is paused, so a user may have put another database beneath the WAL
+   * unnoticed. A checkpoint would destroy it.
+   */
+  async #checkpoint(path: string, verified_stamp: string | undefined): Promise<void> {
+    if (stampAt(path) === verified_stamp) return checkpointIfClosed(path);
+    if (sizeOf(`${path}-wal`) === 0) return;
+    const text =
+      `did not checkpoint ${path}, which may have changed since it was last replicated. Its latest commits ` +
+      `are in ${path}-wal. If you have replaced the file, move it away before you open it, because SQLite ` +
+      'would apply that WAL to it';
+    this.#options.log('warn', 'keep-wal', text);
   }
 
   /** False if another node on this machine has used the path since this one. */
