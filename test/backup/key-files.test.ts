@@ -6,7 +6,7 @@ import { readBackupKey } from '../../src/backup/continuous/envelope.js';
 import { infoKey, newTimelineId } from '../../src/backup/continuous/layout.js';
 import { CredentialSource } from '../../src/object-store/credentials.js';
 import { describeError } from '../../src/common/errors.js';
-import { paxosd, runToEnd } from '../support/process.js';
+import { paxosd, PROJECT, runToEnd } from '../support/process.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 import { textVariants, utf16Variants } from '../support/text-variants.js';
 
@@ -64,6 +64,26 @@ describe('the files with the backup key and the S3 credentials', () => {
   it('are not named in an error if the name may be the backup key itself', async () => {
     const error = await readBackupKey(join(directory(), SECRET)).catch(describeError);
     expect(error).to.include('ENOENT').and.not.include(SECRET);
+  });
+
+  it("are taken from a node's settings to list or check a backup", async function () {
+    this.timeout(180_000);
+    await runToEnd([
+      'tar',
+      '-xzf',
+      `${PROJECT}test/backup/fixtures/0.6.0-database.tar.gz`,
+      '-C',
+      directory(),
+    ]);
+    const key = join(directory(), 'key');
+    const env = { PAXOSD_DATA_DIR: join(directory(), 'node'), PAXOSD_BACKUP_KEY: key };
+    const backup = (...words: string[]): ReturnType<typeof runToEnd> =>
+      runToEnd(paxosd('backup', ...words, join(directory(), 'store')), { env });
+    for (const flag of ['--list', '--check']) {
+      const { stdout, stderr } = await backup(flag);
+      expect(stdout, stderr).to.include('restorable');
+    }
+    expect((await backup('--list', '--backup-key', file)).stderr).to.include('cannot read the backup key');
   });
 
   it('cause the advice to create a key only if the store has no backup', async () => {

@@ -27,7 +27,8 @@ describe('a node with settings in its environment', function () {
   itSlow('is not given such a command after a restore or recovery', async () => {
     const node = launch(['start'], env);
     await node.logged('leading');
-    await runWith(env, 'backup', path('backup'));
+    // A single copy is not encrypted, so it does not use the key of the continuous backup.
+    await runWith({ ...env, PAXOSD_BACKUP_KEY: path('backup.key') }, 'backup', path('backup'));
     await node.end('SIGTERM');
     for (const [command, source] of Object.entries({ restore: 'backup', recover: 'node' })) {
       const target = ['--listen', free_address, '--data-dir', path(command)];

@@ -42,6 +42,18 @@ export function addConfigFlags(program: Command): void {
           settings.filter(({ option }) => used.includes(option.long ?? '')),
         );
       });
+    } else if (name === 'backup') {
+      onConfig(command, "a node's configuration file, for its address and keys", async (path) => {
+        const settings = await nodeSettings(program, command, path);
+        await addressNode(command, path, flagsOf(settings));
+        // Otherwise the command takes a one-off backup, which is never encrypted.
+        if (['list', 'check'].some((flag) => command.getOptionValue(flag) === true)) {
+          apply(
+            command,
+            settings.filter(({ option }) => option.long === '--backup-key'),
+          );
+        }
+      });
     } else if (name === 'key') {
       addKeyConfig(program, command);
     } else if (name === 'exec') {
