@@ -72,7 +72,8 @@ export function inNamespace(
   { file, args }: Invocation,
   user?: Identity,
 ): Invocation {
-  const target = [`-t${namespace.parent_pid}`, '-m', '-w', `-p/proc/${namespace.init_pid}/ns/pid`];
+  // Entering the mounts resets the root directory, which would take the command out of the node's chroot.
+  const target = [`-t${namespace.parent_pid}`, '-m', '-r', '-w', `-p/proc/${namespace.init_pid}/ns/pid`];
   const identity = user === undefined ? [] : [`-S${user.uid}`, `-G${user.gid}`];
   return { file: utility('nsenter'), args: [...target, ...identity, '--', file, ...args] };
 }

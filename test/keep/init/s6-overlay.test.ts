@@ -1,4 +1,4 @@
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import {
   chmodSync,
   chownSync,
@@ -14,8 +14,8 @@ import {
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Program } from '../../../src/keep/program/supervisor.js';
-import { needsPidNamespace } from '../../../src/process/pid-namespace.js';
-import { isStopped } from '../../../src/process/processes.js';
+import { inNamespace, inNewNamespace, needsPidNamespace } from '../../../src/process/pid-namespace.js';
+import { allProcesses, isStopped, processInfo } from '../../../src/process/processes.js';
 import { useClusters } from '../../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS } from '../../support/cluster.js';
 import { eventually, gone, paxosd, PROJECT, runToEnd } from '../../support/process.js';
@@ -108,6 +108,28 @@ describeUnless(NO_NAMESPACE)('a program under s6-overlay', function () {
     } finally {
       program.endEpoch();
       closeSync(lock);
+    }
+  });
+
+  it('runs a command under the root directory of a node in a chroot', async () => {
+    const init = inNewNamespace({ file: 'sleep', args: ['600'] });
+    const script = 'mount --rbind / "$0" && exec chroot "$0" "$@"';
+    const words = ['-m', 'sh', '-c', script, directory(), init.file, ...init.args];
+    const parent_pid = spawn('unshare', words, { detached: true, stdio: 'ignore' }).pid!;
+    try {
+      const { pid } = await eventually('process 1', () =>
+        allProcesses()
+          .map(processInfo)
+          .find((info) => info?.parent === parent_pid && info.command === 'sleep'),
+      );
+      const { file, args } = inNamespace(
+        { parent_pid, init_pid: pid },
+        { file: 'cat', args: ['/proc/1/comm'] },
+      );
+      expect((await runToEnd([file, ...args])).stdout).to.equal('sleep\n');
+    } finally {
+      process.kill(-parent_pid, 'SIGKILL');
+      await gone(parent_pid);
     }
   });
 
