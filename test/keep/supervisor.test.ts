@@ -91,6 +91,11 @@ describe('keep, the supervisor', () => {
     expect(await end()).to.equal('exited with code 100 after the output "no such file"');
   });
 
+  it('does not quote the progress that s6 reports during its shutdown', async () => {
+    await start(`sh -c 'echo no such file >&2; echo s6-rc: info: service fix-attrs: stopping >&2; exit 1'`);
+    expect(await end()).to.equal('exited with code 1 after the output "no such file"');
+  });
+
   it('suggests correcting --front only if the program listens on another port', async () => {
     const [wanted = 0] = await freePorts(1);
     await start(server());

@@ -10,11 +10,15 @@ const MAX_LENGTH = 160;
 /** The two streams are read separately, so the order of lines that are this close together is unknown. */
 const SAME_TIME_MS = 1_000;
 
+/** s6-overlay prints these lines for each service that it stops, after the error that caused the shutdown. */
+const S6_PROGRESS = 's6-rc: info: ';
+
 export class LastOutput {
   readonly #lines = new Map<'stdout' | 'stderr', { readonly text: string; readonly at_ms: number }>();
 
   note(stream: 'stdout' | 'stderr', text: string): void {
-    if (text.trim() !== '') this.#lines.set(stream, { text, at_ms: performance.now() });
+    if (text.trim() === '' || text.startsWith(S6_PROGRESS)) return;
+    this.#lines.set(stream, { text, at_ms: performance.now() });
   }
 
   get line(): string | undefined {
