@@ -168,6 +168,7 @@ describe('the status summary', () => {
       'The program is not running',
       'The leader cannot serve requests',
     ]);
+    expect(summaryOf({ kept })).to.include('3 of 3 voters are reachable.').and.not.include('tolerates');
   });
 
   it('shows the role, state and lag of every kind of member', () => {

@@ -35,11 +35,14 @@ function outageOf({ leader, may_fail, kept, members }: VerdictInputs): string | 
   return is_leader_blocked ? 'The leader cannot serve requests' : undefined;
 }
 
-function summaryOf({ leader, voters, answering, may_fail }: VerdictInputs): string {
+function summaryOf({ leader, voters, answering, may_fail, kept }: VerdictInputs): string {
   const leads = leader === null ? '' : `Node ${leader} is the leader. `;
+  const reachable = `${leads}${answering} of ${voters} voters ${answering === 1 ? 'is' : 'are'} reachable`;
+  // A program that does not run has shown no tolerance for failures.
+  if (may_fail >= 0 && kept?.member === null) return `${reachable}.`;
   const spare =
     may_fail < 0
       ? 'no quorum'
       : `the cluster tolerates ${may_fail === 0 ? 'no' : may_fail} ${may_fail > 1 ? 'failures' : 'failure'}`;
-  return `${leads}${answering} of ${voters} voters ${answering === 1 ? 'is' : 'are'} reachable: ${spare}.`;
+  return `${reachable}: ${spare}.`;
 }
