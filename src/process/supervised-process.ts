@@ -36,8 +36,8 @@ const OUTPUT_DRAIN_MS = 1_000;
 const RESUME_AGAIN_MS = 100;
 
 /**
- * On SIGTERM, `su` and `runuser` kill their child after 2 s, and `nsenter` loses its exit code. Without the signal they
- * exit when it does.
+ * On SIGTERM, `su` and `runuser` kill their child after 2 s, and `nsenter` loses its exit code. Without the
+ * signal they exit when it does.
  */
 const UNSIGNALLED_WRAPPERS: ReadonlySet<string> = new Set(['su', 'runuser', 'nsenter']);
 
@@ -103,7 +103,9 @@ export class SupervisedProcess {
   #is_suspension_partial = false;
   /** The exit of the first process. */
   #exit: ProcessExit | undefined;
-  /** While process 1 of a new namespace is being stopped: the signal, and the executable that has received it. */
+  /**
+   * While process 1 of a new namespace is being stopped: the signal, and the executable that has received it.
+   */
   #init_stop: { readonly name: NodeJS.Signals; image?: string } | undefined;
   #inconclusive_scans = 0;
   #has_warned = false;
@@ -198,6 +200,11 @@ export class SupervisedProcess {
     return init && { parent_pid: init.parent, init_pid: init.pid };
   }
 
+  /** The `parent_pid` of `namespace`, without a scan. That process may not have created the namespace yet. */
+  get namespace_pid(): number | undefined {
+    return this.#options.namespace === 'new' && this.#exit === undefined ? this.#child?.pid : undefined;
+  }
+
   #initAmong(members: readonly ProcessInfo[]): ProcessInfo | undefined {
     return members.find(({ parent, is_exiting }) => parent === this.#child?.pid && !is_exiting);
   }
@@ -233,8 +240,8 @@ export class SupervisedProcess {
   }
 
   /**
-   * Sends `name` to all processes, and SIGKILL after `timeout_ms`. `onTimeout` is called before that. In a new
-   * namespace only process 1 gets `name`, so that it can stop its services in their order.
+   * Sends `name` to all processes, and SIGKILL after `timeout_ms`. `onTimeout` is called before that. In a
+   * new namespace only process 1 gets `name`, so that it can stop its services in their order.
    */
   terminate(timeout_ms: number, name: NodeJS.Signals = 'SIGTERM', onTimeout?: () => void): void {
     if (this.#state !== 'running') return;
@@ -258,7 +265,10 @@ export class SupervisedProcess {
     if (!this.#is_suspended) this.#tree.resume();
   }
 
-  /** While process 1 boots, it discards the signal or loses it in an exec, so each of its executables gets it once. */
+  /**
+   * While process 1 boots, it discards the signal or loses it in an exec, so each of its executables gets it
+   * once.
+   */
   #signalInit(): void {
     const stop = this.#init_stop;
     const { pid, image } = this.#initAmong(this.#tree.members) ?? {};

@@ -90,6 +90,8 @@ export interface CutRequest {
   readonly is_held: boolean;
   /** Whether the program has exited for the rest of the epoch. */
   readonly is_final?: boolean;
+  /** The process that has created the program's own PID and mount namespaces, if it has any. */
+  readonly namespace_pid?: number | undefined;
   /** The format of the log, which determines the records that all replicas can read. */
   readonly format?: number;
   /** Enables attachments in format 5. See `TransferWindow`. */
@@ -386,6 +388,7 @@ export class Capture {
       if (this.owners.is_recording_all) this.#tree.markSubtree(this.#tree.root);
     }
     this.#applyNextRules();
+    this.#location.namespace_pid = request.namespace_pid;
     if (request.paused === undefined) this.#access.revoke(this.#scanner.attributes);
     let verdict: Verdict;
     try {

@@ -4,24 +4,23 @@
  * A watch follows its inode. If the directory is replaced, or a file system is mounted inside it, the program
  * writes to other inodes, and no event reports that. The capture would find no change and release responses
  * for unreplicated writes, so `verify` must throw for as long as either is the case.
+ *
+ * A program that the node starts in a PID namespace has its own mount table, which is checked as well.
  */
-import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
-import { libc } from '../../common/linux.js';
+import { statSync } from 'node:fs';
 import { KeepError, OR_IGNORE } from '../common/errors.js';
-import { mountPointsIn } from '../sqlite/paths.js';
 import { raw, shown, unlessGone } from '../fs/paths.js';
 import type { Tree } from '../fs/tree.js';
-
-const MOUNTINFO = '/proc/self/mountinfo';
-const POLLPRI = 2;
+import { hasOwnMounts, isExitError, MountTable } from './mount-table.js';
 
 export class Location {
   readonly #tree: Tree;
   /** The byte paths of the directory, as configured and with links resolved. */
   readonly #paths: ReadonlySet<string>;
-  /** A `struct pollfd`. The kernel reports each change of the mount table once. */
-  readonly #mounts = Int32Array.of(openSync(MOUNTINFO, 'r'), POLLPRI);
-  #is_verified = false;
+  readonly #own_mounts = new MountTable('self');
+  #program_mounts: MountTable | undefined;
+  /** See `CutRequest.namespace_pid`. */
+  namespace_pid: number | undefined;
 
   constructor(tree: Tree, configured_path: string) {
     this.#tree = tree;
@@ -34,13 +33,40 @@ export class Location {
     if (path !== undefined) {
       throw new KeepError('replaced', `cannot replicate ${shown(path)}: it was moved, deleted or replaced`);
     }
-    if (libc.poll(this.#mounts, 1, 0) > 0) this.#is_verified = false;
-    if (this.#is_verified) return;
-    for (const mount of mountPointsIn(readFileSync(MOUNTINFO, 'latin1'))) {
+    this.#own_mounts.verify((mounts) => this.#checkMounts(mounts));
+    try {
+      this.#verifyProgramMounts();
+    } catch (error) {
+      if (!isExitError(error)) throw error;
+    }
+  }
+
+  #verifyProgramMounts(): void {
+    const pid = this.namespace_pid;
+    if (this.#program_mounts?.pid !== pid) this.#closeProgramMounts();
+    if (pid === undefined) return;
+    // The process creates its namespace after its own start, but before it starts the program.
+    this.#program_mounts ??= hasOwnMounts(pid) ? new MountTable(pid) : undefined;
+    this.#program_mounts?.verify((mounts) => {
+      this.#checkMounts(mounts);
+      const { path, device, root } = this.#tree;
+      const stats = unlessGone(() => statSync(raw(`/proc/${pid}/root${path}`), { bigint: true }));
+      const is_hidden = stats?.dev !== device || !root.is(stats);
+      // This throws if the directory seems to be hidden only because the process has exited.
+      if (is_hidden && hasOwnMounts(pid)) {
+        throw new KeepError(
+          'unsupported',
+          `the program has mounted a file system over ${shown(path)}. Unmount it`,
+        );
+      }
+    });
+  }
+
+  #checkMounts(mounts: readonly string[]): void {
+    for (const mount of mounts) {
       const text = this.whyMounted(mount);
       if (text !== undefined) throw new KeepError('unsupported', text);
     }
-    this.#is_verified = true;
   }
 
   /** Returns a byte path that no longer leads to the watched files. */
@@ -67,6 +93,13 @@ export class Location {
   }
 
   close(): void {
-    closeSync(this.#mounts[0] as number);
+    this.#own_mounts.close();
+    this.#closeProgramMounts();
+  }
+
+  /** An open table would keep the namespace and its mounts alive. */
+  #closeProgramMounts(): void {
+    this.#program_mounts?.close();
+    this.#program_mounts = undefined;
   }
 }

@@ -71,7 +71,7 @@ const MAX_SMALL_LENGTH = 64 * 1024;
 
 export interface DirectoryCaptureOptions {
   readonly control: Pick<ControlClient, 'request' | 'has_changes'>;
-  readonly program: Pick<Program, 'suspend' | 'resume' | 'pids'>;
+  readonly program: Pick<Program, 'suspend' | 'resume' | 'pids' | 'namespace_pid'>;
   /** Whether the next cut must also compare the files that change without events. */
   readonly hasOutput: () => boolean;
   /** Whether the program has exited for a switchover or a shutdown. */
@@ -186,6 +186,7 @@ export class DirectoryCapture {
         paused: this.#suspended_pids,
         is_held: held !== undefined,
         is_final: hasLeft(),
+        namespace_pid: this.#options.program.namespace_pid,
         format: this.#options.format(),
         window_bytes: this.#window.bytes,
       };

@@ -219,7 +219,10 @@ export class Program {
     return checked.ok ? 'was stopped before it started' : checked.text;
   }
 
-  /** Starts a command with the program's environment and working directory, and in its PID namespace if it has one. */
+  /**
+   * Starts a command with the program's environment and working directory, and in its PID namespace if it has
+   * one.
+   */
   startCommand(launch: Launch): SupervisedProcess {
     const command = this.#launch({ ...launch, namespace: this.#current?.namespace });
     this.#commands.add(command);
@@ -242,6 +245,11 @@ export class Program {
   /** The program's main process, or that of the pre-start command while that runs. */
   get pid(): number | undefined {
     return this.#current?.pid;
+  }
+
+  /** See `SupervisedProcess.namespace_pid`. */
+  get namespace_pid(): number | undefined {
+    return this.#current?.namespace_pid;
   }
 
   /** Whether this node has asked the program to exit. */

@@ -71,7 +71,12 @@ describe('--keep DIR with attachments', () => {
       const request = (_: string, cut: CutRequest): Promise<unknown> => primary.service.cut(cut);
       const capture = new DirectoryCapture({
         control: Object.assign(primary.control, { request: request as ControlClient['request'] }),
-        program: { suspend: () => undefined, resume: () => undefined, pids: () => [] },
+        program: {
+          suspend: () => undefined,
+          resume: () => undefined,
+          pids: () => [],
+          namespace_pid: undefined,
+        },
         hasOutput: () => true,
         hasLeft: () => false,
         whyHeld: () => Promise.resolve(undefined),

@@ -187,7 +187,12 @@ describe('keep, directory: the node', () => {
     const request = (_: string, cut: CutRequest): unknown => (cuts++, primary.service.cut(cut));
     const capture = new DirectoryCapture({
       control: Object.assign(primary.control, { request: request as ControlClient['request'] }),
-      program: { suspend: () => undefined, resume: () => undefined, pids: () => [] },
+      program: {
+        suspend: () => undefined,
+        resume: () => undefined,
+        pids: () => [],
+        namespace_pid: undefined,
+      },
       hasOutput: () => has_output,
       hasLeft: () => false,
       whyHeld: () => Promise.resolve(undefined),

@@ -141,6 +141,30 @@ describeUnless(NO_NAMESPACE)('a program under s6-overlay', function () {
     expect(stderr).to.include('lacks CAP_SYS_ADMIN').and.include('cap_add: [SYS_ADMIN]');
   });
 
+  for (const [title, target, reason] of [
+    ['below', 'sub', 'is a mount point inside'],
+    ['over', '.', 'has mounted a file system over'],
+  ] as const) {
+    it(`does not acknowledge a write to a file system that it has mounted ${title} its directory`, async () => {
+      const all = await cluster({ nodes: 1, starting: [] });
+      chmodSync(all.directory, 0o755);
+      const [machine] = await InitMachine.on(all);
+      await machine.start();
+      await machine.increment();
+      const script = 'mkdir -p "$0" && mount -t tmpfs tmpfs "$0" && echo hidden > "$0/file"';
+      let is_acknowledged = false;
+      const command = machine.exec('--', 'sh', '-c', script, join(machine.data, target)).then(({ code }) => {
+        is_acknowledged = code === 0;
+      });
+      const isDecided = (): true | undefined =>
+        is_acknowledged || machine.node.process.stderr.includes(reason) || undefined;
+      await eventually('the report of the mount', isDecided);
+      await machine.node.kill();
+      await command;
+      expect(is_acknowledged).to.equal(false);
+    });
+  }
+
   it('retains a mapped file through a restart, a switchover and a failover, and runs commands', async () => {
     const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
     chmodSync(all.directory, 0o755);
