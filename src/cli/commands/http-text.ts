@@ -89,7 +89,7 @@ export function explainHttp(
   if ('code' in error && typeof error.code === 'string' && error.code.startsWith('HPE_')) {
     return 'rawPacket' in error && isMessage(error.rawPacket) ? CLIENT_PORT : NOT_A_NODE;
   }
-  return `cannot connect (${reasonOf(error)}); check that the node is running with --http`;
+  return `cannot connect (${reasonOf(error)}); the node may be stopped or unreachable, or have another --http address`;
 }
 
 /** Whether a non-HTTP response looks like an Error message from a node's client port. */
