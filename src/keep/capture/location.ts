@@ -9,7 +9,7 @@
  */
 import { statSync } from 'node:fs';
 import { KeepError, OR_IGNORE } from '../common/errors.js';
-import { raw, shown, unlessGone } from '../fs/paths.js';
+import { isWithin, raw, shown, unlessGone } from '../fs/paths.js';
 import type { Tree } from '../fs/tree.js';
 import { hasOwnMounts, isExitError, MountTable } from './mount-table.js';
 
@@ -19,6 +19,8 @@ export class Location {
   readonly #paths: ReadonlySet<string>;
   readonly #own_mounts = new MountTable('self');
   #program_mounts: MountTable | undefined;
+  /** Whether a mount has hidden replicated files. The buffered output may report writes to it. */
+  #was_hidden = false;
   /** See `CutRequest.namespace_pid`. */
   namespace_pid: number | undefined;
 
@@ -27,7 +29,10 @@ export class Location {
     this.#paths = new Set([configured_path, tree.path]);
   }
 
-  /** Throws a KeepError, which ends the epoch if the directory was replaced. */
+  /**
+   * Throws a KeepError, which ends the epoch if the directory was replaced, or a mount that hid files has
+   * gone.
+   */
   verify(): void {
     const path = this.findReplaced();
     if (path !== undefined) {
@@ -39,6 +44,12 @@ export class Location {
     } catch (error) {
       if (!isExitError(error)) throw error;
     }
+    if (this.#was_hidden) {
+      throw new KeepError(
+        'replaced',
+        'cannot replicate the writes to a file system that is no longer mounted',
+      );
+    }
   }
 
   #verifyProgramMounts(): void {
@@ -49,15 +60,11 @@ export class Location {
     this.#program_mounts ??= hasOwnMounts(pid) ? new MountTable(pid) : undefined;
     this.#program_mounts?.verify((mounts) => {
       this.#checkMounts(mounts);
-      const { path, device, root } = this.#tree;
-      const stats = unlessGone(() => statSync(raw(`/proc/${pid}/root${path}`), { bigint: true }));
-      const is_hidden = stats?.dev !== device || !root.is(stats);
-      // This throws if the directory seems to be hidden only because the process has exited.
-      if (is_hidden && hasOwnMounts(pid)) {
-        throw new KeepError(
-          'unsupported',
-          `the program has mounted a file system over ${shown(path)}. Unmount it`,
-        );
+      const above = mounts.filter((mount) => this.paths.some((path) => isWithin(path, mount)));
+      const hiding = above.find((mount) => !isSameEntry(mount, `/proc/${pid}/root${mount}`));
+      // This throws if a path seems to be hidden only because the process has exited.
+      if (hiding !== undefined && hasOwnMounts(pid)) {
+        this.#refuse(`the program has mounted a file system over ${shown(hiding)}. Unmount it`);
       }
     });
   }
@@ -65,8 +72,18 @@ export class Location {
   #checkMounts(mounts: readonly string[]): void {
     for (const mount of mounts) {
       const text = this.whyMounted(mount);
-      if (text !== undefined) throw new KeepError('unsupported', text);
+      if (text !== undefined) this.#refuse(text);
     }
+  }
+
+  #refuse(text: string): never {
+    this.#was_hidden = true;
+    throw new KeepError('unsupported', text);
+  }
+
+  /** The byte paths through which the program reaches the watched files. */
+  protected get paths(): readonly string[] {
+    return [...this.#paths];
   }
 
   /** Returns a byte path that no longer leads to the watched files. */
@@ -102,4 +119,9 @@ export class Location {
     this.#program_mounts?.close();
     this.#program_mounts = undefined;
   }
+}
+
+function isSameEntry(path: string, other: string): boolean {
+  const [a, b] = [path, other].map((one) => unlessGone(() => statSync(raw(one), { bigint: true })));
+  return a?.dev === b?.dev && a?.ino === b?.ino;
 }

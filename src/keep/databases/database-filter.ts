@@ -123,6 +123,11 @@ class DatabaseLocation extends Location {
     this.#filter = filter;
   }
 
+  protected override get paths(): readonly string[] {
+    const { tree, settings } = this.#filter;
+    return [...tree.databases, ...settings.configured_paths].map(toBytePath);
+  }
+
   protected override findReplaced(): string | undefined {
     const { tree, settings } = this.#filter;
     const linked = settings.configured_paths.find(

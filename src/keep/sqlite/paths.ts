@@ -59,7 +59,10 @@ export function mountPoints(): string[] {
 export function mountPointsIn(mountinfo: string): string[] {
   const unescape = (field: string): string =>
     field.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
-  return mountinfo.split('\n').map((line) => unescape(line.split(' ')[4] ?? ''));
+  return mountinfo
+    .trimEnd()
+    .split('\n')
+    .map((line) => unescape(line.split(' ')[4] ?? ''));
 }
 
 /** Identifies one version of one file. The device number is left out, because it can change at a reboot. */

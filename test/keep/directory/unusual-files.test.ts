@@ -189,7 +189,7 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
   });
 
   itUnless(lacks('permission to mount', MAY_MOUNT) ?? lacksPrograms('mount', 'umount'))(
-    'blocks cuts while a volume is mounted inside the directory (needs root)',
+    'blocks cuts while a volume is mounted inside the directory, and ends the epoch when it is gone',
     async () => {
       const pair = newPair();
       const { primary } = pair;
@@ -206,6 +206,8 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
       };
       expect(await whileMounted('cache')).to.equal(0);
       expect(await whileMounted('uploads')).to.include('uploads is a mount point');
+      expect(await pair.cut().catch(String)).to.include('no longer mounted');
+      await pair.promote();
       expect(await pair.cut()).to.equal(0);
     },
   );

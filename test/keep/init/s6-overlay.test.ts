@@ -159,7 +159,9 @@ describeUnless(NO_NAMESPACE)('a program under s6-overlay', function () {
       const isDecided = (): true | undefined =>
         is_acknowledged || machine.node.process.stderr.includes(reason) || undefined;
       await eventually('the report of the mount', isDecided);
-      await machine.node.kill();
+      // The mount and the file vanish with the program's namespace.
+      process.kill((await machine.node.status())!.kept!.pid!, 'SIGKILL');
+      await machine.node.process.logged('keep-lost');
       await command;
       expect(is_acknowledged).to.equal(false);
     });
