@@ -22,7 +22,7 @@
  * Invariants:
  *
  * - An unproven file is never written to, and leaves its path only together with the rest of its database
- *   (D8). The journal of a database that it has replaced is no part of that.
+ *   (D8).
  * - A file that another process has open is never changed, and leaves only through `FileUsers.remove` (D18,
  *   D19).
  * - After a pass that fails or cannot finish a file, `is_current` is false, so another pass follows.
@@ -34,7 +34,7 @@ import type { Log } from '../../common/logging.js';
 import type { Work } from '../common/work.js';
 import { isPlaceholder } from '../legacy/placeholder.js';
 import {
-  detachJournal,
+  copyMainFile,
   discardDatabase,
   removeDatabase,
   setAsideDatabase,
@@ -65,8 +65,6 @@ export interface DatabaseCheckoutOptions {
   readonly users: FileUsers;
   readonly owners: Owners;
   readonly marker: Pick<MarkerWriter, 'suspend'>;
-  /** The identities of WALs whose main file a primary has found replaced. */
-  readonly orphaned_wals: Set<string>;
   readonly log: Log;
 }
 
@@ -262,37 +260,22 @@ export class DatabaseCheckout implements Updater {
     const is_placeholder = unproven.length === 1 && isPlaceholder(path);
     const is_redundant = is_placeholder || (yield* this.#hasCommitsOfStore(number));
     const is_replicated = inodeOfDatabase(this.#store, number, '') !== undefined;
-    users.remove(toBytePath(path), () => {
-      if (is_redundant) {
-        removeDatabase(path);
-      } else if (is_replicated && unproven.every((stats) => displaced.wasWatched(stats))) {
-        discardDatabase(path, log);
-      } else {
-        marker.suspend(true);
-        displaced.countSetAside(toBytePath(path), setAsidePaths(path).length);
-        this.#detachClusterJournals(number);
-        setAsideDatabase(path, log);
-      }
-    });
+    if (is_redundant) {
+      users.remove(toBytePath(path), () => removeDatabase(path));
+    } else if (is_replicated && unproven.every((stats) => displaced.wasWatched(stats))) {
+      users.remove(toBytePath(path), () => discardDatabase(path, log));
+    } else {
+      marker.suspend(true);
+      displaced.countSetAside(toBytePath(path), setAsidePaths(path).length);
+      const main_copy = this.#mayHaveForeignJournal(number) ? yield* copyMainFile(path) : undefined;
+      users.remove(toBytePath(path), () => setAsideDatabase(path, log, main_copy));
+    }
   }
 
-  /**
-   * If a user has changed the main file, but a journal has only the cluster's writes, the change did not go
-   * through SQLite's journal. The main file is then another database, as after `cp backup.db app.db`.
-   */
-  #detachClusterJournals(number: number): void {
-    const { displaced, orphaned_wals, log } = this.#options;
-    const isOfCluster = (local: NonNullable<DatabaseFile['local']>): boolean =>
-      isProven(local) || displaced.wasWatched(local.stats);
+  #mayHaveForeignJournal(number: number): boolean {
     const [main, ...journals] = this.#examineAll(number);
-    if (main?.local === undefined || isProven(main.local)) return;
-    for (const { suffix, local } of journals) {
-      if (local === undefined || local.stats.size === 0n) continue;
-      const is_orphaned = orphaned_wals.delete(identityOf(local.stats));
-      if (is_orphaned || (isOfCluster(local) && !isOfCluster(main.local))) {
-        detachJournal(main.path, suffix, log);
-      }
-    }
+    const is_changed = main?.local !== undefined && !isProven(main.local);
+    return is_changed && journals.some(({ local }) => local !== undefined && local.stats.size > 0n);
   }
 
   /** Whether the database differs from the store only by a checkpoint, or by frames without a commit. */

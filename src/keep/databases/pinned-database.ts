@@ -53,10 +53,6 @@ export class PinnedDatabase {
   #stamp_before_cut: string | undefined;
   /** While the main file has this stamp, it is the one that the last valid cut has found with the WAL. */
   verified_stamp: string | undefined;
-  /**
-   * The identity of the WAL, if a cut has found that the main file was replaced or overwritten beneath it.
-   */
-  orphaned_wal: string | undefined;
   /** The size of the frames that no checkpoint had reached at the last `checkGrowth`. */
   #backlog_bytes = 0;
   #has_warned = false;
@@ -125,25 +121,22 @@ export class PinnedDatabase {
     this.#before_last_cut = this.#before_cut;
     if (files === undefined) return;
     if (identity !== files.identity) {
-      throw this.#orphanWal('replaced', `it was deleted or replaced. ${RESTORE_ADVICE}`);
+      throw new KeepError(
+        'replaced',
+        `cannot replicate ${this.#path}: it was deleted or replaced. ${RESTORE_ADVICE}`,
+      );
     }
     this.verifyWal();
     const hasCheckpointed = (): boolean => before === undefined || before !== this.#checkpoints;
     // A checkpoint may end between the first two tests, which both miss it, so the first is repeated.
     if (is_changed && !(hasCheckpointed() || isCheckpointRunning(files.shm) || hasCheckpointed())) {
-      throw this.#orphanWal(
+      throw new KeepError(
         'bypassed',
-        `the file was overwritten directly instead of through its WAL. ${RESTORE_ADVICE} instead of cp. ` +
-          'Libraries that rewrite the file, like sql.js, are not supported',
+        `cannot replicate ${this.#path}: the file was overwritten directly instead of through its WAL. ` +
+          `${RESTORE_ADVICE} instead of cp. Libraries that rewrite the file, like sql.js, are not supported`,
       );
     }
     this.verified_stamp = this.#stamp_before_cut;
-  }
-
-  /** Records that the WAL no longer belongs to the main file, and returns the error that ends the epoch. */
-  #orphanWal(code: KeepError['code'], reason: string): KeepError {
-    if (this.#wal !== undefined) this.orphaned_wal = identityOf(fstatSync(this.#wal, { bigint: true }));
-    return new KeepError(code, `cannot replicate ${this.#path}: ${reason}`);
   }
 
   /**

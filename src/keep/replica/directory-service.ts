@@ -157,8 +157,6 @@ export class DirectoryService implements Methods, ReplicaListener {
   #has_known_databases = false;
   /** See `Tree.unflushable`. All sessions share it. */
   readonly #unflushable = new Set<string>();
-  /** The `PinnedDatabase.orphaned_wal` of the epochs that have ended. */
-  readonly #orphaned_wals = new Set<string>();
   #promotions = 0;
   #onApplied: (() => void) | undefined;
 
@@ -323,7 +321,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     const options = { ...parts, store: replica.store, log: this.#log };
     const checkout =
       tree instanceof DatabaseTree
-        ? new DatabaseCheckout({ ...options, tree, orphaned_wals: this.#orphaned_wals })
+        ? new DatabaseCheckout({ ...options, tree })
         : new Checkout({ ...options, work_path: toBytePath(join(settings.state_path, 'work')) });
     return new CheckoutScheduler({
       ...parts,
@@ -774,9 +772,6 @@ export class DirectoryService implements Methods, ReplicaListener {
     this.#session = undefined;
     const { tree, scheduler, primary, marker, users } = session;
     if (primary !== undefined) this.#ended = session;
-    for (const { orphaned_wal } of primary?.filter?.pins ?? []) {
-      if (orphaned_wal !== undefined) this.#orphaned_wals.add(orphaned_wal);
-    }
     try {
       // This marks the files that an abandoned attempt has not finished.
       primary?.capture.close();

@@ -284,9 +284,9 @@ export class KeptDatabases implements KeptData {
     if (stampAt(path) === verified_stamp) return checkpointIfClosed(path);
     if (sizeOf(`${path}-wal`) === 0) return;
     const text =
-      `did not checkpoint ${path}, which may have changed since it was last replicated. Its latest commits ` +
-      `are in ${path}-wal. If you have replaced the file, move it away before you open it, because SQLite ` +
-      'would apply that WAL to it';
+      `did not checkpoint ${path}, which may have changed since it was last replicated. Keep it together ` +
+      `with ${path}-wal, which has its latest commits. If you have replaced the file yourself, move it away ` +
+      'before you open it, because SQLite would apply that WAL to it';
     this.#options.log('warn', 'keep-wal', text);
   }
 
