@@ -335,6 +335,12 @@ export class Capture {
     return estimateUnreadBytes(this.#tree) >= limit;
   }
 
+  /** Throws like `Location.verify`. */
+  verifyLocation(namespace_pid: number | undefined): void {
+    this.#location.namespace_pid = namespace_pid;
+    accessing(this.#tree.path, () => this.#location.verify());
+  }
+
   /** Whether it is certain that nothing has changed since the last complete cut. May throw like `cut`. */
   isLatest(): boolean {
     this.#location.verify();
@@ -388,11 +394,10 @@ export class Capture {
       if (this.owners.is_recording_all) this.#tree.markSubtree(this.#tree.root);
     }
     this.#applyNextRules();
-    this.#location.namespace_pid = request.namespace_pid;
     if (request.paused === undefined) this.#access.revoke(this.#scanner.attributes);
     let verdict: Verdict;
     try {
-      accessing(this.#tree.path, () => this.#location.verify());
+      this.verifyLocation(request.namespace_pid);
       verdict = await this.#read(request);
     } catch (error) {
       verdict = this.#recover(error);

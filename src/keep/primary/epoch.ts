@@ -75,6 +75,8 @@ export class PrimaryEpoch {
             paths,
             control: capture.control,
             findStray: (unopened, is_all) => strays.find(unopened, is_all),
+            hasOutput,
+            namespacePid: () => program.namespace_pid,
             pids: () => program.serverPids(),
             onPinned: (path, how) => this.#onPinned(path, how),
             onAllOpened: () => {

@@ -66,8 +66,14 @@ export interface Methods {
    * Brings the databases up to date, before a directory that contains them is promoted. Returns as `promote`.
    */
   restore(request: DirectorySettings & { readonly epoch: number }): Promise<boolean>;
-  /** See `DatabaseFilter.inspect`. */
-  inspect(request: { readonly pin: readonly number[] }): Promise<DatabaseState[]>;
+  /**
+   * See `DatabaseFilter.inspect`. No cut is taken until a database exists, so this also checks the program's
+   * own mounts.
+   */
+  inspect(request: {
+    readonly pin: readonly number[];
+    readonly namespace_pid?: number | undefined;
+  }): Promise<DatabaseState[]>;
   /**
    * Returns the store's files of each database of `--keep FILE`. Slow, because it completes their lazy
    * copies.

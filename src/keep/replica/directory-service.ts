@@ -599,8 +599,12 @@ export class DirectoryService implements Methods, ReplicaListener {
     });
   }
 
-  inspect({ pin }: Parameters<Methods['inspect']>[0]): Promise<DatabaseState[]> {
-    return new Promise((resolve) => resolve(this.#primary.filter?.inspect(pin) ?? []));
+  inspect({ pin, namespace_pid }: Parameters<Methods['inspect']>[0]): Promise<DatabaseState[]> {
+    return new Promise((resolve) => {
+      const { capture, filter } = this.#primary;
+      if (namespace_pid !== undefined) capture.verifyLocation(namespace_pid);
+      resolve(filter?.inspect(pin) ?? []);
+    });
   }
 
   storedFiles(): ReturnType<Methods['storedFiles']> {

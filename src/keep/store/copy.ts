@@ -49,7 +49,7 @@ function isDense(path: string): boolean {
   return allocatedBytes(stats) === stats.size;
 }
 
-export function* copyData(from: string, to: string): Work {
+function* copyData(from: string, to: string): Work {
   const source = openSync(from, 'r');
   let copy: number | undefined;
   try {

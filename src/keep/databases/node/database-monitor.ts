@@ -26,6 +26,7 @@
  * - Until the program has opened a database, waiting output first causes a search for a stray. Until it has
  *   opened all of them, the search is repeated at most once a second. A stray blocks the cut while the right
  *   database is missing, and ends the epoch if that exists.
+ * - Output that has waited for a stray is never released: the end of that wait ends the epoch.
  */
 import { openFilesOf } from '../../../process/processes.js';
 import { KeepError } from '../../common/errors.js';
@@ -57,6 +58,10 @@ export interface DatabaseMonitorOptions {
   readonly control: Pick<ControlClient, 'request'>;
   /** See `StrayDatabases.find`. */
   readonly findStray: (unopened: readonly string[], is_all: boolean) => Stray | undefined;
+  /** Whether output of the program is waiting. */
+  readonly hasOutput: () => boolean;
+  /** See `CutRequest.namespace_pid`. */
+  readonly namespacePid: () => number | undefined;
   /** Returns the processes of the program, without those of commands. */
   readonly pids: () => readonly number[];
   /** `is_new`: the database did not exist when the epoch began. */
@@ -90,6 +95,11 @@ export class DatabaseMonitor {
   #running_commands = 1;
   #inspected_ms = -Infinity;
   #is_blocked = false;
+  /**
+   * Why output has waited for a stray. That output may report writes to the stray, which are never
+   * replicated.
+   */
+  #stray_reason: string | undefined;
 
   constructor(options: DatabaseMonitorOptions) {
     this.#options = options;
@@ -138,6 +148,9 @@ export class DatabaseMonitor {
     let blocked = await this.#pinAll(mode, is_due);
     if (blocked === undefined && (is_due || this.#is_blocked)) blocked = await this.#checkForStray();
     this.#is_blocked = blocked !== undefined;
+    if (blocked === undefined && this.#stray_reason !== undefined) {
+      throw new KeepError('replaced', `discarding the withheld responses, because ${this.#stray_reason}`);
+    }
     return blocked;
   }
 
@@ -166,6 +179,7 @@ export class DatabaseMonitor {
     this.#inspected_ms = performance.now();
     const states = await control.request('inspect', {
       pin: to_pin.map((one) => this.#databases.indexOf(one)),
+      namespace_pid: this.#options.namespacePid(),
     });
     // A connection that stays open and only reads causes no file event, so the program's descriptors count
     // too.
@@ -217,9 +231,10 @@ export class DatabaseMonitor {
     const reason =
       `the program writes to ${stray.path}, which is not replicated, and has not opened ${stray.instead_of}. ` +
       `Make --keep name the file that the program opens. If it need not be replicated, add --keep-ignore ${stray.path}`;
+    if (sizeOf(stray.instead_of) > 0) throw new KeepError('bypassed', reason);
     // The program may still create the right database.
-    if (sizeOf(stray.instead_of) === 0) return { reason };
-    throw new KeepError('bypassed', reason);
+    if (this.#options.hasOutput()) this.#stray_reason = reason;
+    return { reason };
   }
 }
 
