@@ -42,6 +42,15 @@ import type { Tree } from '../fs/tree.js';
  */
 export const MAX_SET_ASIDE_DIRECTORIES = 10;
 
+/**
+ * After `cp backup.db app.db`, the WAL belongs to the former database, and SQLite destroys the user's file
+ * with it at the next open. Neither file shows whether they belong together, so they are retained as they
+ * were.
+ */
+export const OPEN_A_COPY =
+  'Open only a copy of a SQLite database, because SQLite applies the -wal or -journal file beside it. ' +
+  'Omit that file from the copy if you have replaced the database yourself';
+
 /** See `Displaced.countSetAside`. */
 const MAX_REPEATED_SET_ASIDES = 10;
 
@@ -158,7 +167,7 @@ export class Displaced {
     const text =
       `moving files that differ from the cluster's to ${this.#set_aside}, starting with ${shown(origin)}. ` +
       "They may be outdated, so do not overwrite the primary's files with them. " +
-      'Compare them, and add only the data that is missing';
+      `Compare them, and add only the data that is missing. ${OPEN_A_COPY}`;
     this.#log('warn', 'keep-aside', text);
   }
 

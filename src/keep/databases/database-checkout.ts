@@ -33,13 +33,7 @@ import { isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { Work } from '../common/work.js';
 import { isPlaceholder } from '../legacy/placeholder.js';
-import {
-  copyMainFile,
-  discardDatabase,
-  removeDatabase,
-  setAsideDatabase,
-  setAsidePaths,
-} from './set-aside.js';
+import { discardDatabase, removeDatabase, setAsideDatabase, setAsidePaths } from './set-aside.js';
 import { dropSuperJournal } from '../checkout/super-journals.js';
 import { haveEqualCommits } from '../sqlite/committed-state.js';
 import { inodeOfDatabase, nameOf, storedFiles, SUFFIXES, type Suffix } from '../store/database-layout.js';
@@ -260,22 +254,17 @@ export class DatabaseCheckout implements Updater {
     const is_placeholder = unproven.length === 1 && isPlaceholder(path);
     const is_redundant = is_placeholder || (yield* this.#hasCommitsOfStore(number));
     const is_replicated = inodeOfDatabase(this.#store, number, '') !== undefined;
-    if (is_redundant) {
-      users.remove(toBytePath(path), () => removeDatabase(path));
-    } else if (is_replicated && unproven.every((stats) => displaced.wasWatched(stats))) {
-      users.remove(toBytePath(path), () => discardDatabase(path, log));
-    } else {
-      marker.suspend(true);
-      displaced.countSetAside(toBytePath(path), setAsidePaths(path).length);
-      const main_copy = this.#mayHaveForeignJournal(number) ? yield* copyMainFile(path) : undefined;
-      users.remove(toBytePath(path), () => setAsideDatabase(path, log, main_copy));
-    }
-  }
-
-  #mayHaveForeignJournal(number: number): boolean {
-    const [main, ...journals] = this.#examineAll(number);
-    const is_changed = main?.local !== undefined && !isProven(main.local);
-    return is_changed && journals.some(({ local }) => local !== undefined && local.stats.size > 0n);
+    users.remove(toBytePath(path), () => {
+      if (is_redundant) {
+        removeDatabase(path);
+      } else if (is_replicated && unproven.every((stats) => displaced.wasWatched(stats))) {
+        discardDatabase(path, log);
+      } else {
+        marker.suspend(true);
+        displaced.countSetAside(toBytePath(path), setAsidePaths(path).length);
+        setAsideDatabase(path, log);
+      }
+    });
   }
 
   /** Whether the database differs from the store only by a checkpoint, or by frames without a commit. */

@@ -7,12 +7,11 @@
  */
 import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { describeError } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
+import { OPEN_A_COPY } from '../checkout/displaced.js';
 import { sizeOf } from '../sqlite/paths.js';
-import type { Work } from '../common/work.js';
-import { copyData, tryLink } from '../store/copy.js';
+import { tryLink } from '../store/copy.js';
 import { JOURNALS } from '../store/database-layout.js';
 
 /** Further `DATABASE.before-N` files go into `DATABASE.paxosd`. None is ever deleted. */
@@ -58,45 +57,17 @@ export function unusedDatabasePath(pathOf: (number: number) => string): string {
   return pathOf(number);
 }
 
-/**
- * Moves a database that may hold the user's data to an unused `DATABASE.before-N`. `main_copy` is the result
- * of `copyMainFile`, if the journals may belong to another database.
- */
-export function setAsideDatabase(path: string, log: Log, main_copy?: string | Error): void {
+/** Moves a database that may hold the user's data to an unused `DATABASE.before-N`. */
+export function setAsideDatabase(path: string, log: Log): void {
   const to = unusedDatabasePath(
     (number) => `${number <= MAX_SET_ASIDE ? path : overflowPath(path)}.before-${number}`,
   );
   mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
-  let advice = 'Apply them on the primary if they are needed';
-  if (typeof main_copy === 'string') {
-    const copy = unusedDatabasePath((number) => `${overflowPath(path)}.without-journal-${number}`);
-    renameSync(main_copy, copy);
-    advice += `. If you have copied or moved that file there, open ${copy} instead, because the journal belongs to the replaced database`;
-  } else if (main_copy !== undefined) {
-    advice += `. If you have copied or moved that file there, move it away from its journal before you open it, because paxosd could not copy it: ${describeError(main_copy)}`;
-  }
   moveDatabase(path, to);
-  const text = `moved ${path} to ${to}: it may contain changes that are not in the replicated database. ${advice}`;
+  const text =
+    `moved ${path} to ${to}: it may contain changes that are not in the replicated database. ` +
+    `Apply them on the primary if they are needed. ${OPEN_A_COPY}`;
   log('warn', 'keep-aside', text);
-}
-
-/**
- * Copies a main file to a temporary path, which it returns. After `cp backup.db app.db`, the journal still
- * belongs to the former database, and SQLite would destroy the user's file with it at the next open. Nothing
- * in either file shows whether they belong together, so both readings are retained.
- *
- * A failure is returned, because a full disk must not prevent a promotion.
- */
-export function* copyMainFile(path: string): Work<string | Error> {
-  const copy = `${overflowPath(path)}.copying`;
-  try {
-    mkdirSync(dirname(copy), { recursive: true, mode: 0o700 });
-    yield* copyData(path, copy);
-    return copy;
-  } catch (error) {
-    rmSync(copy, { force: true });
-    return error as Error;
-  }
 }
 
 /** Moves a database whose last commits were never acknowledged to `DATABASE.discarded`. */

@@ -298,23 +298,22 @@ describe('keep, the databases of --keep FILE', function () {
           await promote(pair);
           expect(await values(pair, path)).to.deep.equal(['a', 'b']);
           expect(readFileSync(`${path}.before-1`).equals(bytes)).to.equal(true);
-          expect(await values(pair, `${path}.paxosd/m1.db.without-journal-1`)).to.deep.equal(['other']);
         });
       }
     }
   });
 
   for (const [title, change] of Object.entries({ copied: copyFileSync, moved: renameSync })) {
-    it(`retains a database that was ${title} over a replica's, also without the cluster's WAL`, async () => {
+    it(`retains a database that was ${title} over a replica's, and warns of the cluster's WAL`, async () => {
       const { pair, copy } = await started();
       const other = join(pair.top, 'other.db');
       await create(other, 'other');
-      const wal = readFileSync(`${copy}-wal`);
+      const bytes = readFileSync(other);
       change(other, copy);
       await pair.replica.follow();
       expect(await values(pair, copy)).to.deep.equal(['a', 'b']);
-      expect(await values(pair, `${copy}.paxosd/m2.db.without-journal-1`)).to.deep.equal(['other']);
-      expect(readFileSync(`${copy}.before-1-wal`).equals(wal)).to.equal(true);
+      expect(readFileSync(`${copy}.before-1`).equals(bytes)).to.equal(true);
+      expect(pair.replica.logged.join()).to.include('Open only a copy');
     });
   }
 
