@@ -74,7 +74,7 @@ const home_assistant: RealProgram<string> = {
   data: '/config',
   port: 8123,
   health_url: '/manifest.json',
-  service: { cap_add: ['SYS_ADMIN'], environment: { PAXOSD_FRONT_MODE: 'tcp' } },
+  service: { cap_add: ['SYS_ADMIN'], environment: { PAXOSD_FRONT_MODE: 'tcp', PAXOSD_FRONT_TRUST: '' } },
   saves_late: true,
   async begin(url) {
     const user = { client_id: CLIENT_ID, name: 'Ann', username: 'ann', password: PASSWORD, language: 'en' };
