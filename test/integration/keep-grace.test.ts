@@ -4,6 +4,7 @@ import { useClusters } from '../support/cluster-hooks.js';
 import type { TestNode } from '../support/cluster.js';
 import { itSlow } from '../support/depth.js';
 import { FilesMachine } from '../support/files-service.js';
+import { testToken } from '../support/keyed.js';
 import { eventually } from '../support/process.js';
 import { byRole, primaryAmong } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
@@ -14,7 +15,7 @@ function untilView(
   holds: (view: ClusterView) => boolean,
 ): Promise<ClusterView> {
   return eventually(what, async () => {
-    const view = JSON.parse((await node.request('/cluster')).body) as ClusterView;
+    const view = JSON.parse((await node.request('/cluster', { token: testToken() })).body) as ClusterView;
     return holds(view) ? view : undefined;
   });
 }

@@ -9,6 +9,7 @@ import type { ClusterView } from '../../src/server/monitoring/cluster-view.js';
 import { codeSpans, readText, section, tableRows } from '../docs/markdown.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
 import { NotesMachine } from '../support/notes-machine.js';
+import { testToken } from '../support/keyed.js';
 import { eventually } from '../support/process.js';
 import { servingMachine, startAll } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
@@ -32,7 +33,7 @@ signal.signal(signal.SIGTERM, end)
 }
 
 async function getText({ node }: NotesMachine, path: string): Promise<string> {
-  return (await fetch(`http://${node.address}:${node.http_port}${path}`)).text();
+  return (await node.request(path, { token: testToken() })).body;
 }
 
 /** Every node reports the primary, whose metrics match docs/metrics-and-log-codes.md. */

@@ -7,6 +7,7 @@ import { itSlow } from '../support/depth.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
+import { testToken } from '../support/keyed.js';
 import { eventually, PAXOSD } from '../support/process.js';
 import { HAS_RELEASES, releasedScript } from '../support/releases.js';
 
@@ -86,7 +87,9 @@ describeWithMinio('two machines and a bucket', function () {
     expect((await all.command('members', a.name)).stdout).to.match(
       / demoted +unreachable[^]*paxosd replace \d HOST:PORT/,
     );
-    expect((await a.get('/readyz')).body).to.nested.include({ ready: true, 'pair.state': 'alone' });
+    // With a cluster key, /readyz omits the details.
+    const readiness = await a.get(testToken() === undefined ? '/readyz' : '/status');
+    expect(readiness.body).to.nested.include({ ready: true, 'pair.state': 'alone' });
     expect(JSON.stringify((await a.get('/cluster')).body['troubles'])).to.include('has run alone');
 
     await a.kill();

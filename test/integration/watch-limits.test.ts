@@ -6,6 +6,7 @@ import { expect } from 'chai';
 import { itSlow } from '../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { TestNode } from '../support/cluster.js';
+import { authorizationHeader, testToken } from '../support/keyed.js';
 import { eventually } from '../support/process.js';
 
 const put = (value: string): string => JSON.stringify({ op: 'put', key: 'k', value });
@@ -20,7 +21,7 @@ function untilWatches(node: TestNode, count: number): Promise<true> {
 async function openStream({ address, http_port }: TestNode): Promise<IncomingMessage> {
   const request = get(`http://${address}:${http_port}/kv/k`, {
     agent: false,
-    headers: { accept: 'text/event-stream' },
+    headers: { accept: 'text/event-stream', ...authorizationHeader() },
   });
   const [response] = (await once(request, 'response')) as [IncomingMessage];
   await once(response, 'data');
@@ -48,9 +49,8 @@ describe('integration: the limits of watches', function () {
     await untilWatches(node, 0);
 
     const half_closed = connect({ host: node.address, port: Number(node.port), allowHalfOpen: true });
-    half_closed.end(
-      `${JSON.stringify({ type: 7, read: true, watch: true, request: { no: 1, value: getOf('k') } })}\n`,
-    );
+    const request = { type: 7, read: true, watch: true, request: { no: 1, value: getOf('k') } };
+    half_closed.end(`${JSON.stringify({ ...request, token: testToken() })}\n`);
     for await (const line of createInterface({ input: half_closed })) {
       if ((JSON.parse(line) as { value: string }).value.includes('changed')) break;
       await watcher.request(put('changed'));

@@ -23,6 +23,8 @@ const LEFT_OUT: Readonly<Record<string, readonly string[]>> = {
   'they start without a key and create their own': [
     'integration: with a key',
     'integration: adding a cluster key',
+    'integration: an application that runs as another user',
+    'paxosd recover prints a start command with --key',
     'paxosd --as',
     'paxosd without --as',
   ],
@@ -35,9 +37,15 @@ const LEFT_OUT: Readonly<Record<string, readonly string[]>> = {
   ],
   'they inspect the command line, or simulate nodes without a key': [
     'flags of a node',
+    '--config ',
+    'a node with settings in its environment',
+    'paxosd members --wait ',
+    "paxosd status prints the leader's view once per cluster",
     'paxosd done reports a refusal',
   ],
 };
+
+const PARALLEL = ['--parallel', '--jobs', '3'];
 
 const DEEP_TIMEOUT_MS = 3_600_000;
 const TIMEOUT_MS = IS_ALL ? DEEP_TIMEOUT_MS : 400_000;
@@ -67,9 +75,9 @@ describe('integration: with a key', function () {
     const words = ['key', 'client', 'tests', '--role', 'operate', '--key', PAXOSD_KEY_FILE];
     await writeFile(PAXOSD_CLIENT, (await runToEnd(paxosd(...words))).stdout, { mode: 0o600 });
     const files = FILES.map((name) => `dist/test/${name}.test.js`);
-    const mocha = [process.execPath, `${PROJECT}node_modules/mocha/bin/mocha.js`, '--no-config'];
-    const command = [...mocha, '--enable-source-maps', '--timeout', '60000', '--reporter', reporter];
-    const [program = '', ...rest] = [...command, ...exclusionFlags(), ...files];
+    const mocha = [process.execPath, `${PROJECT}node_modules/mocha/bin/mocha.js`];
+    const command = [...mocha, '--reporter', reporter];
+    const [program = '', ...rest] = [...command, ...(IS_ALL ? PARALLEL : []), ...exclusionFlags(), ...files];
     running = spawn(program, rest, {
       cwd: PROJECT,
       env: { ...process.env, PAXOSD_KEY_FILE, PAXOSD_CLIENT },
@@ -79,7 +87,7 @@ describe('integration: with a key', function () {
     for (const stream of [running.stdout, running.stderr]) {
       stream?.on('data', (chunk: Buffer) => {
         output += String(chunk);
-        // Show progress, because the full run takes an hour.
+        // Show progress, because the full run is long.
         if (IS_ALL) process.stdout.write(chunk);
       });
     }

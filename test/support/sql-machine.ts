@@ -25,8 +25,9 @@ export class SqlMachine extends ProgramMachine {
   /** Waits until the node is not ready, for the given reason. */
   async notReady(reason: RegExp): Promise<void> {
     await eventually(`the reason ${reason}`, async () => {
-      const { status, body } = await this.node.get('/readyz');
-      return status === 503 && reason.test(String(body['reason'])) ? true : undefined;
+      // With a cluster key, /readyz omits the details.
+      const is_unready = (await this.node.get('/readyz')).status === 503;
+      return is_unready && reason.test(String((await this.node.status())?.reason)) ? true : undefined;
     });
   }
 }

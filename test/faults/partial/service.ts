@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { join } from 'node:path';
 import type { ClusterView } from '../../../src/server/monitoring/cluster-view.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
+import { testToken } from '../../support/keyed.js';
 import type { FaultProxy } from '../../support/fault-proxy.js';
 import { Minio, S3_ENV } from '../../support/minio.js';
 import type { HttpResponse } from '../../support/node-host.js';
@@ -104,6 +105,7 @@ export class Service {
 
   request(node: TestNode, request: object): Promise<HttpResponse> {
     return node.request('/requests', {
+      token: testToken(),
       port: this.portOf(node),
       body: JSON.stringify(request),
       timeout_ms: this.is_slow ? SLOW_RESPONSE_MS : RESPONSE_MS,
@@ -147,7 +149,7 @@ export class Service {
   ): Promise<ClusterView> {
     let view: ClusterView | undefined;
     const poll = async (): Promise<ClusterView | undefined> => {
-      const { status, body } = await node.request('/cluster');
+      const { status, body } = await node.request('/cluster', { token: testToken() });
       view = status === 200 ? (JSON.parse(body) as ClusterView) : undefined;
       return view !== undefined && holds(view) ? view : undefined;
     };
