@@ -144,6 +144,10 @@ async function historyAt(
   const before = histories.filter((one) => lastTime(one) < at_ms);
   if (before.length === 0) throw refusal(`the backup does not reach back to ${time}`, histories);
   const history = await latestOf(archive, before);
+  for (const one of histories.filter((other) => !before.includes(other))) {
+    const competes = await competesAt(archive, one, history, at_ms);
+    if (competes) throw refusal(`several timelines cover ${time}`, [history, one]);
+  }
   const { timeline } = history;
   const has_hole = catalog.histories.some((one) => one.timeline === timeline && one.first >= history.end);
   const next = catalog.timelines.find(({ started_ms }) => started_ms > lastTime(history));

@@ -91,6 +91,9 @@ describe('the continuous backup against a simulated store', function () {
 
   it(`passes seeds 1-${SHORT_SEEDS}`, () => expectPass(1, SHORT_SEEDS));
 
+  it('passes seed 1654, in which a late upload and a wrong clock offer an older timeline for a time', () =>
+    expectPass(1654, 1654));
+
   it('produces the same trace when a seed is replayed', async () => {
     expect(await runSeed(subject, 1)).to.eql(await runSeed(subject, 1));
   });
