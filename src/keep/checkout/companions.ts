@@ -7,7 +7,8 @@ import type { BigIntStats } from 'node:fs';
 import { basename } from 'node:path';
 import { hasCode, isDiskError } from '../../common/errors.js';
 import { isLmdbLock } from '../fs/ignore.js';
-import { headOf } from '../fs/paths.js';
+import { equalsIgnoringCtime, headOf, stampOf } from '../fs/paths.js';
+import type { LocalFile } from '../fs/tree.js';
 import { WAL_VERSION } from '../sqlite/wal-index.js';
 import { MAX_NAME_BYTES } from '../store/records.js';
 
@@ -19,6 +20,19 @@ const EMPTY_INDEX_BYTES = 3;
 /** Returns undefined unless `path` is named like a WAL or a rollback journal. */
 export function databaseOfJournal(path: string): string | undefined {
   return JOURNAL_SUFFIX.test(path) ? path.replace(JOURNAL_SUFFIX, '') : undefined;
+}
+
+/** Returns the paths at which the WAL and the rollback journal of a database would be. */
+export function journalsOf(database: string): string[] {
+  return [`${database}-wal`, `${database}-journal`].filter((path) => basename(path).length <= MAX_NAME_BYTES);
+}
+
+/**
+ * When SQLite runs as root, even a reader calls `fchown` on the WAL. That advances its ctime, but is no
+ * write, so the stamp is renewed.
+ */
+export function renewWalStamp(file: LocalFile, path: string, stats: BigIntStats): void {
+  if (path.endsWith('-wal') && equalsIgnoringCtime(stampOf(stats), file.stamp)) file.stamp = stampOf(stats);
 }
 
 /** Returns undefined unless `path` is named like the shared memory of a database. */

@@ -44,7 +44,8 @@ export const MAX_SET_ASIDE_DIRECTORIES = 10;
 
 /**
  * After `cp backup.db app.db`, the WAL belongs to the former database, and SQLite destroys the user's file
- * with it at the next open. Neither file shows whether they belong together, so they are retained as they
+ * with it at the next open. A replicated WAL is therefore never moved with it. But a WAL with writes that the
+ * log lacks may be needed, and neither file shows whether they belong together, so they are retained as they
  * were.
  */
 export const OPEN_A_COPY =

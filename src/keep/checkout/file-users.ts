@@ -190,7 +190,7 @@ export class FileUsers {
     this.#abandon(path);
     // The connection that has a journal open holds its locks on the database.
     const database = databaseOfJournal(path);
-    if (database !== undefined && this.#isPathInUse(database)) this.#abandonDatabase(database);
+    if (database !== undefined && this.isPathInUse(database)) this.#abandonDatabase(database);
     this.countConflict(path);
     return false;
   }
@@ -333,7 +333,7 @@ export class FileUsers {
     return (tryLease(fd) === 'writer' && this.#trustsRefusals()) || isLocked(fd);
   }
 
-  #isPathInUse(path: string): boolean {
+  isPathInUse(path: string): boolean {
     const opened = this.open(path);
     try {
       return opened !== undefined && this.#isInUse(opened);

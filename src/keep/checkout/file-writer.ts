@@ -50,6 +50,7 @@ import { comparePiece, contentOf, identifyContent, MIXED } from '../fs/compare.j
 import type { Owners } from '../fs/owners.js';
 import { openFile, readAt, shown, stampOf } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
+import { renewWalStamp } from './companions.js';
 import type { FileUsers } from './file-users.js';
 import type { WriteGuard } from './write-guard.js';
 
@@ -145,6 +146,7 @@ export class FileWriter {
     const inode = this.#store.table.get(file.id);
     if (found === undefined || inode === undefined) return false;
     const { path, stats } = found;
+    renewWalStamp(file, path, stats);
     if (stampOf(stats) !== file.stamp) {
       file.stamp = stampOf(stats);
       file.content = undefined;

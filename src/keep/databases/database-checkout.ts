@@ -21,8 +21,8 @@
  *
  * Invariants:
  *
- * - An unproven file is never written to, and leaves its path only together with the rest of its database
- *   (D8).
+ * - An unproven file is never written to, and leaves its path only together with its main file and
+ *   any unproven journal (D8).
  * - A file that another process has open is never changed, and leaves only through `FileUsers.remove` (D18,
  *   D19).
  * - After a pass that fails or cannot finish a file, `is_current` is false, so another pass follows.
@@ -40,12 +40,13 @@ import { inodeOfDatabase, nameOf, storedFiles, SUFFIXES, type Suffix } from '../
 import type { Commit, Store } from '../store/store.js';
 import { identifyContent, MIXED } from '../fs/compare.js';
 import type { DatabaseTree } from './database-tree.js';
+import { renewWalStamp } from '../checkout/companions.js';
 import { DatabaseLock } from '../checkout/database-lock.js';
 import type { Displaced } from '../checkout/displaced.js';
 import type { FileUsers } from '../checkout/file-users.js';
 import { FileWriter } from '../checkout/file-writer.js';
 import type { Updater } from '../checkout/scheduler.js';
-import { equalsIgnoringCtime, identityOf, shown, stampOf, toBytePath } from '../fs/paths.js';
+import { identityOf, shown, stampOf, toBytePath } from '../fs/paths.js';
 import type { Owners } from '../fs/owners.js';
 import type { KnownFiles, MarkerWriter } from '../fs/state-directory.js';
 import type { LocalFile } from '../fs/tree.js';
@@ -151,9 +152,7 @@ export class DatabaseCheckout implements Updater {
       users.remove(toBytePath(index), () => rmSync(index, { force: true }));
     }
     for (const examined of this.#examineAll(number)) yield* this.#compare(examined);
-    const unproven = this.#examineAll(number).flatMap(({ local }) =>
-      local && !isProven(local) ? local.stats : [],
-    );
+    const unproven = this.#examineAll(number).filter((examined) => !this.#isProven(examined));
     if (unproven.length > 0) yield* this.#displace(number, unproven);
     for (const suffix of SUFFIXES) yield* this.#write(number, suffix, lock);
     const main = this.#examine(number, '');
@@ -171,7 +170,7 @@ export class DatabaseCheckout implements Updater {
     const is_excluded = yield* users.waitFor(main.file, () => lock.tryExclude());
     if (is_excluded) return true;
     // The marker must not come to cover a foreign write, so that is set aside at once.
-    if (this.#examineAll(number).some(({ local }) => local !== undefined && !isProven(local))) return true;
+    if (this.#examineAll(number).some((examined) => !this.#isProven(examined))) return true;
     const is_postponed = users.postpone(main.file, toBytePath(path));
     if (is_postponed) this.#markAll();
     return !is_postponed;
@@ -193,11 +192,7 @@ export class DatabaseCheckout implements Updater {
     const path = (tree.databases[number] ?? '') + suffix;
     const before = tree.root.entries?.get(name);
     const is_same = before?.is(stats) === true && stats !== undefined;
-    // When SQLite runs as root, even a reader calls `fchown` on the WAL. That advances its ctime, but is no
-    // write.
-    if (is_same && suffix === '-wal' && equalsIgnoringCtime(stampOf(stats), before.stamp)) {
-      before.stamp = stampOf(stats);
-    }
+    if (is_same) renewWalStamp(before, path, stats);
     const is_unchanged = is_same && before.stamp === stampOf(stats);
     if (is_unchanged && before.id === (id ?? 0)) return { suffix, path, id, local: { file: before, stats } };
     for (const file of [before, stats && tree.byStats(stats)]) if (file !== undefined) tree.forget(file);
@@ -227,6 +222,14 @@ export class DatabaseCheckout implements Updater {
     return file;
   }
 
+  /** Whether deleting the file, if there is one, would lose nothing. */
+  #isProven({ suffix, path, local }: DatabaseFile): boolean {
+    if (local === undefined || local.file.content !== undefined) return true;
+    if (local.stats.size > 0n) return false;
+    // A command such as `gunzip < backup.gz > app.db` truncates the file long before it writes to it.
+    return suffix !== '' || !this.#options.users.isPathInUse(toBytePath(path));
+  }
+
   #isCurrent({ id, local }: DatabaseFile): boolean {
     return local === undefined ? id === undefined : this.#writer.isCurrent(local.file);
   }
@@ -247,24 +250,39 @@ export class DatabaseCheckout implements Updater {
   }
 
   /** Empties the path of a database. `unproven` are its files that may have other contents than the log. */
-  *#displace(number: number, unproven: readonly BigIntStats[]): Work {
+  *#displace(number: number, unproven: readonly DatabaseFile[]): Work {
     const { displaced, users, marker, log } = this.#options;
     const path = this.#tree.databases[number] ?? '';
     // A placeholder (legacy/placeholder.ts) holds no data.
     const is_placeholder = unproven.length === 1 && isPlaceholder(path);
     const is_redundant = is_placeholder || (yield* this.#hasCommitsOfStore(number));
     const is_replicated = inodeOfDatabase(this.#store, number, '') !== undefined;
+    const was_watched = unproven.every(
+      ({ local }) => local !== undefined && displaced.wasWatched(local.stats),
+    );
     users.remove(toBytePath(path), () => {
       if (is_redundant) {
         removeDatabase(path);
-      } else if (is_replicated && unproven.every((stats) => displaced.wasWatched(stats))) {
+      } else if (is_replicated && was_watched) {
         discardDatabase(path, log);
       } else {
         marker.suspend(true);
         displaced.countSetAside(toBytePath(path), setAsidePaths(path).length);
+        this.#deleteProvenJournals(number);
         setAsideDatabase(path, log);
       }
     });
+  }
+
+  /**
+   * Every commit in a proven journal is in the log. Beside it, the main file may be one that the user has
+   * copied there, which SQLite would overwrite with the journal's pages at the next open.
+   */
+  #deleteProvenJournals(number: number): void {
+    const [, ...journals] = this.#examineAll(number);
+    // After a write to one journal, SQLite may need the other to recover.
+    if (!journals.every((journal) => this.#isProven(journal))) return;
+    for (const { path } of journals) rmSync(path, { force: true });
   }
 
   /** Whether the database differs from the store only by a checkpoint, or by frames without a commit. */
@@ -309,7 +327,7 @@ export class DatabaseCheckout implements Updater {
     // The file may have changed during the update.
     const examined = this.#examine(number, suffix);
     if (examined.local !== undefined) {
-      if (!isProven(examined.local)) {
+      if (!this.#isProven(examined)) {
         this.#markAll();
         return;
       }
@@ -359,8 +377,4 @@ export class DatabaseCheckout implements Updater {
   close(): void {
     for (const lock of this.#locks) lock.close();
   }
-}
-
-function isProven({ file, stats }: NonNullable<DatabaseFile['local']>): boolean {
-  return file.content !== undefined || stats.size === 0n;
 }

@@ -4,7 +4,9 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import {
   appendFileSync,
+  chownSync,
   closeSync,
+  copyFileSync,
   existsSync,
   openSync,
   readdirSync,
@@ -56,6 +58,8 @@ describe('keep, a database that another process has open', function () {
   this.timeout(60_000);
   const [sqlite, newPair] = [useSqlite(), usePair()];
   const databaseOn = (machine: Machine): string => machine.databases[0] ?? machine.at('app.db');
+  const setAsideOn = ({ databases: [path], state }: Machine): string =>
+    path === undefined ? join(state, 'before-1/app.db') : `${path}.before-1`;
 
   /** Returns a pair whose database has the row 0 on both machines. */
   async function started(mode: string, journal_mode: string, ignore: string[] = []): Promise<Pair> {
@@ -66,6 +70,15 @@ describe('keep, a database that another process has open', function () {
     await sqlite.program.close(path);
     await pair.promote();
     await insert(pair, 0);
+    await pair.replica.follow();
+    return pair;
+  }
+
+  /** Returns a pair whose program keeps its connection, so that the WAL has commits on both machines. */
+  async function startedWithWal(mode: string): Promise<Pair> {
+    const pair = await started(mode, 'wal');
+    await sqlite.program.run(databaseOn(pair.primary), 'insert into t values (1)');
+    await pair.cut();
     await pair.replica.follow();
     return pair;
   }
@@ -152,6 +165,21 @@ describe('keep, a database that another process has open', function () {
     }
 
     for (const state of ['running', 'stopped']) {
+      it(`sets a commit in the WAL of a ${state} replica aside with its database, with --keep ${mode}`, async () => {
+        const pair = await started(mode, 'wal');
+        const { replica } = pair;
+        if (state === 'stopped') await replica.service.release();
+        const shell = await openShell(replica, "insert into t values ('by hand')");
+        await shell.kill();
+        await insert(pair, 1);
+        if (state === 'stopped') await restart(pair, replica);
+        await replica.follow();
+        const rowsOf = (path: string): Promise<unknown[]> =>
+          query(sqlite.program, pair, path, 'select v from t');
+        expect(await rowsOf(setAsideOn(replica))).to.deep.equal([0, 'by hand']);
+        expect(await rowsOf(databaseOn(replica))).to.deep.equal([0, 1]);
+      });
+
       it(`locks a database that was deleted under a shell on a ${state} replica, with --keep ${mode}`, async () => {
         const pair = await started(mode, 'wal');
         const { replica } = pair;
@@ -164,6 +192,43 @@ describe('keep, a database that another process has open', function () {
         await expectHarmless(pair, shell, [0]);
       });
     }
+
+    it(`sets a user's database aside without the replicated WAL, with --keep ${mode}`, async () => {
+      const pair = await startedWithWal(mode);
+      const own = join(pair.top, 'own.db');
+      await sqlite.program.runAll(own, 'create table t (v)', "insert into t values ('own')");
+      await sqlite.program.close(own);
+      copyFileSync(own, databaseOn(pair.replica));
+      await pair.replica.follow();
+      expect(await query(sqlite.program, pair, setAsideOn(pair.replica), 'select v from t')).to.deep.equal([
+        'own',
+      ]);
+    });
+
+    it(`sets nothing aside if a reader has only changed the ctime of the WAL, with --keep ${mode}`, async () => {
+      const pair = await startedWithWal(mode);
+      const wal = `${databaseOn(pair.replica)}-wal`;
+      const { uid, gid } = statSync(wal);
+      chownSync(wal, uid, gid);
+      await sqlite.program.run(databaseOn(pair.primary), 'insert into t values (2)');
+      await pair.cut();
+      await pair.replica.follow();
+      expect(pair.replica.logged.join()).not.to.include('keep-aside');
+    });
+
+    it(`retains the output of a command that has so far only truncated the database, with --keep ${mode}`, async () => {
+      const pair = await started(mode, 'delete');
+      const { replica } = pair;
+      const command = spawn('sh', ['-c', 'cat > "$0"', databaseOn(replica)], { timeout: 30_000 });
+      await eventually(
+        'the truncation',
+        () => existsSync(setAsideOn(replica)) || statSync(databaseOn(replica)).size === 0,
+      );
+      await replica.follow();
+      command.stdin.end('the only copy');
+      await once(command, 'exit');
+      expect(readFileSync(setAsideOn(replica), 'utf8')).to.equal('the only copy');
+    });
 
     it(`refuses the promotion only while a write transaction is open, with --keep ${mode}`, async () => {
       const pair = await started(mode, 'delete');
