@@ -20,7 +20,7 @@ import {
   PARTIAL_SUFFIX,
   readAttachment,
   verifyAttachment,
-  writeAttachment,
+  writeVerifiedAttachment,
 } from './attachments.js';
 
 /** Attachments that are downloaded or written at a time. Each is in memory meanwhile. */
@@ -154,7 +154,7 @@ export class AttachmentStore {
     // A failure from here on may leave a file, which the next attempt or `collect` must find.
     this.#damaged.add(name);
     const is_stored = draft !== undefined && (await this.#flushDraft(name));
-    const write = (): Promise<void> => writeAttachment(storage, directory, name, bytes);
+    const write = (): Promise<void> => writeVerifiedAttachment(storage, directory, name, bytes);
     // The directory may have been deleted.
     if (!is_stored) await write().catch(() => makeAttachmentsDirectory(storage, directory).then(write));
     this.#damaged.delete(name);

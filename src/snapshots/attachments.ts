@@ -168,8 +168,18 @@ export async function writeAttachment(
   name: string,
   bytes: Uint8Array,
 ): Promise<void> {
-  const path = join(attachmentsPath(data_dir), name);
   verifyAttachment(name, bytes, name);
+  await writeVerifiedAttachment(storage, data_dir, name, bytes);
+}
+
+/** Like `writeAttachment`, for bytes that have just passed `verifyAttachment`. */
+export async function writeVerifiedAttachment(
+  storage: Storage,
+  data_dir: string,
+  name: string,
+  bytes: Uint8Array,
+): Promise<void> {
+  const path = join(attachmentsPath(data_dir), name);
   const partial = path + PARTIAL_SUFFIX;
   const discard = (): Promise<void> => storage.remove(partial).catch(() => undefined);
   try {

@@ -146,9 +146,7 @@ export class Contents {
   #open(id: number): number {
     const path = contentPath(this.#directory, id);
     if (!this.#contents.has(id)) {
-      // A file from an earlier run may be linked to a snapshot.
-      rmSync(path, { force: true });
-      const fd = openSync(path, 'wx+', 0o600);
+      const fd = createAnew(path);
       this.#contents.set(id, { size: 0, checksum: 0n, version: this.entry, shared_bytes: 0 });
       return fd;
     }
@@ -390,4 +388,15 @@ export class Contents {
     if (size !== content.size) throw this.damaged(id, `it has ${size} bytes instead of ${content.size}`);
     if (cursor.checksum !== content.checksum) throw this.damaged(id, 'its checksum is wrong');
   }
+}
+
+/** A file that an earlier run has left at `path` may be linked to a snapshot, so it is not truncated. */
+function createAnew(path: string): number {
+  try {
+    return openSync(path, 'wx+', 0o600);
+  } catch (error) {
+    if (!hasCode(error, 'EEXIST')) throw error;
+  }
+  rmSync(path, { force: true });
+  return openSync(path, 'wx+', 0o600);
 }
