@@ -123,9 +123,31 @@ export function digestAt(cache: ResponseCache, entry: Entry): number {
 /** Computes the checksum of a raw JSON string; undefined if it must be parsed first. */
 function rawSum(text: Uint8Array | undefined): number | undefined {
   if (text === undefined) return undefined;
-  if (text.length <= SHORT_BYTES) return shortSum(text);
-  // Without escapes, the bytes between the quotes are the response.
-  return text.includes(BACKSLASH) ? undefined : crc32(text.subarray(1, -1));
+  return text.length <= SHORT_BYTES
+    ? shortSum(text)
+    : longSum(Buffer.from(text.buffer, text.byteOffset, text.length));
+}
+
+/** Whether the escape with this second byte stands for that byte. All others need decoding. */
+function isLiteralEscape(byte: number | undefined): boolean {
+  return byte === QUOTE || byte === BACKSLASH || byte === SLASH;
+}
+
+/**
+ * Sums the bytes between the quotes in runs, without the backslashes. A large response is typically a JSON
+ * object around one long string, so it has few runs. Returns undefined if parsing is necessary or faster.
+ */
+function longSum(text: Buffer): number | undefined {
+  let sum = 0;
+  let start = 1;
+  let spare_calls = text.length / SHORT_BYTES;
+  for (let at = text.indexOf(BACKSLASH); at >= 0; at = text.indexOf(BACKSLASH, at + 2)) {
+    spare_calls--;
+    if (spare_calls < 0 || !isLiteralEscape(text[at + 1])) return undefined;
+    if (at > start) sum = crc32(text.subarray(start, at), sum);
+    start = at + 1;
+  }
+  return crc32(text.subarray(start, -1), sum);
 }
 
 /** Computes the checksum of a short raw JSON string; undefined if it contains an unsupported escape. */
@@ -135,8 +157,7 @@ function shortSum(text: Uint8Array): number | undefined {
     let byte = text[i] ?? 0;
     if (byte === BACKSLASH) {
       byte = text[++i] ?? 0;
-      // All other escapes need decoding.
-      if (byte !== QUOTE && byte !== BACKSLASH && byte !== SLASH) return undefined;
+      if (!isLiteralEscape(byte)) return undefined;
     }
     sum = (sum >>> 8) ^ (REMAINDERS[(sum ^ byte) & 0xff] ?? 0);
   }

@@ -29,6 +29,18 @@ describe('response digests (spec.md, "Response digests")', () => {
     expect(digestAt(read, entry(99))).to.equal(0);
   });
 
+  it('computes the digest of a large response with escapes at any place', () => {
+    const long = 'ä'.repeat(2_000);
+    const parts = ['', '"', '\\', '\\"', '""', '\n', '"'.repeat(100)];
+    const values = parts.flatMap((edge) => parts.map((middle) => edge + long + middle + long + edge));
+    const cache = new ResponseCache(
+      values.map((value, i) => [entry(i), new RawValue(Buffer.from(JSON.stringify(value)))]),
+    );
+    expect(values.map((_, i) => digestAt(cache, entry(i)))).to.deep.equal(
+      values.map((value) => crc32(value)),
+    );
+  });
+
   it('withholds digests while unapplied entries may activate another version', () => {
     const one = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead();
     one.step({ type: 'app-attached', first: entry(0) }).log('x', 1);
