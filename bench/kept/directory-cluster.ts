@@ -85,7 +85,7 @@ export class DirectoryCluster {
       return { node, front, home };
     };
     const voters = [member(0), member(1), member(2)] as const;
-    const cluster = new DirectoryCluster(directory, ['--as', key.path], voters, member(3));
+    const cluster = new DirectoryCluster(directory, ['--as', key.operator_path], voters, member(3));
     await Promise.all(cluster.voters.map(({ node }) => node.init()));
     return cluster;
   }
