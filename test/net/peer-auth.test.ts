@@ -127,6 +127,29 @@ describe('authentication between agents', () => {
     const [one, two] = [await start(1, { plain: true }), await start(2, { plain: true, keyring: another })];
     expect(two.unseal(one.seal('plain'))).to.equal('plain');
   });
+
+  describe('while plain text is allowed', () => {
+    /** Returns two members with a seal that neither has used, and a datagram from before the handshake. */
+    async function negotiated() {
+      const [one, two] = [await start(1, { plain: true }), await start(2, { plain: true })];
+      const delayed = one.seal('delayed');
+      await eventually('a seal', () => one.auth.keyOf(one.other));
+      return { one, two, delayed };
+    }
+
+    it('retains a new seal if plain text from before the handshake arrives', async () => {
+      const { one, two, delayed } = await negotiated();
+      expect(two.unseal(delayed)).to.equal('delayed');
+      expect(two.unseal(one.seal('sealed'))).to.equal('sealed');
+    });
+
+    it('returns to plain text if the peer continues to send that', async () => {
+      const { two, delayed } = await negotiated();
+      two.now_ms += 4_000;
+      expect(two.unseal(delayed)).to.equal('delayed');
+      expect(two.auth.keyOf(two.other)).to.equal(undefined);
+    });
+  });
 });
 
 /** Each mutant removes one way to reconnect. tools/mutants/README.md lists them. */

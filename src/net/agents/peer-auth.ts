@@ -63,6 +63,8 @@ interface Peer {
   unknown_seal_ms: number;
   /** When the peer last sent a valid sealed datagram. */
   opened_ms: number;
+  /** When the last handshake completed. */
+  negotiated_ms: number;
   /** Index of the key to try next. */
   key: number;
   due_ms: number;
@@ -117,6 +119,7 @@ export class PeerAuth {
       seals: new PeerSeals(),
       unknown_seal_ms: -Infinity,
       opened_ms: -Infinity,
+      negotiated_ms: -Infinity,
       key: 0,
       due_ms: 0,
       renew_ms: 0,
@@ -166,8 +169,8 @@ export class PeerAuth {
       peer.unknown_seal_ms = now_ms;
       this.#call(from);
     } else if (opened === 'unsealed' && this.#options.plain && now_ms - peer.opened_ms > SEAL_EXPIRY_MS) {
-      // The peer was restarted without the key.
-      peer.seals = new PeerSeals();
+      // The peer was restarted without the key, unless it has sent this just before a handshake.
+      if (now_ms - peer.negotiated_ms > SEAL_EXPIRY_MS) peer.seals = new PeerSeals();
       return datagram;
     }
     return opened;
@@ -274,7 +277,8 @@ export class PeerAuth {
 
   #trust(peer: Peer, seal: Seal): void {
     peer.lacks = undefined;
-    peer.seals.add(seal, this.#options.now_ms());
+    peer.negotiated_ms = this.#options.now_ms();
+    peer.seals.add(seal, peer.negotiated_ms);
   }
 
   #failed(to: AgentIndex, peer: Peer, error: unknown): void {
