@@ -189,7 +189,9 @@ async function competesAt(
 function returnsTo({ path, timeline }: History, at_ms: number): boolean {
   return path.some(
     ({ end, time_ms }, i) =>
-      end > (timeline.info?.barrier ?? 0) && time_ms <= at_ms && time_ms < (path[i - 1]?.time_ms ?? 0),
+      end > (timeline.info?.barrier ?? 0) &&
+      time_ms <= at_ms &&
+      time_ms < Math.max(path[i - 1]?.time_ms ?? 0, timeline.started_ms),
   );
 }
 

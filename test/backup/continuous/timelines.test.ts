@@ -265,6 +265,25 @@ describe('continuous backup: timelines', () => {
       expect(await restored({ name: node.timeline })).to.equal('abcd');
     });
 
+    it('is not ignored by --at if the clock was corrected before the first segment of its timeline', async () => {
+      const restored_ms = await node.upload('a');
+      await node.upload('x');
+      node = Object.assign(await node.replacement({ at_ms: restored_ms }), { skew_ms: DAY_MS });
+      node.first = (await node.save()).entry;
+      store.fault = (operation, key) => {
+        const is_starting = operation === 'put' && key.endsWith('timeline.json') && node.skew_ms > 0;
+        if (is_starting) {
+          node.skew_ms = 0;
+          node.write('b');
+        }
+        return undefined;
+      };
+      await node.upload();
+      await node.upload('c');
+      const at_ms = (await node.state()).time_ms;
+      expect(await restored({ at_ms }).catch(describeError)).to.match(/^abc$|several timelines cover/);
+    });
+
     it("is kept if the expiry of a deposed leader's late segments is interrupted", async () => {
       const deposed = node;
       node = Object.assign(deposed.clone(), { was_interrupted: true });
