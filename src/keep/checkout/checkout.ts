@@ -27,13 +27,14 @@
  *   to `discarded`, which the next rollback replaces, or to `unreplicated` if the log may never have had it
  *   (displaced.ts).
  *
+ * The one exception is a SQLite database into whose WAL another process has committed. It is set aside with
+ * that WAL, even if it is proven (foreign-commits.ts).
+ *
  * Invariants:
  *
  * - Only a redundant file is deleted, and only a proven file is updated in place (D8).
  * - A file that another process has open is never changed, and leaves only through `FileUsers.remove` (D18,
  *   D19).
- * - A foreign SQLite journal is useless without its database, so that is set aside with it, even if it is
- *   proven.
  * - A name or file whose update fails stays marked, so the next pass retries it.
  * - Nothing outside the directory and the node's state directory is written. Paths consist of validated names
  *   below directories whose identity was just checked, and symbolic links are never followed (D9).
@@ -62,10 +63,11 @@ import { ROOT, type Inode } from '../store/inode-table.js';
 import { isKnownOwner } from '../store/owner.js';
 import type { Commit, Store } from '../store/store.js';
 import { MIXED } from '../fs/compare.js';
-import { databaseOfJournal, isLeftoverMemory, journalsOf, renewWalStamp } from './companions.js';
+import { databaseOfJournal, isLeftoverMemory } from './companions.js';
 import type { Destination, Displaced } from './displaced.js';
 import type { FileUsers } from './file-users.js';
 import { DirectoryAttributes } from './directory-attributes.js';
+import { ForeignCommits } from './foreign-commits.js';
 import { FileWriter } from './file-writer.js';
 import {
   identityOf,
@@ -125,6 +127,7 @@ export class Checkout {
   readonly #writer: FileWriter;
   readonly #directories: DirectoryAttributes;
   readonly #unmovable: Unmovable;
+  readonly #foreign_commits: ForeignCommits;
   /** The origin of each parked entry, by its path in the work directory. */
   readonly #parked = new Map<string, Origin>();
   /** The directories that changed while the node was not watching. They may have come from elsewhere. */
@@ -154,6 +157,10 @@ export class Checkout {
     this.#writer = new FileWriter(options);
     this.#directories = new DirectoryAttributes(options);
     this.#unmovable = new Unmovable(tree, options.log);
+    this.#foreign_commits = new ForeignCommits({
+      ...options,
+      onMoved: (file) => this.#scheduleReplacement(file),
+    });
     mkdirSync(raw(work_path), { recursive: true, mode: OWNER_ACCESS });
     // An interrupted pass has left these entries. Their origin is unknown, so they count as foreign.
     for (const name of list(work_path)) {
@@ -558,46 +565,16 @@ export class Checkout {
   /** Deletes a file only if it is proven to have replicated contents, or holds no data. */
   #remove(path: string, stats: BigIntStats, origin: Origin): void {
     const { relative } = origin;
-    const { users, displaced } = this.#options;
-    if (this.#isForeignJournal(path, relative)) this.#removeDatabaseOf(path, relative);
-    const is_needed = stats.isFile() && this.#hasForeignJournal(path, relative);
+    if (this.#foreign_commits.setAside(path, relative)) return;
     const is_redundant =
       typeOf(stats) === undefined || this.#contentAt(stats) !== undefined || isLeftoverMemory(path, stats);
+    const { users, displaced } = this.#options;
     const remove = (): void => {
-      if (is_redundant && !is_needed) return this.#changeName(stats, () => unlinkSync(raw(path)));
-      const destination = is_needed ? 'set-aside' : this.#destinationOf(origin);
-      displaced.move(path, stats, this.#tree.path + relative, relative, destination);
+      if (is_redundant) this.#changeName(stats, () => unlinkSync(raw(path)));
+      else displaced.move(path, stats, this.#tree.path + relative, relative, this.#destinationOf(origin));
     };
     if (stats.isFile()) users.remove(path, remove);
     else remove();
-  }
-
-  /** Whether `path` is a SQLite journal with which another process may have committed on this replica. */
-  #isForeignJournal(path: string, relative: string): boolean {
-    const stats = databaseOfJournal(path) === undefined ? undefined : lstat(path);
-    if (stats?.isFile() !== true || stats.size === 0n) return false;
-    const file = this.#tree.byStats(stats);
-    if (file !== undefined) renewWalStamp(file, path, stats);
-    if (this.#contentAt(stats) !== undefined || !this.#isForeign(stats)) return false;
-    return !this.#tree.isIgnored(this.#tree.path + relative, 'file');
-  }
-
-  #hasForeignJournal(path: string, relative: string): boolean {
-    return journalsOf(path).some(
-      (journal) =>
-        journal.length < PATH_MAX && this.#isForeignJournal(journal, relative + journal.slice(path.length)),
-    );
-  }
-
-  /** Removes the database of a journal that is about to be removed. The next pass provides it again. */
-  #removeDatabaseOf(journal: string, journal_relative: string): void {
-    const path = databaseOfJournal(journal) ?? journal;
-    const relative = journal_relative.slice(0, path.length - journal.length);
-    const stats = lstat(path);
-    if (stats?.isFile() !== true || this.#tree.isIgnored(this.#tree.path + relative, 'file')) return;
-    const file = this.#tree.byStats(stats);
-    this.#remove(path, stats, { relative, is_foreign: true });
-    if (file !== undefined) this.#scheduleReplacement(file);
   }
 
   #destinationOf({ relative, is_foreign, is_unsettled }: Origin): Destination {
@@ -732,7 +709,7 @@ export class Checkout {
       // A file whose directory is about to move is updated afterwards.
       const has_moved = file.links.some(({ directory }) => this.#tree.dirty_names.has(directory));
       if (has_moved && this.#tree.locate(file) === undefined) return;
-      if (this.#awaitsJournal(file)) return;
+      if (this.#foreign_commits.mustPreserve(file)) return;
       const { content } = file;
       const is_updated = yield* this.#writer.update(file);
       if (!is_updated) this.#scheduleReplacement(file);
@@ -741,20 +718,6 @@ export class Checkout {
     } finally {
       if (!is_done) dirty_files.add(file);
     }
-  }
-
-  /** A database must stay as it is until its foreign journal has been compared, or set aside with it. */
-  #awaitsJournal(file: LocalFile): boolean {
-    const { dirty_names, dirty_files } = this.#tree;
-    const has_marked_journal = file.links.some(({ directory, name }) =>
-      journalsOf(name).some((journal) => {
-        const journal_file = directory.entries?.get(journal);
-        const is_name_marked = dirty_names.get(directory)?.has(journal) === true;
-        return is_name_marked || (journal_file !== undefined && dirty_files.has(journal_file));
-      }),
-    );
-    const path = has_marked_journal ? this.#tree.pathOf(file) : undefined;
-    return path !== undefined && this.#hasForeignJournal(path, path.slice(this.#tree.path.length));
   }
 
   #removeStaleJournals(file: LocalFile): void {

@@ -44,9 +44,8 @@ export const MAX_SET_ASIDE_DIRECTORIES = 10;
 
 /**
  * After `cp backup.db app.db`, the WAL belongs to the former database, and SQLite destroys the user's file
- * with it at the next open. A replicated WAL is therefore never moved with it. But a WAL with writes that the
- * log lacks may be needed, and neither file shows whether they belong together, so they are retained as they
- * were.
+ * with it at the next open. A proven WAL is therefore never moved with it. But any other may be needed, and
+ * neither file shows whether they belong together, so they are retained as they were.
  */
 export const OPEN_A_COPY =
   'Open only a copy of a SQLite database, because SQLite applies the -wal or -journal file beside it. ' +
@@ -112,6 +111,11 @@ export class Displaced {
     );
   }
 
+  /** Whether a file has changed since this checkout began, when no program was running here. */
+  hasChangedSinceStart({ ctimeMs }: BigIntStats): boolean {
+    return ctimeMs > this.#began_ms;
+  }
+
   /** Whether the last change to a file or directory may never have reached the log. */
   isUnsettled({ ctimeMs }: BigIntStats): boolean {
     return ctimeMs >= (this.#marker?.settled_ms ?? 0);
@@ -150,6 +154,15 @@ export class Displaced {
       if (is_moved) return;
     }
     this.#setAside(path, origin, relative);
+  }
+
+  /** Sets files aside in the same directory, because they are of use only together. */
+  setAsideTogether(files: readonly { readonly path: string; readonly relative: string }[]): void {
+    const current = this.#set_aside;
+    const isTaken = (relative: string): boolean =>
+      current !== undefined && !isFree(toBytePath(current), relative);
+    if (files.some(({ relative }) => isTaken(relative))) this.#set_aside = undefined;
+    for (const { path, relative } of files) this.#setAside(path, this.#tree.path + relative, relative);
   }
 
   /** Moves an entry as a whole, to a short path, because its contents cannot be moved one by one. */
@@ -217,14 +230,19 @@ export class Displaced {
   }
 }
 
-/** Returns false if the name is taken. No parent may be a link, which could lead anywhere. */
+/** Whether a path below the byte path `top` is unused. No parent may be a link, which could lead anywhere. */
+function isFree(top: string, relative: string): boolean {
+  for (let parent = dirname(top + relative); parent.length > top.length; parent = dirname(parent)) {
+    if (lstat(parent)?.isDirectory() === false) return false;
+  }
+  return lstat(top + relative) === undefined;
+}
+
+/** Returns false if the name is taken. */
 function moveInto(directory: string, relative: string, path: string): boolean {
   const top = toBytePath(directory);
   const to = top + relative;
-  for (let parent = dirname(to); parent.length > top.length; parent = dirname(parent)) {
-    if (lstat(parent)?.isDirectory() === false) return false;
-  }
-  if (lstat(to) !== undefined) return false;
+  if (!isFree(top, relative)) return false;
   mkdirSync(raw(dirname(to)), { recursive: true, mode: 0o700 });
   try {
     renameSync(raw(path), raw(to));

@@ -282,7 +282,10 @@ export class DatabaseCheckout implements Updater {
     const [, ...journals] = this.#examineAll(number);
     // After a write to one journal, SQLite may need the other to recover.
     if (!journals.every((journal) => this.#isProven(journal))) return;
-    for (const { path } of journals) rmSync(path, { force: true });
+    // An empty journal does no harm, and its connection may be about to commit to it.
+    for (const { path, local } of journals) {
+      if (local !== undefined && local.stats.size > 0n) rmSync(path, { force: true });
+    }
   }
 
   /** Whether the database differs from the store only by a checkpoint, or by frames without a commit. */

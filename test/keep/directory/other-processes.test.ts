@@ -11,6 +11,7 @@ import {
   openSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   writeFileSync,
@@ -222,7 +223,7 @@ describe('keep, a database that another process has open', function () {
       const command = spawn('sh', ['-c', 'cat > "$0"', databaseOn(replica)], { timeout: 30_000 });
       await eventually(
         'the truncation',
-        () => existsSync(setAsideOn(replica)) || statSync(databaseOn(replica)).size === 0,
+        () => existsSync(setAsideOn(replica)) || statSync(databaseOn(replica)).size === 0 || undefined,
       );
       await replica.follow();
       command.stdin.end('the only copy');
@@ -253,6 +254,48 @@ describe('keep, a database that another process has open', function () {
       });
     });
   }
+
+  describe('with a commit in the WAL of a replica, and --keep DIR', () => {
+    const rowsIn = (pair: Pair, place: string): Promise<unknown[]> =>
+      query(sqlite.program, pair, join(pair.replica.state, place, 'app.db'), 'select v from t');
+
+    it('sets both files aside together if the primary replaces the database', async () => {
+      const pair = await startedWithWal('DIR');
+      const { primary, replica } = pair;
+      await replica.service.release();
+      await (await openShell(replica, "insert into t values ('by hand')")).kill();
+      await sqlite.program.close(databaseOn(primary));
+      copyFileSync(databaseOn(primary), primary.at('new'));
+      renameSync(primary.at('new'), databaseOn(primary));
+      await pair.cut();
+      await restart(pair, replica);
+      await replica.follow();
+      expect(await rowsIn(pair, 'before-1')).to.deep.equal([0, 1, 'by hand']);
+    });
+
+    it('sets both files aside together if an earlier WAL has taken the name', async () => {
+      const pair = await started('DIR', 'wal');
+      const { replica } = pair;
+      writeFileSync(`${databaseOn(replica)}-wal`, '');
+      await replica.follow();
+      await (await openShell(replica, "insert into t values ('by hand')")).kill();
+      await replica.follow();
+      expect(await rowsIn(pair, 'before-2')).to.deep.equal([0, 'by hand']);
+    });
+
+    it('does not take the fchown of a reader on a stopped node for a commit', async () => {
+      const pair = await startedWithWal('DIR');
+      const { replica } = pair;
+      await replica.service.release();
+      const wal = `${databaseOn(replica)}-wal`;
+      chownSync(wal, statSync(wal).uid, statSync(wal).gid);
+      await sqlite.program.run(databaseOn(pair.primary), 'insert into t values (2)');
+      await pair.cut();
+      await restart(pair, replica);
+      await replica.follow();
+      expect(existsSync(setAsideOn(replica))).to.equal(false);
+    });
+  });
 
   it('is promoted beside a process that writes to an ignored database that was deleted', async () => {
     const pair = await started('DIR', 'wal', ['cache.db*']);
