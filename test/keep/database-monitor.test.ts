@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { copyFileSync, existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseMonitor } from '../../src/keep/databases/node/database-monitor.js';
 import type { ControlClient } from '../../src/keep/replica/control.js';
@@ -7,24 +8,48 @@ import { useTempDirectory } from '../support/temp-directory.js';
 describe('keep, the checks before a cut of --keep FILE', () => {
   const directory = useTempDirectory();
 
-  /** Blocks a check for a stray database, which then leaves the search, as at the program's exit. */
-  async function checkAfterStray(has_output: boolean): Promise<unknown> {
+  /** Returns a monitor of a missing `app.db`, whose search finds `app.db.tmp` for as long as that exists. */
+  function setUp(has_output: boolean) {
     const path = join(directory(), 'app.db');
-    let has_stray = true;
+    const stray = `${path}.tmp`;
+    const request = (_: string, { pin }: { pin: number[] }) =>
+      Promise.resolve([{ is_pinned: pin.length > 0 }]);
     const monitor = new DatabaseMonitor({
       paths: [path],
-      control: { request: () => Promise.resolve([]) } as unknown as ControlClient,
-      findStray: () => (has_stray ? { path: '/elsewhere/app.db', instead_of: path } : undefined),
+      control: { request } as unknown as ControlClient,
+      findStray: () => (existsSync(stray) ? { path: stray, instead_of: path } : undefined),
       hasOutput: () => has_output,
       namespacePid: () => undefined,
       pids: () => [],
       onPinned: () => undefined,
       onAllOpened: () => undefined,
     });
-    expect((await monitor.check('now', true))?.reason).to.include('/elsewhere/app.db');
-    has_stray = false;
+    return { monitor, path, stray };
+  }
+
+  /** Blocks a check for a stray database, and checks again after `remove` has taken it out of the search. */
+  async function checkAfterStray(
+    has_output: boolean,
+    remove = (stray: string, _path: string) => rmSync(stray),
+  ): Promise<unknown> {
+    const { monitor, path, stray } = setUp(has_output);
+    writeFileSync(stray, 'data');
+    expect((await monitor.check('now', true))?.reason).to.include(stray);
+    remove(stray, path);
     return monitor.check('now', true).catch(String);
   }
+
+  it('continue if the stray is renamed to the replicated database', async () => {
+    expect(await checkAfterStray(true, renameSync)).to.equal(undefined);
+  });
+
+  it('do not take a copy of the stray for that rename', async () => {
+    const replace = (stray: string, path: string): void => {
+      copyFileSync(stray, path);
+      rmSync(stray);
+    };
+    expect(await checkAfterStray(true, replace)).to.include('discarding the withheld responses');
+  });
 
   it('never release output that has waited for a stray database', async () => {
     expect(await checkAfterStray(true)).to.include('discarding the withheld responses');

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, truncateSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import {
   findForeignMarker,
@@ -37,6 +37,12 @@ describe('keep, the files of an earlier cluster', () => {
   it('are recognized in a database whose directory was replicated', () => {
     const marker = mark('data.paxosd/role');
     expect(find(markedPathsAround(join(directory(), 'data/db/app.db')))).to.equal(marker);
+  });
+
+  it('include a directory whose marker was emptied by a failed update, unlike an unused lock file', () => {
+    const [role, lock] = [mark('data.paxosd/role'), mark('data/app.db')];
+    for (const path of [role, lock]) truncateSync(path);
+    expect(find(markedPathsAround(join(directory(), 'data/app.db')))).to.equal(role);
   });
 
   it('exclude those of this cluster, and those of a cluster that had no other copy', () => {

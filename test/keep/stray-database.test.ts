@@ -45,6 +45,17 @@ describe('keep, a database that the program writes instead of the replicated one
     expect(find()).to.equal(other);
   });
 
+  it('is still found after the program has closed it, outside the searched directories', async () => {
+    const { create, find } = setUp([process.pid]);
+    await create('data.db', 'users');
+    mkdirSync(join(await create('elsewhere')));
+    const other = await create('elsewhere/data.db', 'users');
+    const fd = openSync(other, 'r');
+    expect(find()).to.equal(other);
+    closeSync(fd);
+    expect(find()).to.equal(other);
+  });
+
   it('is searched without an error if the replicated path has become a directory', async () => {
     const { create, find } = setUp();
     const other = await create('other.db', 'users');

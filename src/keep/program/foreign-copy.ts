@@ -11,6 +11,7 @@
  */
 import { readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { pathExists } from '../../common/file-io.js';
 import { possibleStatePaths } from '../fs/state-directory.js';
 import { forStatus } from './for-status.js';
 import { markerPath, readMarker, rolePath, type Marker } from './marker.js';
@@ -55,7 +56,12 @@ export function findForeignMarker(
 ): string | undefined {
   const found = paths.find((path) => {
     const marker = readMarker(path);
-    return marker !== undefined && !isOnlyPrimary(marker) && !isMemberJournal(marker.journal);
+    // A failed update empties the marker of a directory. That of a database is also a lock file, and may be
+    // new.
+    if (marker === undefined) {
+      return path === rolePath(dirname(path)) && forStatus(() => pathExists(markerPath(path)), false);
+    }
+    return !isOnlyPrimary(marker) && !isMemberJournal(marker.journal);
   });
   return found && markerPath(found);
 }

@@ -602,7 +602,8 @@ export class DirectoryService implements Methods, ReplicaListener {
   inspect({ pin, namespace_pid }: Parameters<Methods['inspect']>[0]): Promise<DatabaseState[]> {
     return new Promise((resolve) => {
       const { capture, filter } = this.#primary;
-      if (namespace_pid !== undefined) capture.verifyLocation(namespace_pid);
+      // No cut is taken before the first database exists, so nothing else would notice a changed link.
+      capture.verifyLocation(namespace_pid);
       resolve(filter?.inspect(pin) ?? []);
     });
   }

@@ -4,12 +4,14 @@ import {
   closeSync,
   copyFileSync,
   existsSync,
+  mkdirSync,
   readFileSync,
   renameSync,
   rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { useSystemFaults } from '../../support/system-faults.js';
 import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
 import { readDirectoryMarker } from '../../../src/keep/fs/state-directory.js';
@@ -131,6 +133,21 @@ describe("keep, a node's view of the databases of --keep FILE", function () {
       expect(rows).to.deep.equal(['of the user']);
     });
   }
+
+  it('ends the epoch if a link is changed before the first database exists', async () => {
+    const pair = withDatabases(newPair());
+    const { primary } = pair;
+    const link = primary.at('current');
+    symlinkSync(dirname(databaseOf(primary)), link);
+    primary.filter = { ...primary.filter!, configured_paths: [join(link, basename(databaseOf(primary)))] };
+    await pair.promote();
+    await primary.service.inspect({ pin: [] });
+    rmSync(link);
+    mkdirSync(link);
+    expect(await primary.service.inspect({ pin: [] }).then(String, String)).to.include(
+      'moved, deleted or replaced',
+    );
+  });
 
   describe('at the shutdown of a primary', () => {
     /** Replicates a commit in the WAL, calls `change` without a further cut, and stops. Returns the database. */

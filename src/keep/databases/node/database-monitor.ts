@@ -26,7 +26,8 @@
  * - Until the program has opened a database, waiting output first causes a search for a stray. Until it has
  *   opened all of them, the search is repeated at most once a second. A stray blocks the cut while the right
  *   database is missing, and ends the epoch if that exists.
- * - Output that has waited for a stray is never released: the end of that wait ends the epoch.
+ * - Output that has waited for a stray is never released: the end of that wait ends the epoch, unless the
+ *   stray has become the replicated database by a rename.
  */
 import { openFilesOf } from '../../../process/processes.js';
 import { KeepError } from '../../common/errors.js';
@@ -96,10 +97,10 @@ export class DatabaseMonitor {
   #inspected_ms = -Infinity;
   #is_blocked = false;
   /**
-   * Why output has waited for a stray. That output may report writes to the stray, which are never
-   * replicated.
+   * The strays for which output has waited, by `fileKey`, each with the reason. That output may report writes
+   * to them.
    */
-  #stray_reason: string | undefined;
+  readonly #awaited_strays = new Map<string | undefined, string>();
 
   constructor(options: DatabaseMonitorOptions) {
     this.#options = options;
@@ -148,10 +149,20 @@ export class DatabaseMonitor {
     let blocked = await this.#pinAll(mode, is_due);
     if (blocked === undefined && (is_due || this.#is_blocked)) blocked = await this.#checkForStray();
     this.#is_blocked = blocked !== undefined;
-    if (blocked === undefined && this.#stray_reason !== undefined) {
-      throw new KeepError('replaced', `discarding the withheld responses, because ${this.#stray_reason}`);
-    }
+    if (blocked === undefined && this.#awaited_strays.size > 0) this.#requireStraysRenamed();
     return blocked;
+  }
+
+  /** A program may build its database under a temporary name. The next cut then has those writes. */
+  #requireStraysRenamed(): void {
+    for (const { path, state } of this.#databases) {
+      const key = state === 'unpinned' ? undefined : fileKey(path);
+      if (key !== undefined) this.#awaited_strays.delete(key);
+    }
+    const [reason] = this.#awaited_strays.values();
+    if (reason !== undefined) {
+      throw new KeepError('replaced', `discarding the withheld responses, because ${reason}`);
+    }
   }
 
   /**
@@ -167,7 +178,8 @@ export class DatabaseMonitor {
     const to_pin = is_periodic ? [...unpinned, ...this.#existing('foreign').filter(mayPin)] : unpinned;
     const opened = this.#databases.filter(({ is_opened }) => is_opened).length;
     const is_use_check_due = opened < this.#databases.length && (is_periodic || (is_due && opened === 0));
-    return to_pin.length > 0 || is_use_check_due ? this.#inspect(to_pin) : undefined;
+    const is_location_check_due = is_due && this.is_empty;
+    return to_pin.length > 0 || is_use_check_due || is_location_check_due ? this.#inspect(to_pin) : undefined;
   }
 
   /**
@@ -233,7 +245,7 @@ export class DatabaseMonitor {
       `Make --keep name the file that the program opens. If it need not be replicated, add --keep-ignore ${stray.path}`;
     if (sizeOf(stray.instead_of) > 0) throw new KeepError('bypassed', reason);
     // The program may still create the right database.
-    if (this.#options.hasOutput()) this.#stray_reason = reason;
+    if (this.#options.hasOutput()) this.#awaited_strays.set(fileKey(stray.path), reason);
     return { reason };
   }
 }
@@ -241,6 +253,14 @@ export class DatabaseMonitor {
 /** Returns when a database or one of its journals was last written, as Unix time. */
 export function lastWrite_ms(path: string): number {
   return Math.max(...SUFFIXES.map((suffix) => statOf(path + suffix)?.mtimeMs ?? 0));
+}
+
+/** Identifies a file across a rename. Undefined without a birth time, because inode numbers are reused. */
+function fileKey(path: string): string | undefined {
+  const stats = statOf(path);
+  return stats === undefined || stats.birthtimeMs === 0
+    ? undefined
+    : [stats.dev, stats.ino, stats.birthtimeMs].join('/');
 }
 
 function isQuiet(path: string): boolean {

@@ -266,10 +266,14 @@ export class KeptDatabases implements KeptData {
     const lock = openLocked(this.lock_path);
     try {
       if (!this.#is_last_user) return;
+      // The marker must not come to cover a file that may be the user's.
+      const are_verified = this.paths.every(
+        (path, number) => stampAt(path) === (stamps[number] ?? undefined),
+      );
       for (const [number, path] of this.paths.entries()) {
         if (lock !== undefined) await this.#checkpoint(path, stamps[number] ?? undefined);
       }
-      if (this.#epoch_state_path !== undefined) extendDirectoryMarker(this.#epoch_state_path);
+      if (are_verified && this.#epoch_state_path !== undefined) extendDirectoryMarker(this.#epoch_state_path);
       this.record('stopped', copies);
     } finally {
       if (lock !== undefined) closeSync(lock);

@@ -75,6 +75,8 @@ export class StrayDatabases {
    * count during and after a later command.
    */
   readonly #found = new Set<string>();
+  /** All strays so far. The search would miss one in another directory once the program has closed it. */
+  readonly #seen = new Set<string>();
   /**
    * The databases that other nodes on this machine have used. They are remembered because a node that crashes
    * leaves writes that its marker file does not cover, which would then look like writes of this program.
@@ -113,6 +115,7 @@ export class StrayDatabases {
     this.#started_ms = undefined;
     this.#served_ms = undefined;
     this.#found.clear();
+    this.#seen.clear();
     this.#other_databases.clear();
   }
 
@@ -126,6 +129,7 @@ export class StrayDatabases {
       if ((is_of_command || written_ms < this.#started_ms) && !this.#found.has(path)) continue;
       const instead_of = unopened.find((database) => this.#replaces(path, written_ms, database));
       if (instead_of === undefined) continue;
+      this.#seen.add(path);
       if (isMissing(instead_of)) this.#found.add(path);
       return { path, instead_of };
     }
@@ -148,7 +152,9 @@ export class StrayDatabases {
     const processes = pids();
     const own = paths();
     this.#open = processes.flatMap((pid) => openFilesOf(pid) ?? []).filter((path) => path.startsWith('/'));
-    const databases = [...new Set([...this.#open, ...candidates(own, run, processes[0])])].filter(
+    const databases = [
+      ...new Set([...this.#open, ...this.#seen, ...candidates(own, run, processes[0])]),
+    ].filter(
       (path) =>
         !KERNEL_FILE.test(path) &&
         statOf(path)?.isFile() === true &&
