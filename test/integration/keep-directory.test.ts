@@ -225,7 +225,7 @@ describe('integration: --keep DIR', function () {
       expect(uploads).to.include({ ...before, ...after });
       expect(uploads, 'every acknowledged row').to.include.keys(Object.keys(rows));
       source.node.script = script;
-      expect((await source.node.refusal(...source.flags(database(source)))).text).to.include('format 5');
+      expect((await source.node.refusal(...source.flags(database(source)))).text).to.include('format 6');
     });
   });
 });
