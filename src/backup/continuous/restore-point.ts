@@ -185,13 +185,16 @@ async function competesAt(
   return !latest.includes(covering) || (has_returned && latest.includes(one));
 }
 
+/** A write can be stamped shortly before a timeline's start, and still be committed after its barrier. */
+const START_SKEW_MS = 1_000;
+
 /** Whether the clock went back to `at_ms` or earlier after the timeline had started. */
 function returnsTo({ path, timeline }: History, at_ms: number): boolean {
   return path.some(
     ({ end, time_ms }, i) =>
       end > (timeline.info?.barrier ?? 0) &&
       time_ms <= at_ms &&
-      time_ms < Math.max(path[i - 1]?.time_ms ?? 0, timeline.started_ms),
+      time_ms < Math.max(path[i - 1]?.time_ms ?? 0, timeline.started_ms - START_SKEW_MS),
   );
 }
 

@@ -63,7 +63,7 @@ import { ROOT, type Inode } from '../store/inode-table.js';
 import { isKnownOwner } from '../store/owner.js';
 import type { Commit, Store } from '../store/store.js';
 import { MIXED } from '../fs/compare.js';
-import { databaseOfJournal, isLeftoverMemory } from './companions.js';
+import { databaseOfJournal, isLeftoverMemory, renewWalStamp } from './companions.js';
 import type { Destination, Displaced } from './displaced.js';
 import type { FileUsers } from './file-users.js';
 import { DirectoryAttributes } from './directory-attributes.js';
@@ -566,6 +566,8 @@ export class Checkout {
   #remove(path: string, stats: BigIntStats, origin: Origin): void {
     const { relative } = origin;
     if (this.#foreign_commits.setAside(path, relative)) return;
+    const file = this.#tree.byStats(stats);
+    if (file !== undefined) renewWalStamp(file, path, stats);
     const is_redundant =
       typeOf(stats) === undefined || this.#contentAt(stats) !== undefined || isLeftoverMemory(path, stats);
     const { users, displaced } = this.#options;

@@ -297,6 +297,17 @@ describe('keep, a database that another process has open', function () {
     });
   });
 
+  it('deletes a WAL that the primary has deleted, although a reader has changed its ctime', async () => {
+    const pair = await startedWithWal('DIR');
+    const wal = `${databaseOn(pair.replica)}-wal`;
+    await sqlite.program.close(databaseOn(pair.primary));
+    chownSync(wal, statSync(wal).uid, statSync(wal).gid);
+    await pair.cut();
+    await pair.replica.follow();
+    expect(existsSync(wal)).to.equal(false);
+    expect(pair.replica.logged.join()).not.to.include('keep-aside');
+  });
+
   it('is promoted beside a process that writes to an ignored database that was deleted', async () => {
     const pair = await started('DIR', 'wal', ['cache.db*']);
     const cache = pair.replica.at('cache.db');

@@ -267,9 +267,7 @@ export class KeptDatabases implements KeptData {
     try {
       if (!this.#is_last_user) return;
       // The marker must not come to cover a file that may be the user's.
-      const are_verified = this.paths.every(
-        (path, number) => stampAt(path) === (stamps[number] ?? undefined),
-      );
+      const are_verified = this.paths.every((path, number) => stampAt(path) === (stamps[number] ?? ''));
       for (const [number, path] of this.paths.entries()) {
         if (lock !== undefined) await this.#checkpoint(path, stamps[number] ?? undefined);
       }
