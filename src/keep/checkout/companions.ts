@@ -22,11 +22,6 @@ export function databaseOfJournal(path: string): string | undefined {
   return JOURNAL_SUFFIX.test(path) ? path.replace(JOURNAL_SUFFIX, '') : undefined;
 }
 
-/** Returns the paths at which the WAL and the rollback journal of a database would be. */
-export function journalsOf(database: string): string[] {
-  return [`${database}-wal`, `${database}-journal`].filter((path) => basename(path).length <= MAX_NAME_BYTES);
-}
-
 /**
  * When SQLite runs as root, even a reader calls `fchown` on the WAL. That advances its ctime, but is no
  * write, so the stamp is renewed.

@@ -5,15 +5,17 @@
  * be set aside when those contents change.
  */
 import type { BigIntStats } from 'node:fs';
-import { journalsOf } from '../checkout/companions.js';
+import { basename } from 'node:path';
 import { lstat } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
+import { MAX_NAME_BYTES } from '../store/records.js';
 
 /** Yields the ignored local journals of a file whose contents the checkout has just changed. */
 export function* staleJournals(tree: Tree, file: LocalFile): Generator<{ path: string; stats: BigIntStats }> {
   const database = tree.ignore.splits_databases ? tree.pathOf(file) : undefined;
   if (database === undefined) return;
-  for (const path of journalsOf(database)) {
+  for (const path of [`${database}-wal`, `${database}-journal`]) {
+    if (basename(path).length > MAX_NAME_BYTES) continue;
     const stats = tree.isIgnored(path, 'file') ? lstat(path) : undefined;
     if (stats?.isFile() === true) yield { path, stats };
   }
