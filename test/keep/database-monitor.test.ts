@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { copyFileSync, existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, copyFileSync, existsSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseMonitor } from '../../src/keep/databases/node/database-monitor.js';
 import type { ControlClient } from '../../src/keep/replica/control.js';
@@ -9,7 +9,7 @@ describe('keep, the checks before a cut of --keep FILE', () => {
   const directory = useTempDirectory();
 
   /** Returns a monitor of a missing `app.db`, whose search finds `app.db.tmp` for as long as that exists. */
-  function setUp(has_output: boolean) {
+  function setUp(has_output: boolean, pids: number[] = []) {
     const path = join(directory(), 'app.db');
     const stray = `${path}.tmp`;
     const request = (_: string, { pin }: { pin: number[] }) =>
@@ -20,7 +20,7 @@ describe('keep, the checks before a cut of --keep FILE', () => {
       findStray: () => (existsSync(stray) ? { path: stray, instead_of: path } : undefined),
       hasOutput: () => has_output,
       namespacePid: () => undefined,
-      pids: () => [],
+      pids: () => pids,
       onPinned: () => undefined,
       onAllOpened: () => undefined,
     });
@@ -41,6 +41,38 @@ describe('keep, the checks before a cut of --keep FILE', () => {
 
   it('continue if the stray is renamed to the replicated database', async () => {
     expect(await checkAfterStray(true, renameSync)).to.equal(undefined);
+  });
+
+  for (const has_output of [true, false]) {
+    it(`end the epoch if a renamed stray has left its WAL, ${has_output ? 'with' : 'without'} waiting output`, async () => {
+      const renameWithoutWal = (stray: string, path: string): void => {
+        writeFileSync(`${stray}-wal`, 'commits');
+        renameSync(stray, path);
+      };
+      expect(await checkAfterStray(has_output, renameWithoutWal)).to.include('app.db.tmp-wal');
+    });
+  }
+
+  it('end the epoch if a connection from before the rename creates a WAL with the old name', async () => {
+    const { monitor, path, stray } = setUp(true);
+    writeFileSync(stray, 'data');
+    await monitor.check('now', true);
+    renameSync(stray, path);
+    await monitor.check('now', true);
+    expect(monitor.is_clear).to.equal(true);
+    writeFileSync(`${stray}-wal`, 'commits');
+    expect(monitor.is_clear).to.equal(false);
+    expect(await monitor.check('now', true).catch(String)).to.include('app.db.tmp-wal');
+  });
+
+  it('end the epoch if an open database is renamed before it has been found as a stray', async () => {
+    const { monitor, path, stray } = setUp(false, [process.pid]);
+    const open = [stray, `${stray}-wal`].map((file) => openSync(file, 'w'));
+    writeFileSync(stray, 'data');
+    renameSync(stray, path);
+    const result = await monitor.check('now', true).catch(String);
+    for (const fd of open) closeSync(fd);
+    expect(result).to.include('app.db.tmp-wal');
   });
 
   it('do not take a copy of the stray for that rename', async () => {
