@@ -8,6 +8,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -16,6 +17,7 @@ import { useSystemFaults } from '../../support/system-faults.js';
 import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
 import { readDirectoryMarker } from '../../../src/keep/fs/state-directory.js';
 import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
+import { NO_UPGRADE } from '../../../src/keep/legacy/mixed-cluster.js';
 import { KeptDatabases } from '../../../src/keep/databases/node/kept-databases.js';
 import { freshnessOf } from '../../../src/keep/program/freshness.js';
 import { markerPath, writeMarker } from '../../../src/keep/program/marker.js';
@@ -150,8 +152,18 @@ describe("keep, a node's view of the databases of --keep FILE", function () {
   });
 
   describe('at the shutdown of a primary', () => {
+    /** Whether the next checkout may discard the file, instead of setting it aside. */
+    function isCovered(path: string): boolean {
+      const changed_ms = Math.floor(statSync(path).ctimeMs);
+      const { periods } = readDirectoryMarker(`${path}.paxosd`)!;
+      return periods.some(([since_ms, until_ms]) => since_ms <= changed_ms && changed_ms <= until_ms);
+    }
+
     /** Replicates a commit in the WAL, calls `change` without a further cut, and stops. Returns the database. */
-    async function stopAfter(change: (path: string, other: string) => void): Promise<string> {
+    async function stopAfter(
+      change: (path: string, other: string) => void,
+      second?: string,
+    ): Promise<string> {
       const pair = withDatabases(newPair());
       const [path, other] = [databaseOf(pair.primary), `${pair.top}/other.db`];
       await sqlite.program.runAll(
@@ -161,11 +173,16 @@ describe("keep, a node's view of the databases of --keep FILE", function () {
       );
       await sqlite.program.run(path, 'create table t (v)');
       for (const one of [path, other]) await sqlite.program.close(one);
-      await promote(pair);
+      const empty = second === undefined ? [] : [join(dirname(path), second)];
+      for (const one of empty) writeFileSync(one, '');
+      const view = viewOf(pair.primary, [path, ...empty]);
+      pair.hold();
+      await view.promote(pair.epoch, NO_UPGRADE);
+      await pair.primary.service.inspect({ pin: [0] });
+      await pair.cut();
       await sqlite.program.run(path, 'insert into t values (1)');
       await sqlite.program.close(path);
       await pair.cut();
-      const view = viewOf(pair.primary, [path]);
       view.record('unconfirmed');
       change(path, other);
       await view.endEpoch('stopped', false);
@@ -186,8 +203,14 @@ describe("keep, a node's view of the databases of --keep FILE", function () {
           change(other, database);
         });
         expect(readFileSync(path).equals(bytes)).to.equal(true);
+        expect(isCovered(path)).to.equal(false);
       });
     }
+
+    it('covers its checkpoint with the marker, although a second database is empty', async () => {
+      const path = await stopAfter(() => undefined, 'empty.db');
+      expect(isCovered(path)).to.equal(true);
+    });
   });
 
   for (const is_logged of [true, false]) {

@@ -262,20 +262,39 @@ export class KeptDatabases implements KeptData {
   async #shutDown(): Promise<void> {
     const stamps = await unlessUnavailable(this.#options.control.request('verifiedStamps', {}), []);
     const copies = await unlessUnavailable(this.#options.control.request('storedFiles', {}), []);
+    // A database that is empty or unrecognizable has no verified stamp, and gets no checkpoint.
+    const expected = this.paths.map((path, number) => stamps[number] ?? stampAt(path));
     await unlessUnavailable(this.#options.control.request('release', {}), true);
     const lock = openLocked(this.lock_path);
     try {
       if (!this.#is_last_user) return;
-      // The marker must not come to cover a file that may be the user's.
-      const are_verified = this.paths.every((path, number) => stampAt(path) === (stamps[number] ?? ''));
+      const were_unchanged = this.paths.every((path, number) => stampAt(path) === expected[number]);
       for (const [number, path] of this.paths.entries()) {
         if (lock !== undefined) await this.#checkpoint(path, stamps[number] ?? undefined);
       }
-      if (are_verified && this.#epoch_state_path !== undefined) extendDirectoryMarker(this.#epoch_state_path);
+      // Without the replica process there has been no checkpoint, and nothing is known about the files.
+      if (stamps.length > 0) this.#endMarker(were_unchanged && this.#areSameFiles(expected));
       this.record('stopped', copies);
     } finally {
       if (lock !== undefined) closeSync(lock);
     }
+  }
+
+  #areSameFiles(stamps: readonly string[]): boolean {
+    return this.paths.every((path, number) => {
+      const [before = '', now] = [stamps[number], stampAt(path)];
+      return now === before || isSameFile(now, before);
+    });
+  }
+
+  /**
+   * Extends the directory marker over the checkpoints. A file that has changed since the last cut may be the
+   * user's, so in that case the marker covers nothing, and the next checkout sets the file aside.
+   */
+  #endMarker(are_own_files: boolean): void {
+    if (this.#epoch_state_path === undefined) return;
+    if (are_own_files) extendDirectoryMarker(this.#epoch_state_path);
+    else limitDirectoryMarker(this.#epoch_state_path, 0);
   }
 
   /**
