@@ -64,7 +64,7 @@ import { isKnownOwner } from '../store/owner.js';
 import type { Commit, Store } from '../store/store.js';
 import { MIXED } from '../fs/compare.js';
 import { databaseOfJournal, isLeftoverMemory, renewWalStamp } from './companions.js';
-import type { Destination, Displaced } from './displaced.js';
+import { isSetAsideDatabase, type Destination, type Displaced } from './displaced.js';
 import type { FileUsers } from './file-users.js';
 import { DirectoryAttributes } from './directory-attributes.js';
 import { ForeignCommits } from './foreign-commits.js';
@@ -580,7 +580,7 @@ export class Checkout {
   }
 
   #destinationOf({ relative, is_foreign, is_unsettled }: Origin): Destination {
-    if (is_foreign) return 'set-aside';
+    if (is_foreign || isSetAsideDatabase(relative)) return 'set-aside';
     if (is_unsettled !== true) return 'discarded';
     // A journal is of no use without its database.
     const names = (databaseOfJournal(relative) ?? relative).slice(1).split('/');

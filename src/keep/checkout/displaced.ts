@@ -70,6 +70,14 @@ export function discardedDirectories(state_path: string): string[] {
     .filter((path) => pathExists(path));
 }
 
+/**
+ * Whether a path is one to which `--keep FILE` sets a database aside. While that flag is given, such a path is
+ * private and never replicated, so the marker's periods prove nothing about it once the flag is removed.
+ */
+export function isSetAsideDatabase(relative: string): boolean {
+  return /\.before-\d+(-wal|-shm|-journal)?$|\.paxosd\//.test(relative);
+}
+
 export type Destination = 'discarded' | 'unreplicated' | 'set-aside';
 
 export class Displaced {

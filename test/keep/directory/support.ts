@@ -38,6 +38,7 @@ export class Machine {
   replica!: Replica;
   service!: DirectoryService;
   ignore: string[] = [];
+  private_paths: string[] = [];
   is_source = false;
   databases: string[] = [];
   filter: DirectorySettings['filter'];
@@ -81,7 +82,7 @@ export class Machine {
       state_path,
       configured_path: this.configured_path ?? path,
       ignore,
-      private_paths: ['.paxosd'],
+      private_paths: ['.paxosd', ...this.private_paths],
       databases,
       filter,
       is_own,

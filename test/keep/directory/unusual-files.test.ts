@@ -92,6 +92,21 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     );
   });
 
+  it('never discards what --keep FILE has set aside, after that flag is removed', async () => {
+    const pair = newPair();
+    const { replica } = pair;
+    const files = ['app.db.before-1', 'app.db.before-1-wal', 'app.db.paxosd/app.db.before-11'];
+    replica.private_paths = ['app.db.before-1', 'app.db.before-1-wal', 'app.db.paxosd'];
+    fs.mkdirSync(replica.at('app.db.paxosd'));
+    for (const file of files) fs.writeFileSync(replica.at(file), 'only here');
+    await pair.promote();
+    await pair.replicated();
+    await replica.service.release();
+    replica.private_paths = [];
+    await replica.follow();
+    expect(Object.keys(replica.displaced('before-1'))).to.have.members(files);
+  });
+
   it('stays eligible however often a switchover sets an ignored file aside', async () => {
     const pair = newPair();
     const jobs = 2 * MAX_SET_ASIDE_DIRECTORIES + 4;
