@@ -10,6 +10,7 @@ import { closeSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isListening } from '../proxy/dial.js';
 import { listenerOn } from './health.js';
+import { LOOPBACK_HOSTS } from './port-owner.js';
 import type { Program } from './supervisor.js';
 
 /** The interval between checks of the program's files and ports. */
@@ -59,7 +60,7 @@ export class StartLock {
         const has_no_leftovers = program.clear(has_lock);
         is_clear = has_no_leftovers && has_lock;
       }
-      const taken = await firstTaken(ports);
+      const taken = await firstTaken(ports, ['127.0.0.1']);
       if (is_clear && taken === undefined) return isWanted();
       await pause(FREE_MS);
       if (performance.now() < late_ms) continue;
@@ -74,7 +75,7 @@ export class StartLock {
 
   /** Describes the process that listens on one of the program's ports; undefined if there is none. */
   async portUser(): Promise<string | undefined> {
-    const taken = await firstTaken(this.#options.ports);
+    const taken = await firstTaken(this.#options.ports, LOOPBACK_HOSTS);
     return taken === undefined ? undefined : `${listenerOn(taken)} listens on port ${taken}`;
   }
 
@@ -92,7 +93,9 @@ export class StartLock {
   }
 }
 
-async function firstTaken(ports: readonly number[]): Promise<number | undefined> {
-  for (const port of ports) if (await isListening({ address: '127.0.0.1', port: String(port) })) return port;
+async function firstTaken(ports: readonly number[], hosts: readonly string[]): Promise<number | undefined> {
+  for (const port of ports) {
+    for (const address of hosts) if (await isListening({ address, port: String(port) })) return port;
+  }
   return undefined;
 }
