@@ -16,7 +16,7 @@
  */
 import { accessSync, closeSync, constants, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
-import { describeError } from '../../common/errors.js';
+import { describeError, isDiskError, isOutOfSpace } from '../../common/errors.js';
 import { isAccessible } from '../../common/path-errors.js';
 import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
@@ -245,7 +245,10 @@ export class KeptDirectory implements KeptData {
     return new IgnoreRules(...this.#excluded);
   }
 
-  /** Returns why the node must not start with this directory, or undefined. */
+  /**
+   * Returns why the node must not start with this directory, or undefined. A full or failing disk throws
+   * instead, because a supervisor does not restart a node that has reported a wrong setting.
+   */
   check(): string | undefined {
     if (this.keep_flags === 'databases') return undefined;
     const { path } = this;
@@ -260,6 +263,10 @@ export class KeptDirectory implements KeptData {
         whyInvalidPatterns(this.#options.patterns, true) ?? whyUnsupported(path, isIgnored) ?? this.#claim()
       );
     } catch (error) {
+      if (isDiskError(error) || isOutOfSpace(error)) {
+        const text = `--keep: cannot write to ${path} (${describeError(error)}). Check the disk and its free space`;
+        throw new Error(text, { cause: error });
+      }
       return (
         `--keep: cannot write to ${path} (${describeError(error)}). ` +
         'Give the node write access; under systemd, add the directory to ReadWritePaths='

@@ -10,6 +10,7 @@ import { KeptDirectory } from '../../../src/keep/program/kept-directory.js';
 import type { CutRequest } from '../../../src/keep/capture/capture.js';
 import { ControlClient } from '../../../src/keep/replica/control.js';
 import { PROJECT } from '../../support/process.js';
+import { useSystemFaults } from '../../support/system-faults.js';
 import { usePair, type Machine } from './support.js';
 
 const UNPRIVILEGED_UID = 65_534;
@@ -40,6 +41,7 @@ function nodeOf(
 
 describe('keep, directory: the node', () => {
   const newPair = usePair();
+  const useFaults = useSystemFaults();
 
   it('does not report a directory that it cannot read as empty', async () => {
     const pair = newPair();
@@ -177,6 +179,14 @@ describe('keep, directory: the node', () => {
       .to.include(`cannot write to ${primary.path}`)
       .and.include('Give the node write access');
   }).timeout(60_000);
+
+  for (const kind of ['EIO', 'ENOSPC'] as const) {
+    it(`does not report ${kind} as a wrong setting, which would prevent a restart`, () => {
+      const node = nodeOf(newPair().primary);
+      useFaults().arm({ kind, is_lasting: true, skipped: 0, only: (call) => call.startsWith('open') });
+      expect(() => node.check()).to.throw(kind);
+    });
+  }
 
   it('requests no cuts from an idle directory, except for output', async () => {
     const pair = newPair();
