@@ -1,16 +1,21 @@
 import { createHash } from 'node:crypto';
 import { readWholeFile } from '../../common/file-io.js';
+import { knownLeader } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { memberAt } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { AgentOptions } from '../../cluster/common/options.js';
+import { secretInKeyFile } from './key-file.js';
 import type { BackupProblem } from './status.js';
 
 /** The backup flags on which all members must agree, because any of them may lead. */
 export type SharedSettings = Pick<NonNullable<Greeting['backup']>, 'target' | 'key' | 'retain_s' | 'sync'>;
 
 const SAME_FLAGS = 'Start all nodes with the same backup flags.';
+
+export const UNREADABLE_ADVICE =
+  'The backup stops if that node becomes the leader. Check its credentials, or mount the same directory on every node.';
 
 const digest = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 8);
 
@@ -39,11 +44,8 @@ export class MemberSettings {
   async open(): Promise<void> {
     const { key_file } = this.options.backup ?? {};
     if (key_file === undefined) return;
-    const secret = await readWholeFile(key_file).then(
-      (bytes) => bytes.toString('latin1'),
-      () => '',
-    );
-    this.#own = { ...this.#own, key: digest(`paxosd-backup-key ${secret.trim()}`) };
+    const secret = await readWholeFile(key_file).then(secretInKeyFile, () => '');
+    this.#own = { ...this.#own, key: digest(`paxosd-backup-key ${secret}`) };
   }
 
   greeted(from: AgentIndex, { backup, witness }: Pick<Greeting, 'backup' | 'witness'>): void {
@@ -76,17 +78,24 @@ export class MemberSettings {
     return Math.max(...same) * 1000;
   }
 
-  /** One problem for each member whose flags differ. */
+  /** One problem for each member whose flags differ, or that cannot read the backup. */
   get problems(): [key: string, BackupProblem][] {
     return this.#members.flatMap(([peer, theirs]) => {
       const [text, effect] = this.#difference(theirs) ?? [];
-      if (text === undefined) return [];
+      if (text === undefined) return this.#readProblems(peer, theirs?.error ?? '');
       const problem = { text: `Node ${peer + 1} ${text}.`, advice: `${effect}. ${SAME_FLAGS}` };
       return [[problem.text, problem]];
     });
   }
 
-  get #members(): [AgentIndex, SharedSettings | undefined][] {
+  /** The error in the leader's greetings is that of its uploads, which `NodeBackup` reports. */
+  #readProblems(peer: AgentIndex, error: string): [key: string, BackupProblem][] {
+    if (error === '' || peer === knownLeader(this.state)) return [];
+    const text = `Node ${peer + 1} cannot read the backup: ${error}.`;
+    return [[`unreadable-${peer}`, { text, advice: UNREADABLE_ADVICE }]];
+  }
+
+  get #members(): [AgentIndex, Greeting['backup']][] {
     const { membership } = this.state.learner;
     return [...this.#peers].filter(([peer]) => (memberAt(membership, peer)?.role ?? 'gone') !== 'gone');
   }

@@ -38,7 +38,7 @@ import {
 import type { Journal } from '../../journal/journal.js';
 import { spareBytes } from './disk-space.js';
 import { UploadLag } from './lag.js';
-import { MemberSettings } from './member-settings.js';
+import { MemberSettings, UNREADABLE_ADVICE } from './member-settings.js';
 import { noteAtStart, readBackupNote, writeBackupNote, type BackupNote } from './note.js';
 import type { BackupOptions } from '../../cluster/common/backup-options.js';
 import { ping } from './ping.js';
@@ -512,8 +512,7 @@ export class NodeBackup {
     if (this.#check_error !== '') {
       found.set('unreadable', {
         text: `This node cannot read the backup: ${this.#check_error}.`,
-        advice:
-          'The backup stops if this node becomes the leader. Check its credentials, or mount the same directory on every node.',
+        advice: UNREADABLE_ADVICE,
       });
     }
     const lag_ms = this.#lag.lag_ms(now_ms());

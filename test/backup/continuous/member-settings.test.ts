@@ -1,12 +1,15 @@
 import { expect } from 'chai';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { agentIndex } from '../../../src/core/types/ids.js';
 import type { Greeting } from '../../../src/core/types/message.js';
 import { MemberSettings, type SharedSettings } from '../../../src/server/backup/member-settings.js';
 import { DAY_MS } from '../../../src/server/backup/status.js';
 import { OneAgent } from '../../support/one-agent.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 
 /** The settings of a node with `--backup-sync` that a peer with these differences has greeted. */
-function greetedBy(changes: Partial<SharedSettings>, voters = 2): MemberSettings {
+function greetedBy(changes: Partial<SharedSettings & { error: string }>, voters = 2): MemberSettings {
   const backup = { url: 's3://acme/notes', retain_ms: 7 * DAY_MS };
   const settings = new MemberSettings(new OneAgent(0, voters).state, { backup, backup_sync: true });
   settings.greeted(agentIndex(1), { backup: { ...settings.own, ...changes } } as Greeting);
@@ -16,6 +19,8 @@ function greetedBy(changes: Partial<SharedSettings>, voters = 2): MemberSettings
 const problems = (settings: MemberSettings): string[] => settings.problems.map(([, { text }]) => text);
 
 describe('continuous backup: the flags of other members', () => {
+  const directory = useTempDirectory();
+
   it('reports each difference that matters after a failover', () => {
     const differences = [{}, { target: 'other' }, { key: 'other' }, { sync: false }, { retain_s: 1 }];
     expect(differences.map((changes) => problems(greetedBy(changes)))).to.deep.equal([
@@ -26,6 +31,26 @@ describe('continuous backup: the flags of other members', () => {
       ['Node 2 has a different --backup-retain.'],
     ]);
     expect(problems(greetedBy({ sync: false }, 3))).to.deep.equal([]);
+  });
+
+  it('reports a follower that cannot read the backup', () => {
+    expect(problems(greetedBy({ error: 'AccessDenied' }))).to.deep.equal([
+      'Node 2 cannot read the backup: AccessDenied.',
+    ]);
+  });
+
+  it('compares keys without the comments in their files', async () => {
+    const digests = [];
+    for (const comment of ['', '# created on the first machine\n']) {
+      const key_file = join(directory(), 'backup.key');
+      writeFileSync(key_file, `${comment}${'a'.repeat(64)}\n`);
+      const backup = { url: 's3://acme/notes', retain_ms: DAY_MS, key_file };
+      const settings = new MemberSettings(new OneAgent(0, 2).state, { backup });
+      await settings.open();
+      digests.push(settings.own.key);
+    }
+    // Release 0.6.0 sends this digest for the file without a comment.
+    expect(digests).to.deep.equal(['084a5d7b', '084a5d7b']);
   });
 
   it('applies the longest retention of the members that use the same store', () => {
