@@ -13,7 +13,8 @@ run: python3 notes.py 8000 data/notes.db
 # A SQLite database, or the directory with all data of the program.
 keep: /srv/notes/data/
 front: 0.0.0.0:8090=8000
-# HTTP mode passes on client addresses, and holds requests during a switchover. Omit it for other protocols.
+# HTTP mode passes on client addresses, and holds requests during a switchover. For other protocols, omit this
+# setting and the next.
 front-mode: http
 # The load balancer, whose X-Forwarded-For header is trusted. Omit it if there is none.
 front-trust: 10.0.0.9

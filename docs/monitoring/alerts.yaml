@@ -41,7 +41,7 @@ groups:
           summary: Flushes on {{ $labels.instance }} take {{ $value | humanizeDuration }} on average.
           description: >-
             Slow flushes delay clients and can cause unnecessary elections. Reduce other load on the disk, or use a faster
-            one. To tolerate it, start all nodes with the --leader-timeout-ms that the "slow-disk" log line suggests.
+            one. Flushes of up to 2 s need no setting.
 
       - alert: PaxosdDiskFills
         expr: paxosd_disk_free_bytes / paxosd_disk_size_bytes < 0.1

@@ -11,12 +11,12 @@ import { print } from '../terminal/print.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd rehearse backup-monday --app "python3 bank.py" --against "python3 released/bank.py"
+  paxosd rehearse backup-monday --app "sh -c 'cd new && exec python3 bank.py'" --against "sh -c 'cd old && exec python3 bank.py'"
 
 Both versions run on this machine and receive every request in the backup. If the backup starts with a snapshot, both load it first.
 If the new version supports snapshots, it saves one halfway, at most 100,000 entries before the end, and a new process that loads
 this snapshot must return the same responses to the remaining requests.
-Applications modify their own files, so give each a directory: --app "sh -c 'cd new && exec python3 bank.py'".
+Applications modify their own files, so give each its own directory, and never a node's working directory.
 Exit codes: 0 identical responses, 1 different responses or an application failed, 2 usage error.`;
 
 const DEFAULT_TIMEOUT_MS = 30_000;

@@ -51,7 +51,7 @@ export async function nextSteps(
         ...start,
       ],
     ),
-    step('Repeat this until it lists every machine as a voter:', [
+    step('Repeat this until it reports that the cluster tolerates a failure:', [
       ['paxosd', 'members', '--wait', '--config', config],
     ]),
   ].join('');
