@@ -65,14 +65,58 @@ describe('keep, the checks before a cut of --keep FILE', () => {
     expect(await monitor.check('now', true).catch(String)).to.include('app.db.tmp-wal');
   });
 
-  it('end the epoch if an open database is renamed before it has been found as a stray', async () => {
-    const { monitor, path, stray } = setUp(false, [process.pid]);
-    const open = [stray, `${stray}-wal`].map((file) => openSync(file, 'w'));
+  describe('if a database that this process has open is renamed before it counts as a stray', () => {
+    const descriptors: number[] = [];
+    afterEach(() => {
+      for (const fd of descriptors.splice(0)) closeSync(fd);
+    });
+
+    /** Opens `data.db` and its files with these suffixes. The search for strays does not find it. */
+    function setUpOpen(...suffixes: string[]) {
+      const old = join(directory(), 'data.db');
+      for (const suffix of ['', ...suffixes]) descriptors.push(openSync(old + suffix, 'w'));
+      writeFileSync(old, 'data');
+      return { ...setUp(false, [process.pid]), old };
+    }
+
+    const followUps = {
+      'the WAL remains': () => undefined,
+      'the WAL is deleted': (old: string) => rmSync(`${old}-wal`),
+      'the old name is used again': (old: string) => writeFileSync(old, ''),
+    };
+    for (const [title, followUp] of Object.entries(followUps)) {
+      it(`end the epoch, if ${title}`, async () => {
+        const { monitor, path, old } = setUpOpen('-wal', '-shm');
+        renameSync(old, path);
+        followUp(old);
+        expect(await monitor.check('now', true).catch(String)).to.include('data.db-wal');
+      });
+    }
+
+    it('end the epoch once the switch to WAL mode causes a WAL with the old name', async () => {
+      const { monitor, path, old } = setUpOpen();
+      await monitor.check('now', true);
+      renameSync(old, path);
+      expect(await monitor.check('now', true)).to.equal(undefined);
+      writeFileSync(`${old}-wal`, 'commits');
+      expect(await monitor.check('now', true).catch(String)).to.include('data.db-wal');
+    });
+
+    it('continue beside an unrelated file whose name ends with -wal', async () => {
+      const { monitor, path, old } = setUpOpen('.queue-wal');
+      renameSync(old, path);
+      expect(await monitor.check('now', true)).to.equal(undefined);
+    });
+  });
+
+  it('continue if the stray is renamed while a check waits for the replica process', async () => {
+    const { monitor, path, stray } = setUp(true);
     writeFileSync(stray, 'data');
+    await monitor.check('now', true);
+    const checking = monitor.check('now', true);
     renameSync(stray, path);
-    const result = await monitor.check('now', true).catch(String);
-    for (const fd of open) closeSync(fd);
-    expect(result).to.include('app.db.tmp-wal');
+    expect(await checking).to.deep.equal({});
+    expect(await monitor.check('now', true)).to.equal(undefined);
   });
 
   it('do not take a copy of the stray for that rename', async () => {

@@ -51,7 +51,7 @@ export async function nextSteps(
         ...start,
       ],
     ),
-    step('Repeat this until it reports that the cluster tolerates a failure:', [
+    step('Repeat this until it counts every machine as a reachable voter:', [
       ['paxosd', 'members', '--wait', '--config', config],
     ]),
   ].join('');

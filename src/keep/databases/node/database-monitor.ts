@@ -28,15 +28,14 @@
  *   database is missing, and ends the epoch if that exists.
  * - Output that has waited for a stray is never released: the end of that wait ends the epoch, unless the
  *   stray has become the replicated database by a rename.
- * - SQLite names a WAL after the path by which it has opened the database. A connection that outlives such a
- *   rename therefore commits to a WAL that is not replicated. That orphaned WAL ends the epoch.
+ * - A WAL that such a rename has left under the old name ends the epoch (orphaned-wals.ts).
  */
-import type { Stats } from 'node:fs';
 import { openFilesOf } from '../../../process/processes.js';
 import { KeepError } from '../../common/errors.js';
 import type { DatabaseState } from '../database-filter.js';
 import { QUIET_MS } from '../pinned-database.js';
 import { statOf } from '../../program/outside-files.js';
+import { OrphanedWals } from './orphaned-wals.js';
 import type { Stray } from './stray-database.js';
 import type { ControlClient } from '../../replica/control.js';
 import { sizeOf } from '../../sqlite/paths.js';
@@ -104,11 +103,11 @@ export class DatabaseMonitor {
    * to them.
    */
   readonly #awaited_strays = new Map<string | undefined, string>();
-  /** The paths of all strays of this epoch. A connection to one may create its WAL long after a rename. */
-  readonly #stray_paths = new Set<string>();
+  readonly #orphans: OrphanedWals;
 
   constructor(options: DatabaseMonitorOptions) {
     this.#options = options;
+    this.#orphans = new OrphanedWals(options.paths);
     this.#databases = options.paths.map((path) => ({
       path,
       is_new: sizeOf(path) === 0,
@@ -125,7 +124,7 @@ export class DatabaseMonitor {
   /** Whether it is certain that `check` would find nothing to do. */
   get is_clear(): boolean {
     if (this.#is_blocked || this.#existing('unpinned').length > 0) return false;
-    return this.#findStray() === undefined && this.#orphanedWalOf(this.#stray_paths) === undefined;
+    return this.#findStray() === undefined && this.#orphans.find() === undefined;
   }
 
   /** Whether the program has not written recently. */
@@ -154,31 +153,21 @@ export class DatabaseMonitor {
   async check(mode: PinMode, is_due: boolean): Promise<Blocked | undefined> {
     let blocked = await this.#pinAll(mode, is_due);
     if (blocked === undefined && (is_due || this.#is_blocked)) blocked = await this.#checkForStray();
+    // A database may have appeared during those requests. The next check pins it.
+    if (this.#existing('unpinned').length > 0) blocked ??= {};
     this.#is_blocked = blocked !== undefined;
     if (blocked !== undefined) return blocked;
     if (this.#awaited_strays.size > 0) this.#requireStraysRenamed();
-    this.#requireNoOrphanedWal(this.#stray_paths);
+    this.#requireNoOrphanedWal();
     return undefined;
   }
 
-  /** Returns the WAL of one of these databases that has been deleted, or has become a replicated one. */
-  #orphanedWalOf(paths: Iterable<string>): string | undefined {
-    for (const path of paths) {
-      if (this.#options.paths.includes(path) || statOf(`${path}-wal`) === undefined) continue;
-      const stats = statOf(path);
-      // The user may have left a link in place of the renamed file.
-      const isSame = (own?: Stats): boolean => own?.dev === stats?.dev && own?.ino === stats?.ino;
-      if (stats === undefined || this.#options.paths.map(statOf).some(isSame)) return `${path}-wal`;
-    }
-    return undefined;
-  }
-
-  #requireNoOrphanedWal(paths: Iterable<string>): void {
-    const wal = this.#orphanedWalOf(paths);
+  #requireNoOrphanedWal(): void {
+    const wal = this.#orphans.find();
     if (wal === undefined) return;
     const text =
-      `the program has committed to ${wal}, which is not replicated, because its database was renamed or ` +
-      'deleted while it was open. Stop the node before you move a database, and move its -wal file too';
+      `the program commits to ${wal}, which is not replicated, because its database was renamed while it ` +
+      'was open. Stop the node before you move a database, and move its -wal file too';
     throw new KeepError('replaced', text);
   }
 
@@ -225,10 +214,9 @@ export class DatabaseMonitor {
     // A connection that stays open and only reads causes no file event, so the program's descriptors count
     // too.
     const open = pids().flatMap((pid) => openFilesOf(pid) ?? []);
-    if (to_pin.some(({ is_new, state }) => is_new && state === 'unpinned')) {
-      const wals = open.filter((path) => path.endsWith('-wal'));
-      this.#requireNoOrphanedWal(wals.map((path) => path.slice(0, -'-wal'.length)));
-    }
+    const awaited = this.#databases.filter(({ is_new, state }) => is_new && state === 'unpinned');
+    const appeared = awaited.map(({ path }) => path).filter((path) => sizeOf(path) > 0);
+    if (awaited.length > 0) this.#orphans.noteOpenFiles(open, appeared);
     let blocked: Blocked | undefined;
     for (const [number, database] of this.#databases.entries()) {
       const reported: Partial<DatabaseState> = states[number] ?? {};
@@ -278,7 +266,7 @@ export class DatabaseMonitor {
       `Make --keep name the file that the program opens. If it need not be replicated, add --keep-ignore ${stray.path}`;
     if (sizeOf(stray.instead_of) > 0) throw new KeepError('bypassed', reason);
     // The program may still create the right database.
-    this.#stray_paths.add(stray.path);
+    this.#orphans.noteStray(stray.path);
     if (this.#options.hasOutput()) this.#awaited_strays.set(fileKey(stray.path), reason);
     return { reason };
   }

@@ -1,0 +1,73 @@
+/**
+ * Detects commits to a WAL that is not replicated, because its database was renamed to a `--keep` path while
+ * the program had it open.
+ *
+ * SQLite names the WAL after the path by which it has opened the database. For example, the program opens
+ * `data.db`, and the user runs `mv data.db app.db` to match `--keep app.db`. The program now has the
+ * replicated file open, but commits to `data.db-wal`. If the database had a rollback journal, that WAL appears
+ * only after paxosd has switched it to WAL mode.
+ *
+ * Only a database that appears during an epoch is affected, because replacing an existing one ends the epoch.
+ */
+import { statOf } from '../../program/outside-files.js';
+
+/** `/proc` appends this to the path of a file without a name. */
+const DELETED = / \(deleted\)$/;
+
+export class OrphanedWals {
+  /** The `--keep` paths with links resolved. */
+  readonly #databases: readonly string[];
+  /** The paths of the strays so far, and of the program's open files at the last `noteOpenFiles`, by identity. */
+  readonly #strays = new Map<string, string>();
+  #open = new Map<string, string>();
+  /** The paths from which a file was renamed to a replicated one. */
+  readonly #former_paths = new Set<string>();
+  /** An orphaned WAL among the open files. It may have been deleted since. */
+  #open_wal: string | undefined;
+
+  constructor(databases: readonly string[]) {
+    this.#databases = databases;
+  }
+
+  noteStray(path: string): void {
+    this.#strays.set(identityOf(path), path);
+  }
+
+  /**
+   * Call with the program's open files until every new database is pinned. `appeared` are those that exist,
+   * but were not pinned before.
+   */
+  noteOpenFiles(open: readonly string[], appeared: readonly string[]): void {
+    for (const identity of appeared.map(identityOf)) {
+      const path = this.#strays.get(identity) ?? this.#open.get(identity);
+      if (identity !== '' && path !== undefined) this.#former_paths.add(path);
+    }
+    const others = open.filter((path) => path.startsWith('/') && !this.#databases.includes(path));
+    this.#open = new Map(others.map((path) => [identityOf(path), path]));
+    if (appeared.some((path) => open.includes(path))) this.#open_wal ??= walWithoutDatabase(open);
+  }
+
+  /** Returns the path of an orphaned WAL. This costs nothing unless a database has been renamed. */
+  find(): string | undefined {
+    const wals = [...this.#former_paths].map((path) => `${path}-wal`);
+    return this.#open_wal ?? wals.find((wal) => statOf(wal) !== undefined);
+  }
+}
+
+/**
+ * A connection has its database, WAL and wal-index open under one name. After a rename, `/proc` shows only the
+ * database under the new one.
+ */
+function walWithoutDatabase(open: readonly string[]): string | undefined {
+  const paths = new Set(open.map((path) => path.replace(DELETED, '')));
+  return [...paths].find((path) => {
+    const database = path.replace(/-wal$/, '');
+    return database !== path && paths.has(`${database}-shm`) && !paths.has(database);
+  });
+}
+
+/** Identifies a file across a rename. Empty if the file is missing. */
+function identityOf(path: string): string {
+  const stats = statOf(path);
+  return stats === undefined ? '' : [stats.dev, stats.ino, stats.birthtimeMs].join('/');
+}
