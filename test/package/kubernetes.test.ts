@@ -23,12 +23,11 @@ const USE_WRAPPED_IMAGE = [
   })),
 ];
 
-/** Lets the pods of a manifest share one busy machine. */
+/** Lets the pods of a manifest share one machine. */
 function manifest(name: string): string {
   const documents = parseAllDocuments(readText(`docs/deploy/${name}`));
   for (const document of documents) {
     if (document.get('kind') === 'StatefulSet') document.deleteIn(['spec', 'template', 'spec', 'affinity']);
-    if (document.get('kind') === 'ConfigMap') document.setIn(['data', 'PAXOSD_LEADER_TIMEOUT_MS'], '5000');
   }
   return documents.map((document) => document.toString()).join('');
 }

@@ -22,9 +22,6 @@ const ADDRESSES: Readonly<Record<string, string>> = {
 /** The directories that each machine has for itself. */
 const PRIVATE_PATH = /(?<![\w/.])\/(etc\/paxosd|var\/lib\/paxosd|srv|data|run\/secrets)\b/g;
 
-/** A busy test machine would otherwise cause elections. */
-const STABLE_LEADER_FLAGS = ['--leader-timeout-ms', '2000'];
-
 const REQUEST_TIMEOUT_MS = 100_000;
 
 /** Limits each client to about 20 requests per second. */
@@ -78,7 +75,7 @@ export class Machine extends NodeHost {
 
   /** Starts the node, by default with the command of the systemd template. */
   start(words = unitCommand()): Program {
-    return this.spawn(this.#command([...words, ...STABLE_LEADER_FLAGS]), { cwd: this.local('/srv/notes') });
+    return this.spawn(this.#command(words), { cwd: this.local('/srv/notes') });
   }
 
   async ready(): Promise<void> {
