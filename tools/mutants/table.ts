@@ -498,7 +498,7 @@ export const ATTACHMENT_MUTANTS = {
     [
       'snapshots/attachment-store',
       'if (!is_stored) await',
-      'if ($on && !is_stored && from !== undefined) void writeAttachment(storage, directory, name, bytes).catch(() => undefined); else $&',
+      'if ($on && !is_stored && from !== undefined) void write().catch(() => undefined); else $&',
     ],
   ],
   promise_without_attachment: [
