@@ -34,7 +34,7 @@ function firewall(direction: 'incoming' | 'outgoing', traffic: Traffic): Fault['
 }
 
 /** As a hypervisor does for a snapshot. */
-export const PAUSE: Fault = {
+const PAUSE: Fault = {
   begin({ node }) {
     const pids = processesOf(node);
     const signal = (name: NodeJS.Signals): void => {
@@ -102,4 +102,18 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     blocks_bucket: true,
     blocks_clients: true,
   },
+};
+
+/** The faults of which a short one is common. The others are mistakes in the configuration, or end the process. */
+export const BRIEF_FAULTS: Readonly<Record<string, Fault>> = {
+  'is paused': PAUSE,
+  ...Object.fromEntries(
+    [
+      'drops all incoming packets',
+      'drops incoming TCP',
+      'drops incoming UDP',
+      'has a frozen file system',
+      'gets 1% of a core',
+    ].map((name) => [name, FAULTS[name]!]),
+  ),
 };

@@ -12,7 +12,7 @@ import { others, STABLE_LEADER_FLAGS } from '../network/support.js';
 import { expectConsistent, load } from '../support/load.js';
 import type { Rows, World } from '../support/rows.js';
 import { tamper } from '../support/strace.js';
-import { FAULTS, PAUSE, type Fault } from './faults.js';
+import { BRIEF_FAULTS, FAULTS, type Fault } from './faults.js';
 import { HAS_CGROUPS } from './machine.js';
 import { OpenConnection } from './open-connection.js';
 import { CHECKOUT, MODES, Service, type Mode } from './service.js';
@@ -167,20 +167,6 @@ const cells = CELLS.filter(isPossible).map((cell) => {
   };
   return [cell.title, row] as const;
 });
-
-/** The faults of which a short one is common. The others are mistakes in the configuration, or end the process. */
-const BRIEF_FAULTS: Readonly<Record<string, Fault>> = {
-  'is paused': PAUSE,
-  ...Object.fromEntries(
-    [
-      'drops all incoming packets',
-      'drops incoming TCP',
-      'drops incoming UDP',
-      'has a frozen file system',
-      'gets 1% of a core',
-    ].map((name) => [name, FAULTS[name]!]),
-  ),
-};
 
 async function runBriefFault(service: Service, { fault }: Cell): Promise<void> {
   const { all, network } = service;

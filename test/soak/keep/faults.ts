@@ -2,12 +2,17 @@
 import { rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { FAULTS as PARTIAL_FAULTS } from '../../faults/partial/faults.js';
+import {
+  BRIEF_FAULTS,
+  FAULTS as PARTIAL_FAULTS,
+  type Fault as PartialFault,
+} from '../../faults/partial/faults.js';
 import { HAS_CGROUPS, volumeRoot } from '../../faults/partial/machine.js';
 import { tamperWithProcess } from '../../faults/support/strace.js';
 import { runToEnd } from '../../support/process.js';
 import { must } from '../options.js';
 import type { Deployment, Machine } from './deployment.js';
+import { deleteFiles, forgetShell, runCronJob } from './operator.js';
 
 /** Ends a fault. A kill or an operation needs none. */
 type Repair = () => unknown;
@@ -22,6 +27,8 @@ export interface Fault {
   readonly role: 'primary' | 'follower';
   /** Whether it may end the node or its replica process. */
   readonly is_fatal: boolean;
+  /** Whether it ends within the grace period, so that the program must keep running. */
+  readonly is_brief?: true;
   readonly begin: Begin;
 }
 
@@ -78,15 +85,38 @@ function onBothRoles(name: string, begin: Begin, is_fatal = true): Fault[] {
   }));
 }
 
-const HALF_WORKING_MACHINES = Object.entries(PARTIAL_FAULTS)
-  .filter(([, { needs_cgroups }]) => HAS_CGROUPS || !needs_cgroups)
-  .flatMap(([name, { begin }]) =>
-    onBothRoles(
+/** Adapts the faults of `test/faults/partial` that this machine can inject. */
+function adapt(faults: Readonly<Record<string, PartialFault>>): [name: string, begin: Begin][] {
+  return Object.entries(faults)
+    .filter(([, { needs_cgroups }]) => HAS_CGROUPS || !needs_cgroups)
+    .map(([name, { begin }]) => [
       name,
       ({ node }, { all, network }) => begin({ node, network, host: all.nodes.indexOf(node) }),
-      FATAL_PARTIAL_FAULTS.includes(name),
-    ),
-  );
+    ]);
+}
+
+const HALF_WORKING_MACHINES = adapt(PARTIAL_FAULTS).flatMap(([name, begin]) =>
+  onBothRoles(name, begin, FATAL_PARTIAL_FAULTS.includes(name)),
+);
+
+const BRIEF_STALLS = adapt(BRIEF_FAULTS).map(([name, begin]): Fault => ({
+  name: `a primary briefly ${name}`,
+  role: 'primary',
+  is_fatal: false,
+  is_brief: true,
+  begin,
+}));
+
+const OPERATOR_MISTAKES = Object.entries({
+  'leaves a shell open': forgetShell,
+  'runs a cron job': runCronJob,
+  'deletes the files': deleteFiles,
+}).map(([name, begin]): Fault => ({
+  name: `the operator ${name} on the next primary`,
+  role: 'follower',
+  is_fatal: false,
+  begin,
+}));
 
 const SWITCHOVER: Fault = {
   name: 'a switchover',
@@ -104,6 +134,8 @@ const ROLLING_RESTART: Fault = {
 
 const FAULTS: readonly Fault[] = [
   ...HALF_WORKING_MACHINES,
+  ...BRIEF_STALLS,
+  ...OPERATOR_MISTAKES,
   ...onBothRoles('is killed', kill('node')),
   ...onBothRoles('loses its replica process', kill('replica')),
   ...onBothRoles('has a volume that fills gradually', fillVolume(FILL_STEPS_MIB)),

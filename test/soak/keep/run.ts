@@ -6,6 +6,7 @@ import { commit } from '../../simulator/commit.js';
 import { mochaGlobalSetup } from '../../support/environment.js';
 import { byRole } from '../../support/program-machine.js';
 import { SeededRandom } from '../../support/random.js';
+import { must } from '../options.js';
 import { expectEqualReplicas, expectRestorable } from './audit.js';
 import { Deployment } from './deployment.js';
 import { faultGroups, type Fault } from './faults.js';
@@ -20,6 +21,7 @@ const PHASE_ENDS = { old_release: 0.03, warm_up: 0.08, baseline: 0.17, faults: 0
 
 /** Longer than a node needs to detect a stalled volume. */
 const FAULT_MS = 20_000;
+const BRIEF_FAULT_MS = 2_000;
 const BETWEEN_FAULTS_MS = 5_000;
 const FAULTS_PER_AUDIT = 5;
 
@@ -78,21 +80,23 @@ async function pauseAndAudit(): Promise<void> {
   });
 }
 
-async function inject({ name, role, is_fatal, begin }: Fault): Promise<void> {
+async function inject({ name, role, is_fatal, is_brief, begin }: Fault): Promise<void> {
   const [primary, ...followers] = await byRole(deployment.machines);
   const machine = role === 'primary' ? primary : random.pick(followers);
   report.print(`fault ${fault_count} on ${machine.node.address}: ${name}`);
   machine.may_exit = is_fatal;
+  const starts = deployment.countLogged('keep-starts');
   try {
     const repair = await begin(machine, deployment);
     if (repair) {
-      await pause(FAULT_MS);
-      await report.attempt(`while ${name}`, () => load.untilServed());
+      await pause(is_brief ? BRIEF_FAULT_MS : FAULT_MS);
+      if (!is_brief) await report.attempt(`while ${name}`, () => load.untilServed());
       await repair();
     }
     await pause(BETWEEN_FAULTS_MS);
     await deployment.untilHealthy();
     await load.untilServed();
+    must(!is_brief || deployment.countLogged('keep-starts') === starts, 'the program was restarted');
   } finally {
     machine.may_exit = false;
   }
