@@ -11,7 +11,7 @@ import { print } from '../terminal/print.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd rehearse backup-monday --app "sh -c 'cd new && exec python3 bank.py'" --against "sh -c 'cd old && exec python3 bank.py'"
+  paxosd rehearse backup-monday --app "env -C new python3 bank.py" --against "env -C old python3 bank.py"
 
 Both versions run on this machine and receive every request in the backup. If the backup starts with a snapshot, both load it first.
 If the new version supports snapshots, it saves one halfway, at most 100,000 entries before the end, and a new process that loads
