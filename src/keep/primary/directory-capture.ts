@@ -321,8 +321,8 @@ export class DirectoryCapture {
     } catch (error) {
       if (!this.#drafts.includes(name)) return;
       const text =
-        `cannot replicate a change: its attachment ${name} in ${data_dir} is missing or damaged. ` +
-        'Restarting the program from the replicated state; check the disk';
+        `cannot replicate a change: its attachment ${name} in ${data_dir} is missing, damaged or unreadable. ` +
+        'Restarting the program from the replicated state; check the disk and the limit on open files';
       log('error', 'keep-lost', text);
       onLost(error);
     }
