@@ -37,6 +37,7 @@ import { hasOtherFiles } from './primary/state-machine.js';
 import type { ProgramState } from './primary/state.js';
 import { conditionIf, type Condition } from '../cluster/common/condition.js';
 import { chooseMode, type EpochEnd, type KeepFlags, type KeptData, type Mode } from './program/mode.js';
+import { PauseReporter } from './primary/pause-reporter.js';
 import { Migration } from './primary/migration.js';
 import type { MixedCluster } from './legacy/mixed-cluster.js';
 import { removePlaceholders } from './legacy/placeholder.js';
@@ -84,8 +85,7 @@ export class ProgramData {
   #epoch_mode: Mode = 'databases';
   /** Whether this node was ineligible or lacked files when it last saw a primary serve. */
   #was_unready = false;
-  /** The last value that the capture has received with `pause`. */
-  #is_paused = false;
+  readonly pauses: PauseReporter;
   readonly #last_role = new LastRole();
 
   constructor(options: ProgramDataOptions) {
@@ -100,6 +100,7 @@ export class ProgramData {
     });
     const control = new ControlClient(replica_dir, log);
     this.control = control;
+    this.pauses = new PauseReporter(control, () => options.state().primary?.is_paused === true);
     this.#options = options;
     this.names = new DatabaseNames(replica_dir, names);
     const common: KeptDatabasesOptions = {
@@ -231,7 +232,7 @@ export class ProgramData {
     if (!is_promoted) return false;
     this.#eligibility.reset();
     this.#last_role.notePromoted(epoch);
-    this.#is_paused = false;
+    this.pauses.reset();
     return true;
   }
 
@@ -277,7 +278,7 @@ export class ProgramData {
   /** Called frequently. */
   pollMembers(): void {
     const { state, peers } = this.#options;
-    this.#reportPause();
+    this.pauses.poll();
     this.#last_role.notePrimary(peers()?.primary);
     if (peers()?.primary !== undefined) {
       this.#was_unready = this.#is_unready;
@@ -290,14 +291,6 @@ export class ProgramData {
     if (this.#contents !== 'empty') return;
     const paths = this.#mode === 'directory' ? [] : this.#options.files;
     this.#initial.poll(paths, state().primary === undefined);
-  }
-
-  /** A file that changes while the program is paused may be the user's only copy (fs/state-directory.ts). */
-  #reportPause(): void {
-    const is_paused = this.#options.state().primary?.is_paused;
-    if (is_paused === undefined || is_paused === this.#is_paused) return;
-    this.#is_paused = is_paused;
-    this.control.request('pause', { is_paused }).catch(() => undefined);
   }
 
   get #is_idle(): boolean {

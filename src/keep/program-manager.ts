@@ -408,7 +408,7 @@ export class ProgramManager {
       case 'pause':
         return this.#program.suspend();
       case 'resume':
-        this.#program.resume();
+        this.#data.pauses.endPause(() => this.#program.resume());
         this.#poller.wake();
         return this.#proxy.onPauseEnd();
       case 'kill':

@@ -63,6 +63,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   'keep/marker': 'quick',
   'keep/migration': 'quick',
   'keep/model': 'quick',
+  'keep/pause-reporter': 'quick',
   'keep/poller': 'quick',
   'keep/primary-monitor': 'quick',
   'keep/proxy': 'quick',
