@@ -152,7 +152,7 @@ describe('integration: backups of a directory with large files', function () {
             '--directory',
             target,
           ]);
-          expect(stderr).to.match(/format [25]/);
+          expect(stderr).to.match(/format [36]/);
           expect([code, fs.existsSync(target)]).to.deep.equal([1, false]);
         }
       });
@@ -170,7 +170,7 @@ describe('integration: backups of a directory with large files', function () {
       await uploadAttached(machine, {});
       const words = ['backup', target, '--ask', machine.node.name, '--timeout-ms', '30000'];
       const { code, stderr } = await runToEnd([process.execPath, await releasedScript('0.4.0'), ...words]);
-      expect(stderr).to.include('the log has format 5');
+      expect(stderr).to.include('the log has format 6');
       expect([code, fs.existsSync(target)]).to.deep.equal([1, false]);
     });
   });
