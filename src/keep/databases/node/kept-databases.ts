@@ -281,10 +281,7 @@ export class KeptDatabases implements KeptData {
   }
 
   #areSameFiles(stamps: readonly string[]): boolean {
-    return this.paths.every((path, number) => {
-      const [before = '', now] = [stamps[number], stampAt(path)];
-      return now === before || isSameFile(now, before);
-    });
+    return this.paths.every((path, number) => isSameFile(stampAt(path), stamps[number] ?? ''));
   }
 
   /**
