@@ -1,5 +1,14 @@
 import { expect } from 'chai';
-import { closeSync, copyFileSync, existsSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  copyFileSync,
+  existsSync,
+  openSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseMonitor } from '../../src/keep/databases/node/database-monitor.js';
 import type { ControlClient } from '../../src/keep/replica/control.js';
@@ -63,6 +72,16 @@ describe('keep, the checks before a cut of --keep FILE', () => {
     writeFileSync(`${stray}-wal`, 'commits');
     expect(monitor.is_clear).to.equal(false);
     expect(await monitor.check('now', true).catch(String)).to.include('app.db.tmp-wal');
+  });
+
+  it('do not take a failed search for that WAL as its absence', async () => {
+    const { monitor, path, stray } = setUp(true);
+    writeFileSync(stray, 'data');
+    await monitor.check('now', true);
+    renameSync(stray, path);
+    // A link to itself makes `stat` fail.
+    symlinkSync(`${stray}-wal`, `${stray}-wal`);
+    expect(await monitor.check('now', true).catch(String)).to.include('ELOOP');
   });
 
   describe('if a database that this process has open is renamed before it counts as a stray', () => {

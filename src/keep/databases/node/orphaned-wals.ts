@@ -9,6 +9,7 @@
  *
  * Only a database that appears during an epoch is affected, because replacing an existing one ends the epoch.
  */
+import { pathExists } from '../../../common/file-io.js';
 import { statOf } from '../../program/outside-files.js';
 
 /** `/proc` appends this to the path of a file without a name. */
@@ -47,10 +48,13 @@ export class OrphanedWals {
     if (appeared.some((path) => open.includes(path))) this.#open_wal ??= walWithoutDatabase(open);
   }
 
-  /** Returns the path of an orphaned WAL. This costs nothing unless a database has been renamed. */
+  /**
+   * Returns the path of an orphaned WAL, and throws if it cannot tell. This costs nothing unless a database has
+   * been renamed.
+   */
   find(): string | undefined {
     const wals = [...this.#former_paths].map((path) => `${path}-wal`);
-    return this.#open_wal ?? wals.find((wal) => statOf(wal) !== undefined);
+    return this.#open_wal ?? wals.find((wal) => pathExists(wal));
   }
 }
 
