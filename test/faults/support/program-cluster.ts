@@ -139,6 +139,18 @@ function lastEpoch({ process }: TestNode): number {
   return Number(last?.['epoch'] ?? 0);
 }
 
+interface HttpRequest {
+  readonly method: string;
+  readonly path: string;
+  readonly headers?: Record<string, string>;
+  readonly body?: string | Buffer;
+}
+
+interface HttpResponse {
+  readonly status: number;
+  readonly body: Buffer;
+}
+
 /** A client of the program. After each failure it selects a proxy at random. */
 export class HttpClient {
   readonly #urls: readonly string[];
@@ -152,31 +164,36 @@ export class HttpClient {
     this.#agent = new Agent({ keepAlive: number % 2 === 0 });
   }
 
+  /** Posts `value`, and rejects unless the status is 200. */
   async request(value: string): Promise<Answer> {
+    const { status, body } = await this.send({ method: 'POST', path: '/', body: value });
+    // The program has no entries or sessions.
+    if (status === 200) return { value: body.toString(), entry: 0, id: 0, no: 0 };
+    this.#url = undefined;
+    throw requestError('unknown', 'unanswered', `status ${status}`, { id: 0, no: 0, value });
+  }
+
+  async send(request: HttpRequest): Promise<HttpResponse> {
     this.#url ??= this.#urls[this.#random.below(this.#urls.length)] ?? '';
     try {
-      const text = await this.#post(this.#url, value);
-      // The program has no entries or sessions.
-      return { value: text, entry: 0, id: 0, no: 0 };
+      return await this.#sendTo(this.#url, request);
     } catch (error) {
       this.#url = undefined;
       throw error;
     }
   }
 
-  #post(url: string, body: string): Promise<string> {
+  #sendTo(url: string, { method, path, headers, body }: HttpRequest): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       let is_connected = false;
-      const identity = { id: 0, no: 0, value: body };
+      const identity = { id: 0, no: 0, value: typeof body === 'string' ? body : '' };
       const fail = (error: Error): void =>
         reject(requestError(is_connected ? 'unknown' : 'definite', 'unanswered', error.message, identity));
-      const request = httpRequest(url, { method: 'POST', agent: this.#agent }, (response) => {
-        let text = '';
-        response.setEncoding('utf8').on('data', (piece: string) => (text += piece));
+      const request = httpRequest(new URL(path, url), { method, headers, agent: this.#agent }, (response) => {
+        const pieces: Buffer[] = [];
+        response.on('data', (piece: Buffer) => pieces.push(piece));
         response.on('error', fail);
-        response.on('end', () =>
-          response.statusCode === 200 ? resolve(text) : fail(new Error(`status ${response.statusCode}`)),
-        );
+        response.on('end', () => resolve({ status: response.statusCode!, body: Buffer.concat(pieces) }));
       });
       request.on('error', fail);
       request.on('socket', (socket) => {

@@ -4,20 +4,16 @@ import { join } from 'node:path';
 import { differences, listDirectory, type Listing } from '../../keep/programs/directories.js';
 import { eventually, runToEnd } from '../../support/process.js';
 import { must } from '../options.js';
-import { STREAMS_SCRIPT, type Deployment } from './deployment.js';
-import type { Stream } from './load.js';
-
-/** The output of `streams.py check`. */
-interface Contents {
-  readonly ranges: Record<string, { readonly last: number; readonly count: number }>;
-  readonly problems: string[];
-}
+import type { Deployment } from './deployment.js';
+import type { Stream, Workload } from './workload.js';
 
 /** Returns the damage in a copy of the program's directory, and the acknowledged writes that it lacks. */
-export async function problemsIn(copy: string, streams: readonly Stream[]): Promise<string[]> {
-  const { code, stdout, stderr } = await runToEnd(['python3', STREAMS_SCRIPT, 'check', copy]);
-  if (code !== 0) return [stderr];
-  const { ranges, problems } = JSON.parse(stdout) as Contents;
+export async function problemsIn(
+  workload: Workload,
+  copy: string,
+  streams: readonly Stream[],
+): Promise<string[]> {
+  const { ranges, problems } = await workload.contentsOf(copy);
   for (const { name, acknowledged, retained } of streams) {
     const { last = 0, count = 0 } = ranges[name] ?? {};
     if (last < acknowledged) {
@@ -31,14 +27,17 @@ export async function problemsIn(copy: string, streams: readonly Stream[]): Prom
   return problems;
 }
 
-async function replicaProblems({ all, machines }: Deployment, streams: readonly Stream[]): Promise<string[]> {
+async function replicaProblems(
+  { all, machines, workload }: Deployment,
+  streams: readonly Stream[],
+): Promise<string[]> {
   let first: Listing | undefined;
   for (const { node, path } of machines) {
     const copy = join(all.directory, `copy-${node.address}`);
     await rm(copy, { recursive: true, force: true });
     const { code, stderr } = await runToEnd(['cp', '-a', path, copy]);
     if (code !== 0) return [stderr];
-    const problems = await problemsIn(copy, streams);
+    const problems = await problemsIn(workload, copy, streams);
     const listing = listDirectory(copy);
     first ??= listing;
     problems.push(...differences(first, listing));
@@ -64,6 +63,6 @@ export async function expectRestorable(
 ): Promise<void> {
   const restored = `${backup}-restored`;
   await deployment.command(deployment.machines[0], 'restore', backup, '--directory', restored);
-  const problems = await problemsIn(restored, streams);
+  const problems = await problemsIn(deployment.workload, restored, streams);
   must(problems.length === 0, problems.join('; '));
 }

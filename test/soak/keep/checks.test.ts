@@ -1,41 +1,49 @@
 import { expect } from 'chai';
-import { cpSync, mkdirSync, rmSync, truncateSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
+import { HttpClient } from '../../faults/support/program-cluster.js';
+import { fetched } from '../../keep/programs/known/support.js';
+import { execute } from '../../keep/programs/sqlite.js';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 import { http } from '../../support/node-host.js';
 import { eventually, Program } from '../../support/process.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
 import { problemsIn } from './audit.js';
-import { STREAMS_SCRIPT } from './deployment.js';
 import { compareLevels } from './levels.js';
-import { nextRequest, type Stream } from './load.js';
 import type { Sample } from './monitor.js';
+import { pocketbase } from './pocketbase.js';
+import { streams } from './streams.js';
+import { streamsOf, type Stream, type Workload } from './workload.js';
 
 describe('the data checks of the soak test of a program', () => {
   const directory = useTempDirectory();
+  let workload: Workload;
   let data: string;
-  let program: Program;
-  let url: string;
+  let program: Program | undefined;
+  let client: HttpClient;
 
-  beforeEach(async () => {
-    const [port] = await freePorts(1);
+  afterEach(() => program?.end());
+
+  async function start(chosen: Workload): Promise<void> {
+    workload = chosen;
+    const [port = 0] = await freePorts(1);
     data = join(directory(), 'data');
     mkdirSync(data);
-    program = new Program('streams', ['python3', STREAMS_SCRIPT, 'serve', data, `${port}`]);
-    url = `http://${LOOPBACK}:${port}`;
+    workload.install?.(data);
+    program = new Program('program', workload.command(data, port));
+    const url = `http://${LOOPBACK}:${port}`;
     await eventually('the program', async () => (await http(url)).status || undefined);
-  });
-
-  afterEach(() => program.end());
-
-  async function append(stream: Stream): Promise<unknown> {
-    const { body } = await http(url, { body: nextRequest(stream) });
-    stream.acknowledged++;
-    return JSON.parse(body);
+    client = new HttpClient([url], 1);
   }
 
-  async function fiveRecords(kind: Stream['kind']): Promise<Stream> {
-    const stream = { kind, name: `${kind}0`, retained: 3, acknowledged: 0 };
+  async function append(stream: Stream): Promise<string[]> {
+    const losses = await workload.append(client, stream);
+    stream.acknowledged++;
+    return losses;
+  }
+
+  async function fiveRecords(kind: string): Promise<Stream> {
+    const stream = { ...streamsOf(workload.kinds).find((one) => one.kind === kind)!, retained: 3 };
     while (stream.acknowledged < 5) expect(await append(stream)).to.deep.equal([]);
     return stream;
   }
@@ -44,27 +52,59 @@ describe('the data checks of the soak test of a program', () => {
     const copy = join(directory(), 'copy');
     rmSync(copy, { recursive: true, force: true });
     cpSync(data, copy, { recursive: true });
-    return problemsIn(copy, [stream]);
+    return problemsIn(workload, copy, [stream]);
   }
 
-  for (const kind of ['rollback', 'wal', 'uploads'] as const) {
-    it(`accept a repeated write, and detect a lost one (${kind})`, async () => {
-      const stream = await fiveRecords(kind);
-      expect(await append({ ...stream, acknowledged: 4 })).to.deep.equal([]);
-      stream.acknowledged++;
-      const loss = `${kind}0 ends at record 5, but 6 was acknowledged`;
-      expect(await audit(stream)).to.deep.equal([loss]);
-      expect(await append(stream)).to.include(loss);
+  describe('with streams.py', () => {
+    beforeEach(() => start(streams));
+
+    for (const { kind } of streams.kinds) {
+      it(`accept a repeated write, and detect a lost one (${kind})`, async () => {
+        const stream = await fiveRecords(kind);
+        expect(await append({ ...stream, acknowledged: 4 })).to.deep.equal([]);
+        stream.acknowledged++;
+        const loss = `${kind}0 ends at record 5, but 6 was acknowledged`;
+        expect(await audit(stream)).to.deep.equal([loss]);
+        expect(await append(stream)).to.include(loss);
+      });
+    }
+
+    it('detect damaged and missing records before they expire', async () => {
+      const stream = await fiveRecords('uploads');
+      truncateSync(join(data, 'uploads0/3'), 100);
+      rmSync(join(data, 'uploads0/4'));
+      expect(await audit(stream)).to.include.members([
+        'record 3 of uploads0 is damaged',
+        'uploads0 has a gap',
+      ]);
+      expect(await append(stream)).to.deep.equal(['record 3 of uploads0 is damaged']);
+      expect(await append(stream)).to.deep.equal(['uploads0 has 0 records up to 4 instead of one']);
     });
-  }
+  });
 
-  it('detect damaged and missing records before they expire', async () => {
-    const stream = await fiveRecords('uploads');
-    truncateSync(join(data, 'uploads0/3'), 100);
-    rmSync(join(data, 'uploads0/4'));
-    expect(await audit(stream)).to.include.members(['record 3 of uploads0 is damaged', 'uploads0 has a gap']);
-    expect(await append(stream)).to.deep.equal(['record 3 of uploads0 is damaged']);
-    expect(await append(stream)).to.deep.equal(['uploads0 has 0 records up to 4 instead of one']);
+  describe('with PocketBase', () => {
+    beforeEach(async function () {
+      if (!existsSync(fetched('pocketbase'))) this.skip();
+      await start(pocketbase);
+    });
+
+    it('accept a repeated write, and detect a lost row', async () => {
+      const stream = await fiveRecords('rows');
+      expect(await append({ ...stream, acknowledged: 4 })).to.deep.equal([]);
+      expect(await audit(stream)).to.deep.equal([]);
+      execute(join(data, 'data.db'), "delete from soak where id like '%4'");
+      expect(await audit(stream)).to.include('rows0 has a gap');
+      expect(await append(stream)).to.deep.equal([]);
+      expect(await append(stream)).to.deep.equal(['record 4 of rows0 is missing']);
+    });
+
+    it('detect a damaged upload before it expires', async () => {
+      const stream = await fiveRecords('uploads');
+      const folder = join(data, 'storage/pbc_soak/uploads0x000003');
+      const name = readdirSync(folder).find((one) => one.endsWith('.bin'))!;
+      truncateSync(join(folder, name), 100);
+      expect(await workload.append(client, stream)).to.deep.equal(['record 3 of uploads0 is damaged']);
+    });
   });
 });
 

@@ -8,14 +8,13 @@ import type { ClusterView } from '../../../src/server/monitoring/cluster-view.js
 import { moveToOwnVolume, processesOf } from '../../faults/partial/machine.js';
 import { Network } from '../../faults/support/namespaces.js';
 import { Cluster } from '../../support/cluster.js';
-import { eventually, PAXOSD, paxosd, PROJECT, runToEnd } from '../../support/process.js';
+import { eventually, PAXOSD, paxosd, runToEnd } from '../../support/process.js';
 import { byRole, ProgramMachine, type Machines } from '../../support/program-machine.js';
 import { initializeWithRelease } from '../../support/releases.js';
 import { must } from '../options.js';
-import type { Options } from './options.js';
+import { WORKLOADS, type Options } from './options.js';
 import type { Report } from './report.js';
-
-export const STREAMS_SCRIPT = join(PROJECT, 'test/soak/keep/streams.py');
+import type { Workload } from './workload.js';
 
 /** As in `docs/deploy/paxosd@.service`, which does not restart a node after these exit codes. */
 const RESTART_DELAY_MS = 3_000;
@@ -30,17 +29,19 @@ const COMMAND_TIMEOUT_MS = 900_000;
 
 const LOG_INTERVAL_MS = 2_000;
 
-export class Machine extends ProgramMachine {
+export abstract class Machine extends ProgramMachine {
+  abstract readonly workload: Workload;
   override readonly path = join(this.directory, 'data');
   /** Set during a fault that may end the node. */
   may_exit = false;
 
   override install(): void {
     mkdirSync(this.path);
+    this.workload.install?.(this.path);
   }
 
   get command(): string[] {
-    return ['python3', STREAMS_SCRIPT, 'serve', this.path, `${this.port}`];
+    return this.workload.command(this.path, this.port);
   }
 
   /** Finds processes by their executable, because reading a command line can block on a frozen file system. */
@@ -54,7 +55,7 @@ export class Machine extends ProgramMachine {
     // Of the node's children, only the replica process has its own session.
     const replica = scripts.filter((other) => processInfo(other)?.session === other);
     const backup = scripts.filter((other) => !replica.includes(other));
-    return { node: [pid], replica, backup, program: running('python') };
+    return { node: [pid], replica, backup, program: running(this.workload.executable) };
   }
 }
 
@@ -65,6 +66,7 @@ export class Deployment {
   readonly #supervisors: Promise<void>[] = [];
 
   private constructor(
+    readonly workload: Workload,
     readonly all: Cluster,
     readonly network: Network,
     readonly machines: Machines<Machine>,
@@ -90,7 +92,11 @@ export class Deployment {
       }
       await initializeWithRelease(all.nodes, SEGMENT_BYTES);
     }
-    const deployment = new Deployment(all, network, await Machine.on(all), report);
+    const workload = WORKLOADS[options.program];
+    class WorkloadMachine extends Machine {
+      readonly workload = workload;
+    }
+    const deployment = new Deployment(workload, all, network, await WorkloadMachine.on(all), report);
     mkdirSync(deployment.backup_directory);
     for (const machine of deployment.machines) {
       deployment.#unmounts.push(moveToOwnVolume([machine.node.directory, machine.directory], volumeMib));

@@ -1,5 +1,5 @@
 /** Parses the flags, and starts `run.ts` in namespaces whose processes, mounts and links end with it. */
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
@@ -11,7 +11,7 @@ import { STRACE } from '../../faults/support/strace.js';
 import { PROJECT } from '../../support/project.js';
 import { parsePositive } from '../options.js';
 import { faultGroups } from './faults.js';
-import type { Options } from './options.js';
+import { WORKLOADS, type Options } from './options.js';
 
 /** The first process of a PID namespace must reap orphans, which a shell does while it waits. */
 const INIT = ['sh', '-c', '"$@"; exit $?', 'sh'];
@@ -19,6 +19,11 @@ const INIT = ['sh', '-c', '"$@"; exit $?', 'sh'];
 const command = new Command('soak:keep')
   .description('Run a replicated program under full write load and faults, and check its data and resources.')
   .requiredOption('--minutes <n>', 'duration of the load', parsePositive)
+  .addOption(
+    new Option('--program <name>', 'the program to replicate')
+      .choices(Object.keys(WORKLOADS))
+      .default('streams'),
+  )
   .option('--seed <n>', 'seed of the order of the faults', parsePositive, randomInt(1, 2 ** 31))
   .option('--volume-mib <n>', "size of each machine's volume", parsePositive, 768)
   .option('--upgrade-from <dir>', 'built checkout of an earlier release to start with', (path) =>

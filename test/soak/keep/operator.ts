@@ -28,8 +28,8 @@ for path in sys.argv[1:]:
     db.close()
 `;
 
-function databasesOf({ path }: Machine): string[] {
-  return ['rollback.db', 'wal.db'].map((name) => join(path, name));
+function databasesOf({ path, workload }: Machine): string[] {
+  return workload.databases.map((name) => join(path, name));
 }
 
 /** The replica is ineligible until it has undone the mistake, so the command may be refused at first. */

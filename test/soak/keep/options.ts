@@ -1,6 +1,12 @@
+import { pocketbase } from './pocketbase.js';
+import { streams } from './streams.js';
+
+export const WORKLOADS = { streams, pocketbase };
+
 /** The flags of `npm run soak:keep`, which `main.ts` describes. */
 export interface Options {
   readonly minutes: number;
+  readonly program: keyof typeof WORKLOADS;
   readonly seed: number;
   readonly volumeMib: number;
   readonly upgradeFrom?: string;

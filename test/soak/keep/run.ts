@@ -40,7 +40,7 @@ process.stdin.resume();
 
 const deployment = await Deployment.start(options, report);
 const urls = deployment.machines.map(({ url }) => url);
-const load = new Load(urls, report);
+const load = new Load(deployment.workload, urls, report);
 const monitor = new Monitor(deployment.machines, load, report);
 const began_ms = performance.now();
 let fault_count = 0;
