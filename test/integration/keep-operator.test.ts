@@ -1,5 +1,14 @@
 import { expect } from 'chai';
-import { chownSync, existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
@@ -95,6 +104,22 @@ describe('integration: --keep DIR and its operator', function () {
     );
     expect(machine.logged('keep-starts')).to.equal('');
     await restart(machine, '--keep-adopt');
+    expect((await machine.list()).secret).to.equal(readFileSync(join(primary.path, 'secret'), 'utf8'));
+  });
+
+  it("starts a local cluster from a replica's directory only once its marker is deleted", async () => {
+    const [primary, ...replicas] = await started(await threeNodes(), {});
+    for (const { node } of [...replicas, primary]) await node.process.end('SIGTERM');
+
+    const [machine] = await FilesMachine.on(await cluster({ nodes: 1, starting: [] }));
+    for (const suffix of ['', '.paxosd']) renameSync(replicas[0].path + suffix, machine.path + suffix);
+    await machine.start('--keep-shared');
+    const marker = await eventually(
+      'the reason',
+      () => /delete (\S+\.held)/.exec(machine.logged('keep-waits'))?.[1],
+    );
+    expect(machine.logged('keep-starts')).to.equal('');
+    rmSync(join(machine.path, '..', marker));
     expect((await machine.list()).secret).to.equal(readFileSync(join(primary.path, 'secret'), 'utf8'));
   });
 });

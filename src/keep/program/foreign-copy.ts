@@ -10,7 +10,7 @@
  * marker.
  */
 import { readdirSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { pathExists } from '../../common/file-io.js';
 import { possibleStatePaths } from '../fs/state-directory.js';
 import { forStatus } from './for-status.js';
@@ -18,6 +18,9 @@ import { markerPath, readMarker, rolePath, type Marker } from './marker.js';
 
 /** The search for the markers of databases ends after this many directories. */
 const MAX_SEARCHED = 1_000;
+
+/** A greeting truncates a long text, and a truncated path would name another file. */
+const MAX_SHOWN_MARKER = 60;
 
 const MARKER_SUFFIX = markerPath('');
 
@@ -74,4 +77,10 @@ function isOnlyPrimary({ is_only_copy, state }: Marker): boolean {
 /** A greeting has room only for a short text. `consent` is how to start from these files nevertheless. */
 export function foreignCopyText(consent: string): string {
   return `its files come from another cluster and may be outdated. Use those of that cluster's last primary, or ${consent}`;
+}
+
+/** The consent where `--keep-adopt` is not available: with `--keep FILE`, and in `paxosd cluster`. */
+export function consentByDeleting(marker: string): string {
+  const name = join(basename(dirname(marker)), basename(marker));
+  return `to start from these, delete ${name.length < MAX_SHOWN_MARKER ? name : 'their .held file'}`;
 }

@@ -65,7 +65,13 @@ import { whyContainsOtherNode, whyInsideOtherNode } from './nested-paths.js';
 import { formatPatterns, patternsToAdopt, PromotionDelay } from './pattern-change.js';
 import { isLockedByCluster, openLockedForCluster } from './sharing-lock.js';
 import { forStatus } from './for-status.js';
-import { findForeignMarker, foreignCopyText, markedPathsAround, markedPathsBelow } from './foreign-copy.js';
+import {
+  consentByDeleting,
+  findForeignMarker,
+  foreignCopyText,
+  markedPathsAround,
+  markedPathsBelow,
+} from './foreign-copy.js';
 import type { Volume } from './volume-monitor.js';
 import type { Condition } from '../../cluster/common/condition.js';
 import type { EpochEnd, KeepFlags, KeptData } from './mode.js';
@@ -195,10 +201,16 @@ export class KeptDirectory implements KeptData {
   }
 
   whyForeign(isMemberJournal: (journal: string) => boolean): string | undefined {
-    if (this.report !== 'files') return undefined;
+    const { is_shared, is_source } = this.#options;
+    // A shared directory is reported as empty, because any node may import its files.
+    const has_files = is_shared ? this.report === 'empty' && this.#has_local_files : this.report === 'files';
+    if (!has_files || is_source) return undefined;
     this.#marked_paths ??= [...markedPathsAround(this.path), ...markedPathsBelow(this.path)];
     const marker = findForeignMarker(this.#marked_paths, isMemberJournal);
-    return marker && foreignCopyText('restart this node with --keep-adopt to start from these');
+    if (marker === undefined) return undefined;
+    return foreignCopyText(
+      is_shared ? consentByDeleting(marker) : 'restart this node with --keep-adopt to start from these',
+    );
   }
 
   /** Whether `command` names a file that this machine may still receive from the cluster. */

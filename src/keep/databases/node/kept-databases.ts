@@ -11,7 +11,7 @@
  * therefore records the state of the files in the markers, and `check` refuses to start after such an edit.
  */
 import { closeSync, rmSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { quote } from 'shlex';
 import { describeError } from '../../../common/errors.js';
@@ -46,7 +46,12 @@ import {
 } from '../../program/marker.js';
 import { bytesWithJournals, discardedPath, setAsidePaths, unusedDatabasePath } from '../set-aside.js';
 import { CopyMonitor } from '../../program/copy-monitor.js';
-import { findForeignMarker, foreignCopyText, markedPathsAround } from '../../program/foreign-copy.js';
+import {
+  consentByDeleting,
+  findForeignMarker,
+  foreignCopyText,
+  markedPathsAround,
+} from '../../program/foreign-copy.js';
 import { legacyStoredCopy } from '../../legacy/markers.js';
 import { NO_UPGRADE, type UpgradeSettings } from '../../legacy/mixed-cluster.js';
 import { contentsOf, NO_EPOCH } from '../../common/log-entries.js';
@@ -54,8 +59,6 @@ import type { Condition } from '../../../cluster/common/condition.js';
 import type { EpochEnd, KeptData } from '../../program/mode.js';
 
 export type KeptDatabasesOptions = Omit<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'>;
-
-const MAX_SHOWN_MARKER = 60;
 
 export class KeptDatabases implements KeptData {
   readonly #options: KeptDatabasesOptions;
@@ -133,14 +136,7 @@ export class KeptDatabases implements KeptData {
   whyForeign(isMemberJournal: (journal: string) => boolean): string | undefined {
     const existing = this.paths.filter((path) => sizeOf(path) > 0);
     const marker = findForeignMarker(existing.flatMap(markedPathsAround), isMemberJournal);
-    // A greeting truncates a long text, and a truncated path would name another file.
-    const name = marker && join(basename(dirname(marker)), basename(marker));
-    return (
-      name &&
-      foreignCopyText(
-        `to start from these, delete ${name.length < MAX_SHOWN_MARKER ? name : 'their .held file'}`,
-      )
-    );
+    return marker && foreignCopyText(consentByDeleting(marker));
   }
 
   get lock_path(): string {
