@@ -29,6 +29,7 @@ import { copySnapshotFiles, entryOfName, objectsPath } from '../snapshots/files.
 import { NewDirectory } from './new-directory.js';
 import { NO_PROGRESS, type OnProgress } from './progress.js';
 import { startWarning, type RecoverySource } from './recovery-source.js';
+import { whyDoubted } from './source-doubts.js';
 
 /** Bounds `identity.json` and the description in each backup segment, however often a machine is replaced. */
 const MAX_PREDECESSORS = 64;
@@ -48,6 +49,8 @@ export interface RecoveredLog {
   readonly voters: readonly number[];
   /** Those of `voters` whose directories are among the sources. */
   readonly present: readonly number[];
+  /** For each directory that does not count as present: its path, and why it may lack votes. */
+  readonly doubts: readonly { readonly directory: string; readonly reason: string }[];
   /** Whether the log is certain to contain every acknowledged request. */
   readonly is_all: boolean;
 }
@@ -60,9 +63,13 @@ export function recoverLog(sources: readonly RecoverySource[]): RecoveredLog {
   const best = sources.reduce((a, b) => (a.state.learner.committed >= b.state.learner.committed ? a : b));
   const known = best.state.learner.committed;
   const accepted = acceptedFrom(known, sources);
-  const here = sources
-    .filter(({ identity }) => identity.is_backup !== true)
-    .map(({ state }) => state.config.self);
+  const here: AgentIndex[] = [];
+  const doubts: RecoveredLog['doubts'][number][] = [];
+  for (const source of sources.filter(({ identity }) => identity.is_backup !== true)) {
+    const reason = whyDoubted(source, sources);
+    if (reason === undefined) here.push(source.state.config.self);
+    else doubts.push({ directory: source.directory, reason });
+  }
   const presentOf = (voters: readonly AgentIndex[]): AgentIndex[] =>
     voters.filter((voter) => here.includes(voter));
   const electorates = electoratesOf(newestMembers(sources), accepted);
@@ -76,6 +83,7 @@ export function recoverLog(sources: readonly RecoverySource[]): RecoveredLog {
     accepted,
     voters: voters.map((voter) => voter + 1),
     present: presentOf(voters).map((voter) => voter + 1),
+    doubts,
     is_all: lacking === undefined,
   };
 }

@@ -12,6 +12,7 @@ import { membersOf, readIdentity, type Identity } from '../journal/identity.js';
 import { JournalError } from '../journal/journal-error.js';
 import { SegmentIndex } from '../journal/segment-index.js';
 import { lockDirectory } from '../journal/lock.js';
+import { readMemberMetadata, type MemberMetadataMap } from '../journal/member-metadata.js';
 import { readRecords } from '../journal/recover.js';
 import { disk } from '../journal/storage.js';
 import { appPath, entryOfName, namesOfSnapshots, objectsPath, readSnapshot } from '../snapshots/files.js';
@@ -35,6 +36,12 @@ export interface RecoverySource {
   readonly is_temporary?: boolean;
   /** The state with which its node would start. */
   readonly state: AgentState;
+  /** For `whyDoubted`: the length of its journal, and what its node has recorded about the other members'. */
+  readonly journal: {
+    readonly batches: number;
+    readonly is_truncated: boolean;
+    readonly notes: MemberMetadataMap;
+  };
   /** The valid snapshots from its first entry on, oldest first. */
   readonly snapshots: readonly string[];
   /** Verifies the attachments, which are otherwise checked only when they are read. */
@@ -92,7 +99,19 @@ export async function readRecoverySource(
       attachments.add(record);
     };
     const onProgress = progress.of('checking the log');
-    await readRecords({ storage: disk, directory, identity, ...contents, onRecord, onProgress });
+    const { result } = await readRecords({
+      storage: disk,
+      directory,
+      identity,
+      ...contents,
+      onRecord,
+      onProgress,
+    });
+    const journal = {
+      batches: result.next_sequence - 1,
+      is_truncated: result.torn?.is_truncated === true,
+      notes: await readMemberMetadata(directory, identity.agents),
+    };
     if (identity.is_backup && !accepts_incomplete) requireEnd(directory, state);
     // A node also installs a snapshot that it received just before a crash.
     if (newest !== undefined && newest.snapshot.entry > state.learner.committed) {
@@ -109,6 +128,7 @@ export async function readRecoverySource(
       identity,
       is_temporary,
       state,
+      journal,
       snapshots,
       attachments,
       read,

@@ -46,6 +46,8 @@ export interface Torn {
   readonly file: string;
   readonly offset: number;
   readonly reason: string;
+  /** Whether it reaches past the end of the file. Segments are preallocated, so a crash rarely causes that. */
+  readonly is_truncated: boolean;
 }
 
 export interface ScanResult {
@@ -275,7 +277,8 @@ class Scan {
     if (!(await this.looksTorn(reader, bad))) {
       throw corruption(reader.path, bad.start, `${bad.reason}, and the damage is not a torn write`);
     }
-    this.at.torn = { file: reader.path, offset: bad.start, reason: bad.reason };
+    const is_truncated = (bad.group_end ?? bad.end) > reader.size;
+    this.at.torn = { file: reader.path, offset: bad.start, reason: bad.reason, is_truncated };
   }
 
   private async looksTorn(reader: SegmentReader, bad: BadRange): Promise<boolean> {

@@ -43,6 +43,7 @@ function source(self: number, cluster?: string): RecoverySource {
     directory: `d${self}`,
     identity,
     state,
+    journal: { batches: 5, is_truncated: false, notes: new Map() },
     snapshots: [],
     read,
     entries: nothing,
@@ -59,6 +60,26 @@ describe('recovery during a change of voters', () => {
   it('reports possible loss if the new voters could have continued, and lists the voters', () => {
     expect(left(0, 1)).to.deep.include({ is_all: false, voters: [1, 2, 3, 4], present: [1, 2] });
     expect(left(0)).to.deep.include({ is_all: false, voters: [1, 2, 3], present: [1] });
+  });
+});
+
+describe('recovery from a directory that may lack votes', () => {
+  /** Recovers from three directories. The first has this note about the second. */
+  function withNote(journal: string, reached: number): RecoveredLog {
+    const first = source(0);
+    const notes = new Map([[agentIndex(1), { journal, life: '', reached }]]);
+    return recoverLog([{ ...first, journal: { ...first.journal, notes } }, source(1), source(2)]);
+  }
+
+  it('counts the directory that the others have recorded', () => {
+    expect(withNote('j1', 5)).to.deep.include({ is_all: true, doubts: [] });
+  });
+
+  it('does not count a new disk or an older copy', () => {
+    expect(withNote('other', 0)).to.deep.include({ is_all: false, present: [1, 3] });
+    expect(withNote('other', 0).doubts[0]?.reason).to.include('a new disk');
+    expect(withNote('j1', 6)).to.deep.include({ is_all: false, present: [1, 3] });
+    expect(withNote('j1', 6).doubts[0]?.reason).to.include('an older copy');
   });
 });
 

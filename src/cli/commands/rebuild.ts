@@ -1,12 +1,15 @@
 import type { Command } from 'commander';
-import { dirname } from 'node:path';
+import { readdir } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { noteOfRestore } from '../../backup/continuous/restore-point.js';
 import { requireEmptyTarget } from '../../backup/new-directory.js';
 import type { ProgressSink } from '../../backup/progress.js';
 import { recoverLog, type RecoveredLog } from '../../backup/rebuild.js';
 import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
 import { pathExists } from '../../common/file-io.js';
+import { isAccessible } from '../../common/path-errors.js';
 import { OptionError, type Address } from '../../index.js';
+import { readIdentity } from '../../journal/identity.js';
 import { identityPath } from '../../journal/segment.js';
 import { isLoopback } from '../../net/common/hosts.js';
 import type { BackupNote } from '../../server/backup/note.js';
@@ -91,6 +94,7 @@ export function addRebuilding(program: Command): void {
   withFlags(recover, RECOVER_EXAMPLES).action(async (directories: string[], flags: RebuildFlags) => {
     for (const directory of directories) {
       requireDirectory(directory, 'not a data directory', 'pass the --data-dir of each remaining node');
+      await requireNoInnerDirectory(directory);
     }
     const next_steps = await withSources(directories, (sources, progress) => {
       const recovered = recoverLog(sources);
@@ -207,6 +211,21 @@ export function requireDirectory(path: string, what: string, advice: string): vo
   throw new CommandFailure(`${why}; ${advice}`);
 }
 
+/**
+ * A second `mv DIR DIR.old` puts the current data directory inside the one from an earlier recovery, which would
+ * then be recovered in its place.
+ */
+async function requireNoInnerDirectory(directory: string): Promise<void> {
+  const names = (await readdir(directory)).filter((name) => !name.startsWith('.'));
+  for (const inner of names.map((name) => join(directory, name))) {
+    if (!isAccessible(identityPath(inner)) || (await readIdentity(inner)).is_backup === true) continue;
+    throw new CommandFailure(
+      `${directory} contains another data directory, ${inner}, which may be the current one. ` +
+        'Move it out, and pass the directory that the node used last',
+    );
+  }
+}
+
 function withSources<T>(
   directories: readonly string[],
   use: (sources: readonly RecoverySource[], progress: ProgressSink) => Promise<T>,
@@ -261,7 +280,7 @@ async function make(
 }
 
 /** Describes the possible loss, and how to accept it. */
-function lossWarning({ known, accepted, voters, present }: RecoveredLog): string {
+function lossWarning({ known, accepted, voters, present, doubts }: RecoveredLog): string {
   const missing = voters.filter((voter) => !present.includes(voter));
   const end = known + accepted.length;
   const here =
@@ -272,6 +291,7 @@ function lossWarning({ known, accepted, voters, present }: RecoveredLog): string
     missing.length === 1 ? ['directory of member', 'it'] : ['directories of members', 'them'];
   return [
     `the voters are ${list(voters)}, and ${here}: acknowledged requests may be lost.`,
+    ...doubts.map(({ directory, reason }) => `  ${directory} does not count: ${reason}`),
     `  entries below ${text(known)}: committed, will be recovered`,
     ...(accepted.length === 0
       ? []

@@ -156,7 +156,7 @@ function others(here: GreetingContext, from: AgentIndex, greeting: Greeting): Th
 }
 
 /** Either ID may be only a prefix. */
-function isSameJournal(a: string, b: string): boolean {
+export function isSameJournal(a: string, b: string): boolean {
   const length = Math.min(a.length, b.length);
   return a.slice(0, length) === b.slice(0, length);
 }
