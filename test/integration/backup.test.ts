@@ -1,7 +1,8 @@
 import { expect } from 'chai';
-import { readdir, rename, rm, truncate } from 'node:fs/promises';
+import { cp, readdir, readFile, rename, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RequestError } from '../../clients/typescript/index.js';
+import { segmentPath } from '../../src/journal/segment.js';
 import { itSlow } from '../support/depth.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
@@ -281,6 +282,26 @@ describe('integration: recovery without a majority', function () {
     expect((await node.status())?.role).to.equal('leader');
   });
 
+  it('refuses an incomplete copy, and a directory into which a later one was moved', async () => {
+    const all = await cluster({ nodes: 1 });
+    const { directory } = all.nodes[0]!;
+    await all.client().request('acknowledged');
+    await all.nodes[0]!.kill();
+    const copy = join(all.directory, 'copy');
+    await cp(directory, copy, { recursive: true });
+    const words = ['recover', copy, '--listen', '127.0.0.1:7001', '--data-dir', join(all.directory, 'new')];
+
+    const segment = segmentPath(copy, 1);
+    await truncate(segment, (await readFile(segment)).indexOf('acknowledged'));
+    expect((await all.command(...words)).stderr)
+      .to.include('incomplete copy')
+      .and.include('--accept-loss');
+
+    await rename(directory, join(copy, 'current'));
+    expect((await all.command(...words)).stderr).to.include('contains another data directory');
+    expect(await readdir(all.directory)).to.not.include('new');
+  });
+
   itSlow('creates a cluster that rejects returning old members and is rejected by them', async () => {
     const all = await cluster({ nodes: 3 });
     const { leader, followers } = await all.roles();
@@ -293,6 +314,14 @@ describe('integration: recovery without a majority', function () {
     await Promise.all([one.start(), two.start()]);
     await refuses(node, one, 'the cluster from which this one was rebuilt');
     for (const old of [one, two]) await refuses(old, node, 'a cluster that was rebuilt from this one');
+    // With a key, the clusters cannot read each other's greetings.
+    if (testToken() === undefined) {
+      await eventually(
+        'the problem foreign-cluster',
+        async () =>
+          JSON.stringify((await node.get('/cluster')).body).includes('"foreign-cluster"') || undefined,
+      );
+    }
     await all.client({ servers: node.name }).request('new');
     const old = await all.leader([one, two]);
     await all.client({ servers: old.name }).request('old');

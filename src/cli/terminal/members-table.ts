@@ -71,7 +71,8 @@ function faultToleranceText(list: MemberList, has_key: boolean): string {
     ...foreignClusters(list).map(
       ([cluster, addresses]) =>
         `${listed(addresses)} ${addresses.length > 1 ? 'treat' : 'treats'} member ${self} as a member ` +
-        `of ${cluster}. Both clusters keep running; remove this address from the other one: ` +
+        `of ${cluster}. Both clusters may be accepting writes. If one has replaced the other, stop the old ` +
+        'one and compare their data. If you need both, remove this address from the other one: ' +
         `"${commandsVia(addresses[0] ?? '', has_key)(`remove ${own}`)}".`,
     ),
   ].join('\n');

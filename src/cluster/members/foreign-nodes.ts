@@ -81,7 +81,8 @@ export class ForeignNodes {
         return (
           `${names.join(' and ')} ${names.length > 1 ? 'treat' : 'treats'} this node as ` +
           `a member of another cluster: ${differences(members, ours, names[0] ?? '')}. ` +
-          'Initialise this node again, in a new directory, with the complete member list'
+          'If this node has the data, keep its directory, and add the other nodes with --join and new ' +
+          'directories. Otherwise initialise it again, in a new directory, with the complete member list'
         );
       }
     }

@@ -83,12 +83,12 @@ export class Members {
         ? (this.changes.pending_election ?? this.#address_changes.poll(peers))
         : { in_progress, blocked_by };
     const { foreign_nodes, version, standby, keeps, unanswered } = peers;
-    const around = {
+    const around: MemberListExtras = {
       ...change,
       pair: this.options.pair?.(),
       broken_links: peers.broken_links,
       slow_members: peers.slow_members,
-      foreign_nodes,
+      neighbours: foreign_nodes,
       version,
       ...standby,
       keeps,

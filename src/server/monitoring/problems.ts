@@ -368,8 +368,8 @@ function theDisks(nodes: readonly { readonly member: number }[]): string {
 }
 
 /**
- * Reports independent clusters that share an address. This is not an error, but each of them has an
- * unreachable member.
+ * Reports independent clusters that share an address. Each of them has an unreachable member, and after a
+ * restore they may be splitting the clients.
  */
 function foreignNodeProblems(known: MemberList, has_key: boolean): Problem[] {
   const { members, self } = known;
@@ -378,7 +378,9 @@ function foreignNodeProblems(known: MemberList, has_key: boolean): Problem[] {
     text:
       `${listed(addresses)} ${addresses.length > 1 ? 'treat' : 'treats'} ` +
       `node ${self} as a member of ${cluster}.`,
-    advice: 'Both clusters continue to work. Remove this address from the other cluster:',
+    advice:
+      'Both clusters may be accepting writes. If one has replaced the other, stop the old one and compare ' +
+      'their data. If you need both, remove this address from the other cluster:',
     command: commandsVia(addresses[0] ?? '', has_key)(`remove ${own}`),
   }));
 }
