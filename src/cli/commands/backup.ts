@@ -170,10 +170,12 @@ async function leadersLog(
     if (own.leader !== null) {
       const leader = parseAddress(own.leader, 'the leader');
       try {
-        if (await leads(leader, timeout_ms, credentials)) {
-          return { own, newest: await logOf(leader, timeout_ms, credentials), why: '' };
-        }
-        why = `${own.leader} is not a leader with a reachable majority`;
+        const newest = await logOf(leader, timeout_ms, credentials);
+        if (newest.leader !== own.leader || !(await leads(leader, timeout_ms, credentials))) {
+          why = `${own.leader} is not a leader with a reachable majority`;
+        } else if (newest.is_taking_over === true) {
+          why = `the new leader ${own.leader} has not committed the last entries of its predecessor yet`;
+        } else return { own, newest, why: '' };
       } catch (error) {
         why = `the leader does not respond (${error instanceof Error ? error.message : String(error)})`;
       }

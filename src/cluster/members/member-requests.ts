@@ -89,6 +89,8 @@ export interface LogDescription {
   readonly membership: object;
   /** All entries below this index are chosen. */
   readonly committed: number;
+  /** Set on a new leader until it has committed the entries that its predecessors may have acknowledged. */
+  readonly is_taking_over?: true;
   /** The highest round that the node has seen. */
   readonly round: number;
 }
@@ -306,7 +308,9 @@ export class MemberRequests {
   /** Returns the information needed to read the log and identify the members in it. */
   get #log(): LogDescription {
     const { state, before, founders } = this.#options;
-    const { config, learner, seen } = state;
+    const { config, learner, seen, proposer } = state;
+    const { term } = proposer;
+    const is_taking_over = term !== undefined && learner.committed < term.gap + term.inherited.length;
     const leader = knownLeader(state);
     const address = leader === undefined ? undefined : addressAt(learner.membership, leader);
     return {
@@ -318,6 +322,7 @@ export class MemberRequests {
       founders,
       membership: writeMembership(learner.membership),
       committed: Math.max(learner.committed, target(state)),
+      ...(is_taking_over && { is_taking_over }),
       round: Math.max(0, seen),
     };
   }

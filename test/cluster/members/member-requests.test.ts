@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { newAgent } from '../../../src/core/agent.js';
-import { NO_REQUEST } from '../../../src/core/types/decree.js';
-import { entry } from '../../../src/core/types/ids.js';
+import { newAgent, recover } from '../../../src/core/agent.js';
+import { NO_OP, NO_REQUEST } from '../../../src/core/types/decree.js';
+import { agentIndex, entry, round } from '../../../src/core/types/ids.js';
 import { MessageType, type Message } from '../../../src/core/types/message.js';
 import type { KeptStatus } from '../../../src/cluster/members/program-status.js';
 import {
@@ -55,6 +55,18 @@ async function responseTo(
     requests.handle({ send, close: () => undefined, is_local, remote: '10.9.9.9:1' }, message);
   });
 }
+
+describe('the description of the log', () => {
+  it('shows that a new leader has not committed its inherited entries, which a backup must wait for', async () => {
+    const describeLog = async ({ state }: OneAgent): Promise<unknown> =>
+      JSON.parse(((await responseTo({ around: { state } }, 'log')) as { value: string }).value);
+    expect(await describeLog(new OneAgent(0, 3).lead())).to.not.have.property('is_taking_over');
+    const heir = new OneAgent(0, 3);
+    const vote = { entry: entry(0), round: round(1), owner: agentIndex(1), decree: NO_OP };
+    recover(heir.state, { verdict: 'accepted', ...vote });
+    expect(await describeLog(heir.lead())).to.include({ committed: 0, is_taking_over: true });
+  });
+});
 
 describe('a member of a rebuilt cluster', () => {
   it('sends the cluster history to new members and backups, so that calls keep their keys', async () => {
