@@ -3,7 +3,7 @@ import { readWholeFile } from '../../common/file-io.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { AgentIndex } from '../../core/types/ids.js';
-import { memberAt } from '../../core/types/membership.js';
+import { indexOf, memberAt } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { AgentOptions } from '../../cluster/common/options.js';
 import { secretInKeyFile } from './key-file.js';
@@ -67,12 +67,14 @@ export class MemberSettings {
 
   /**
    * The longest retention of any member, so that a node with a forgotten flag deletes no history. It is
-   * unlimited while that of a voter is unknown.
+   * unlimited while that of a voter, or of the demoted member of a pair, is unknown.
    */
   get retain_ms(): number {
     const { learner, config } = this.state;
     const isKnown = (voter: AgentIndex): boolean => voter === config.self || this.#greeted.has(voter);
-    if (!learner.membership.voters.every(isKnown)) return Infinity;
+    const { voters, members } = learner.membership;
+    const demoted = members.filter(({ role, demoted_ms }) => role !== 'gone' && demoted_ms !== undefined);
+    if (![...voters, ...demoted.map(indexOf)].every(isKnown)) return Infinity;
     const all = [this.#own, ...this.#members.map(([, theirs]) => theirs)];
     const same = all.flatMap((one) => (one?.target === this.#own.target ? [one.retain_s || Infinity] : []));
     return Math.max(...same) * 1000;

@@ -58,6 +58,21 @@ describe('continuous backup: the flags of other members', () => {
     expect(peers.map((changes) => greetedBy(changes).retain_ms / DAY_MS)).to.deep.equal([7, 30, Infinity, 7]);
   });
 
+  it('deletes nothing until the demoted member of a pair has reported its retention', () => {
+    const { state } = new OneAgent(0, 2);
+    const { membership } = state.learner;
+    const demoted = { ...membership.members[1]!, role: 'joining', demoted_ms: 1 } as const;
+    state.learner.membership = {
+      ...membership,
+      members: membership.members.with(1, demoted),
+      voters: [agentIndex(0)],
+    };
+    const settings = new MemberSettings(state, { backup: { url: 's3://acme/notes', retain_ms: DAY_MS } });
+    expect(settings.retain_ms).to.equal(Infinity);
+    settings.greeted(agentIndex(1), { backup: settings.own } as Greeting);
+    expect(settings.retain_ms).to.equal(DAY_MS);
+  });
+
   it('deletes nothing until every voter has reported its retention, or that it is a witness', () => {
     const settings = greetedBy({}, 3);
     expect(settings.retain_ms).to.equal(Infinity);
