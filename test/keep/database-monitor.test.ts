@@ -4,6 +4,7 @@ import {
   copyFileSync,
   existsSync,
   openSync,
+  readFileSync,
   renameSync,
   rmSync,
   symlinkSync,
@@ -111,6 +112,16 @@ describe('keep, the checks before a cut of --keep FILE', () => {
         expect(await monitor.check('now', true).catch(String)).to.include('data.db-wal');
       });
     }
+
+    it('end the epoch if it is moved to another file system, and save its WAL from the restart', async () => {
+      const { monitor, path, old } = setUpOpen('-wal', '-shm');
+      writeFileSync(`${old}-wal`, 'commits');
+      copyFileSync(old, path);
+      rmSync(old);
+      expect(await monitor.check('now', true).catch(String)).to.include(`saved as ${old}-wal.saved-1`);
+      rmSync(`${old}-wal`);
+      expect(readFileSync(`${old}-wal.saved-1`, 'utf8')).to.equal('commits');
+    });
 
     it('end the epoch once the switch to WAL mode causes a WAL with the old name', async () => {
       const { monitor, path, old } = setUpOpen();

@@ -31,7 +31,7 @@ describe('keep, a database that the program writes instead of the replicated one
       }
       return join(directory, name);
     };
-    return { strays, create, find: () => strays.find([database], true)?.path };
+    return { strays, database, create, find: () => strays.find([database], true)?.path };
   }
 
   it('is recognized by its tables, which a cache does not share and a backup may', async () => {
@@ -156,6 +156,14 @@ describe('keep, a database that the program writes instead of the replicated one
     const found = find();
     closeSync(fd);
     expect(found).to.equal(other);
+  });
+
+  it('counts if the replicated one has no tables, as after a rename that has left them in the WAL', async () => {
+    const { strays, database, create, find } = setUp();
+    await sqlite.program.run(database, 'pragma user_version = 1');
+    strays.served();
+    const other = await create('other.db', 'notes');
+    expect(find()).to.equal(other);
   });
 
   it('counts only once clients write to it, if the replicated one does not exist yet', async () => {

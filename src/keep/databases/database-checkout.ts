@@ -256,7 +256,9 @@ export class DatabaseCheckout implements Updater {
     // A placeholder (legacy/placeholder.ts) holds no data.
     const is_placeholder = unproven.length === 1 && isPlaceholder(path);
     const is_redundant = is_placeholder || (yield* this.#hasCommitsOfStore(number));
-    const is_replicated = inodeOfDatabase(this.#store, number, '') !== undefined;
+    // In place of an empty file, the user may have moved a database that the log has never had.
+    const main = inodeOfDatabase(this.#store, number, '') ?? 0;
+    const is_replicated = (this.#store.table.get(main)?.size ?? 0) > 0;
     const was_watched = unproven.every(
       ({ local }) => local !== undefined && displaced.wasWatched(local.stats),
     );

@@ -171,7 +171,9 @@ export function limitDirectoryMarker(state_path: string, end_ms: number): void {
     ([since_ms, until_ms]) => [since_ms, Math.min(until_ms, end_ms)] as const,
   );
   const is_written = writeDirectoryMarker(state_path, { ...marker, periods }, 'marker.extended');
-  if (!is_written) removeDirectoryMarker(state_path);
+  // A power failure must not bring the wider marker back.
+  if (is_written) flushFileSync(state_path);
+  else removeDirectoryMarker(state_path);
 }
 
 /** Activity is recorded this far ahead, so that the marker need not be written for each change. */

@@ -235,6 +235,21 @@ describe('keep, the databases of --keep FILE', function () {
     });
   }
 
+  it('sets aside a database that was moved over an empty replicated file', async () => {
+    const pair = withDatabases(newPair(), 2);
+    const { primary, replica } = pair;
+    const [empty, own] = [databaseOf(primary, 1), primary.at('own.db')];
+    await create(databaseOf(primary), 'a');
+    await create(own, 'of the user');
+    writeFileSync(empty, '');
+    await promote(pair);
+    await pair.cut();
+    renameSync(own, empty);
+    await promote(pair, replica);
+    await primary.follow();
+    expect(await values(pair, `${empty}.before-1`)).to.deep.equal(['of the user']);
+  });
+
   it('rolls back an interrupted transaction across databases that have rollback journals', async () => {
     const pair = withDatabases(newPair(), 2);
     for (const path of pair.primary.databases) await create(path, 'a');

@@ -35,7 +35,7 @@ import { KeepError } from '../../common/errors.js';
 import type { DatabaseState } from '../database-filter.js';
 import { QUIET_MS } from '../pinned-database.js';
 import { statOf } from '../../program/outside-files.js';
-import { OrphanedWals } from './orphaned-wals.js';
+import { OrphanedWals, saveWal } from './orphaned-wals.js';
 import type { Stray } from './stray-database.js';
 import type { ControlClient } from '../../replica/control.js';
 import { sizeOf } from '../../sqlite/paths.js';
@@ -104,6 +104,7 @@ export class DatabaseMonitor {
    */
   readonly #awaited_strays = new Map<string | undefined, string>();
   readonly #orphans: OrphanedWals;
+  #saved_wal: string | undefined;
 
   constructor(options: DatabaseMonitorOptions) {
     this.#options = options;
@@ -165,9 +166,11 @@ export class DatabaseMonitor {
   #requireNoOrphanedWal(): void {
     const wal = this.#orphans.find();
     if (wal === undefined) return;
+    this.#saved_wal ??= saveWal(wal);
+    const saved = this.#saved_wal === undefined ? '' : `The WAL is saved as ${this.#saved_wal}. `;
     const text =
       `the program commits to ${wal}, which is not replicated, because its database was renamed while it ` +
-      'was open. Stop the node before you move a database, and move its -wal file too';
+      `was open. ${saved}Stop the node before you move a database, and move its -wal file too`;
     throw new KeepError('replaced', text);
   }
 

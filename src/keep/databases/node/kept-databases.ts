@@ -265,6 +265,8 @@ export class KeptDatabases implements KeptData {
     try {
       if (!this.#is_last_user) return;
       const were_unchanged = this.paths.every((path, number) => stampAt(path) === expected[number]);
+      // A checkpoint may fail or take too long.
+      if (stamps.length > 0 && !were_unchanged) this.#endMarker(false);
       for (const [number, path] of this.paths.entries()) {
         if (lock !== undefined) await this.#checkpoint(path, stamps[number] ?? undefined);
       }

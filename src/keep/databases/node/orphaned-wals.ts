@@ -9,6 +9,8 @@
  *
  * Only a database that appears during an epoch is affected, because replacing an existing one ends the epoch.
  */
+import { linkSync } from 'node:fs';
+import { hasCode } from '../../../common/errors.js';
 import { pathExists } from '../../../common/file-io.js';
 import { statOf } from '../../program/outside-files.js';
 
@@ -46,6 +48,7 @@ export class OrphanedWals {
     const others = open.filter((path) => path.startsWith('/') && !this.#databases.includes(path));
     this.#open = new Map(others.map((path) => [identityOf(path), path]));
     if (appeared.some((path) => open.includes(path))) this.#open_wal ??= walWithoutDatabase(open);
+    if (appeared.length > 0) this.#open_wal ??= walOfDeletedDatabase(open);
   }
 
   /**
@@ -68,6 +71,30 @@ function walWithoutDatabase(open: readonly string[]): string | undefined {
     const database = path.replace(/-wal$/, '');
     return database !== path && paths.has(`${database}-shm`) && !paths.has(database);
   });
+}
+
+/** A move to another file system copies the database, and deletes the one that the program has open. */
+function walOfDeletedDatabase(open: readonly string[]): string | undefined {
+  const deleted = open.filter((path) => DELETED.test(path)).map((path) => path.replace(DELETED, ''));
+  const database = deleted.find((path) => open.includes(`${path}-wal`) && !open.includes(path));
+  return database && `${database}-wal`;
+}
+
+/**
+ * Gives an orphaned WAL a second name, which is never deleted, and returns it. The WAL may have commits from
+ * before paxosd, and the restarted program would delete it when it creates a new database. Returns undefined if
+ * the WAL is gone or cannot be linked.
+ */
+export function saveWal(wal: string): string | undefined {
+  for (let number = 1; ; number++) {
+    const saved = `${wal}.saved-${number}`;
+    try {
+      linkSync(wal, saved);
+      return saved;
+    } catch (error) {
+      if (!hasCode(error, 'EEXIST')) return undefined;
+    }
+  }
 }
 
 /** Identifies a file across a rename. Empty if the file is missing. */

@@ -5,7 +5,7 @@
  *
  * `DatabaseMonitor` withholds responses for a stray, so a cache or a backup should not count as one. The file
  * must have been written since the program started. If the replicated database exists, the stray must have
- * most of its tables. If it is missing or empty, the stray must have been written since clients were first
+ * most of its tables. If it is missing or has none, the stray must have been written since clients were first
  * admitted.
  */
 import { closeSync, openSync, readdirSync } from 'node:fs';
@@ -137,10 +137,13 @@ export class StrayDatabases {
   }
 
   #replaces(path: string, written_ms: number, database: string): boolean {
-    if (isMissing(database)) return written_ms >= (this.#served_ms ?? Infinity);
+    const is_written_by_clients = written_ms >= (this.#served_ms ?? Infinity);
+    if (isMissing(database)) return is_written_by_clients;
     // A backup that a start script has made.
     if (basename(path).startsWith(`${basename(database)}.`)) return false;
     const tables = tablesIn(database);
+    // An encrypted database shows no tables either, but lacks the header.
+    if (tables.size === 0 && headOf(database, MAGIC.length) === MAGIC) return is_written_by_clients;
     const others = tablesIn(path);
     return 2 * [...tables].filter((table) => others.has(table)).length > tables.size;
   }
