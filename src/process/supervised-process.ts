@@ -63,6 +63,8 @@ export interface SupervisedProcessOptions {
   readonly file: string;
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
+  /** By default the node's working directory is inherited. */
+  readonly cwd?: string | undefined;
   /**
    * The managed program's first database, with which the processes are tagged and then found in /proc.
    * Without it, only the process group is supervised, and `pids` and `suspend` do not apply.
@@ -129,7 +131,7 @@ export class SupervisedProcess {
   }
 
   #spawn(): void {
-    const { env, database, pipes, has_input, inherited } = this.#options;
+    const { env, cwd, database, pipes, has_input, inherited } = this.#options;
     const { file, args, ...user } = invocationOf(this.#options);
     const tag = database === undefined ? undefined : { ...newProcessTag(database), older: allProcesses() };
     const [input, ...output] = pipes.stdio;
@@ -139,7 +141,7 @@ export class SupervisedProcess {
       ...output,
       ...(inherited === undefined ? [] : [inherited]),
     ];
-    const child = spawn(file, args, { env: { ...env, ...tag?.env }, detached: true, stdio, ...user });
+    const child = spawn(file, args, { env: { ...env, ...tag?.env }, cwd, detached: true, stdio, ...user });
     this.#child = child;
     child.on('error', (error) => this.#onStartFailure(error));
     pipes.show(child, () => {

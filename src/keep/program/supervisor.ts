@@ -28,6 +28,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../../common/errors.js';
+import { replacedWorkingDirectory } from '../../process/working-directory.js';
 import type { Log } from '../../common/logging.js';
 import { checkCommand, inheritedEnvironment, type CommandOptions } from '../../process/app-command.js';
 import { logOutput } from '../../process/app-output.js';
@@ -233,7 +234,8 @@ export class Program {
   #launch(launch: Launch): SupervisedProcess {
     // PYTHONUNBUFFERED makes the output of Python programs appear in the log immediately.
     const env = { PYTHONUNBUFFERED: '1', ...inheritedEnvironment(this.#run), ...launch.user?.env };
-    const started = new SupervisedProcess({ ...launch, env, database: this.#database, log: this.#log });
+    const cwd = replacedWorkingDirectory();
+    const started = new SupervisedProcess({ ...launch, env, cwd, database: this.#database, log: this.#log });
     if (this.is_suspended) started.suspend();
     return started;
   }
