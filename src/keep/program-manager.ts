@@ -48,6 +48,7 @@ import { LocalFailures } from './primary/local-failures.js';
 import { eligibilityReport, programCondition, servedEpoch, type Findings } from './primary/own-report.js';
 import { QuorumWatch } from './primary/quorum-watch.js';
 import { forStatus } from './program/for-status.js';
+import { EarlierInstance } from './program/earlier-instance.js';
 import { StartLock } from './program/start-lock.js';
 import { programUrl, type Supervision } from './program/supervision.js';
 import { ABORT_TIMEOUT_MS, Program } from './program/supervisor.js';
@@ -132,6 +133,7 @@ export class ProgramManager {
   readonly #program: Program;
   readonly #exec: ExecServer;
   readonly #lock: StartLock;
+  readonly #earlier_instance: EarlierInstance;
   readonly #unreplicated: UnreplicatedFiles;
   readonly #strays: StrayDatabases;
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
@@ -235,6 +237,7 @@ export class ProgramManager {
       pids: () => program.serverPids(),
     });
     this.#lock = new StartLock({ files: () => data.epoch_data, program, run, ports });
+    this.#earlier_instance = new EarlierInstance(ports);
     this.#proxy = this.#newProxy(ports);
   }
 
@@ -516,9 +519,8 @@ export class ProgramManager {
       // before it exits.
       const is_first_copy =
         mode === 'directory' && this.#contents === 'empty' && this.#state.primary?.stage === 'confirming';
-      const port_conflict = is_first_copy ? await this.#lock.portUser() : undefined;
-      if (port_conflict === undefined) return undefined;
-      return `the files are copied, but ${port_conflict}. Stop that process, and paxosd starts the program in its place`;
+      const reason = is_first_copy ? await this.#earlier_instance.whyRunning() : undefined;
+      return reason && `the files are copied, but ${reason}`;
     };
     const hasOutput = (): boolean => !this.#gate.is_empty || isLeaving(this.#state);
     const hasLeft = (): boolean => this.#state.primary?.stage === 'left';

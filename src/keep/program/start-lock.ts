@@ -10,7 +10,6 @@ import { closeSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isListening } from '../proxy/dial.js';
 import { listenerOn } from './health.js';
-import { LOOPBACK_HOSTS } from './port-owner.js';
 import type { Program } from './supervisor.js';
 
 /** The interval between checks of the program's files and ports. */
@@ -73,12 +72,6 @@ export class StartLock {
     return false;
   }
 
-  /** Describes the process that listens on one of the program's ports; undefined if there is none. */
-  async portUser(): Promise<string | undefined> {
-    const taken = await firstTaken(this.#options.ports, LOOPBACK_HOSTS);
-    return taken === undefined ? undefined : `${listenerOn(taken)} listens on port ${taken}`;
-  }
-
   /** Returns the lock descriptor, if held. The caller passes it to the program and then closes it. */
   take(): number | undefined {
     const lock = this.#lock;
@@ -93,7 +86,11 @@ export class StartLock {
   }
 }
 
-async function firstTaken(ports: readonly number[], hosts: readonly string[]): Promise<number | undefined> {
+/** Returns the first of the ports that accepts a connection at one of the hosts. */
+export async function firstTaken(
+  ports: readonly number[],
+  hosts: readonly string[],
+): Promise<number | undefined> {
   for (const port of ports) {
     for (const address of hosts) if (await isListening({ address, port: String(port) })) return port;
   }
