@@ -24,6 +24,7 @@ import type { Candidates } from './primary/candidates.js';
 import { DatabaseNames } from './databases/node/database-names.js';
 import { InitialDatabases } from './databases/node/initial-database.js';
 import { KeptDatabases, type KeptDatabasesOptions } from './databases/node/kept-databases.js';
+import { DirectoryRecord } from './program/directory-record.js';
 import { KeptDirectory, type KeptDirectoryOptions } from './program/kept-directory.js';
 import type { EpochState, Marker } from './program/marker.js';
 import { forStatus } from './program/for-status.js';
@@ -87,6 +88,7 @@ export class ProgramData {
   #was_unready = false;
   readonly pauses: PauseReporter;
   readonly #last_role = new LastRole();
+  readonly #directory_record: DirectoryRecord | undefined;
 
   constructor(options: ProgramDataOptions) {
     const { replica_dir, files: paths, names, directory, is_shared, ports, program, peers, log } = options;
@@ -115,6 +117,7 @@ export class ProgramData {
       log,
     };
     this.#directory = directory && new KeptDirectory({ ...directory, ...common });
+    this.#directory_record = directory && new DirectoryRecord(replica_dir, directory.path, options.run);
     this.#databases = new KeptDatabases(common);
     this.migration = new Migration({
       databases: this.#databases,
@@ -191,6 +194,7 @@ export class ProgramData {
     const directory = this.#directory;
     if (is_renamed) this.names.confirm();
     return (
+      (is_renamed ? undefined : this.#directory_record?.fault) ??
       (this.#flags === 'databases' ? this.names.fault : directory?.check()) ??
       this.#checkNesting() ??
       (directory?.mayProvide(run) === true ? undefined : await program.fault()) ??
@@ -288,6 +292,7 @@ export class ProgramData {
       this.#directory?.promotion_delay.noteStoreLoaded();
     }
     if (peers()?.primary?.names === this.names.digests) this.names.confirm();
+    if (this.#contents === 'directory') this.#directory_record?.write();
     if (this.#contents !== 'empty') return;
     const paths = this.#mode === 'directory' ? [] : this.#options.files;
     this.#initial.poll(paths, state().primary === undefined);

@@ -3,17 +3,20 @@ import {
   chownSync,
   existsSync,
   mkdirSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { joinWords } from '../../src/process/shell-words.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
 import { FilesMachine, type Listing } from '../support/files-service.js';
-import { eventually, PAXOSD, runToEnd } from '../support/process.js';
+import { eventually, PAXOSD, paxosd, runToEnd } from '../support/process.js';
 import { byRole, servingMachine, startAll, type Machines } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import { describeWithReleases, releasedScript } from '../support/releases.js';
@@ -105,6 +108,62 @@ describe('integration: --keep DIR and its operator', function () {
     expect(machine.logged('keep-starts')).to.equal('');
     await restart(machine, '--keep-adopt');
     expect((await machine.list()).secret).to.equal(readFileSync(join(primary.path, 'secret'), 'utf8'));
+  });
+
+  it('does not take a --keep-adopt that is left from the earlier cluster as consent', async () => {
+    const [, replica] = await started(await threeNodes(), {});
+    await restart(replica, '--keep-adopt');
+    await replica.untilReady();
+    await replica.node.process.end('SIGTERM');
+
+    const [machine] = await FilesMachine.on(await cluster({ nodes: 1, starting: [] }));
+    for (const suffix of ['', '.paxosd']) renameSync(replica.path + suffix, machine.path + suffix);
+    await machine.start('--keep-adopt');
+    await eventually('the reason', () => machine.logged('keep-waits').includes('role.held') || undefined);
+    expect(machine.logged('keep-starts')).to.equal('');
+  });
+
+  it('starts the program in the directory that has replaced its working directory', async () => {
+    const all = await cluster({ nodes: 1, starting: [] });
+    const [machine] = await FilesMachine.on(all);
+    const { node, directory, port, proxy_port } = machine;
+    const run = joinWords(machine.command.with(-1, 'files'));
+    const flags = ['--run', run, '--keep', 'files/', '--front', `${proxy_port}=${port}`];
+    const words = paxosd('start', '--data-dir', node.directory, ...flags);
+    const started_node = all.run('node', words, {}, directory);
+    await machine.list();
+    renameSync(directory, `${directory}.old`);
+    mkdirSync(directory);
+    await eventually('a restart', () => started_node.log('keep-runs').length > 1 || undefined);
+    const acknowledged = {};
+    await machine.upload(acknowledged);
+    const namesIn = (top: string): string => readdirSync(top, { recursive: true }).join();
+    expect(namesIn(machine.path)).to.include(Object.keys(acknowledged)[0]);
+  });
+
+  it('is not ready, and is not promoted, while its --data-dir hides replicated files', async () => {
+    const all = await cluster({ nodes: 2, starting: [], flags: STABLE_PRIMARY_FLAGS });
+    const [owner, other] = await FilesMachine.on(all);
+    mkdirSync(join(owner.path, 'data'), { recursive: true });
+    writeFileSync(join(owner.path, 'data/upload'), 'replicated');
+    mkdirSync(other.path);
+    renameSync(other.node.directory, join(other.path, 'data'));
+    symlinkSync(join(other.path, 'data'), other.node.directory);
+    await startAll([owner, other]);
+    await eventually('the reason', () => other.logged('keep-ineligible').includes('--data-dir') || undefined);
+    expect(await other.node.passes('/readyz')).to.equal(false);
+    expect((await all.command('move-program', other.node.name, '--ask', owner.node.name)).code).to.equal(1);
+  });
+
+  it('refuses a --keep path above the one that it has replicated, until that is confirmed', async () => {
+    const [machine] = await FilesMachine.on(await cluster({ nodes: 1, starting: [] }));
+    await machine.node.start(...machine.flags(`${machine.path}/`));
+    await machine.list();
+    await machine.upload({});
+    await machine.node.process.end('SIGTERM');
+    const flags = machine.flags(`${machine.directory}/`);
+    expect((await machine.node.refusal(...flags)).text).to.include('--keep-renamed');
+    await machine.node.start(...flags, '--keep-renamed');
   });
 
   it("starts a local cluster from a replica's directory only once its marker is deleted", async () => {

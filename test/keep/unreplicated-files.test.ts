@@ -184,6 +184,27 @@ describe('keep: the warning about unreplicated data', () => {
     expect(lines.join()).to.include('outside.db').and.not.include('cache.db');
   });
 
+  for (const [replica_dir, is_shared] of [
+    ['data/kept', false],
+    ['data/node-7001/kept', true],
+  ] as const) {
+    it(`names the program's files in a --data-dir inside the directory (local cluster: ${is_shared})`, async () => {
+      mkdirSync(file(replica_dir), { recursive: true });
+      const log = (_level: string, _code: string, text: string) => void lines.push(text);
+      const paths = { files: [], names: [], replica_dir: file(replica_dir), is_shared };
+      unreplicated = new UnreplicatedFiles({ run: 'notes.py', ...probes, ...paths, log });
+      unreplicated.started(false, directory());
+      for (const name of ['1', '../identity.json', '../members.json.123']) write(join(replica_dir, name));
+      for (const name of ['replicated.db', 'data/app.db', 'data/upload']) write(name);
+      await unreplicated.poll(Date.now());
+      expect(unreplicated.paths).to.deep.equal({
+        databases: [file('data/app.db')],
+        files: [file('data/upload')],
+      });
+      expect(lines[0]).to.include('because it is in --data-dir');
+    });
+  }
+
   describe('with a mistyped directory', () => {
     let polls = 0;
     /** Each poll is an hour after the last, so no scan is postponed. */

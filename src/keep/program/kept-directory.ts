@@ -64,6 +64,7 @@ import { CopyMonitor } from './copy-monitor.js';
 import { whyContainsOtherNode, whyInsideOtherNode } from './nested-paths.js';
 import { formatPatterns, patternsToAdopt, PromotionDelay } from './pattern-change.js';
 import { isLockedByCluster, openLockedForCluster } from './sharing-lock.js';
+import { ownDirectoryOf } from './own-directory.js';
 import { forStatus } from './for-status.js';
 import {
   consentByDeleting,
@@ -115,7 +116,8 @@ export class KeptDirectory implements KeptData {
   readonly #options: KeptDirectoryOptions;
   #path_type: PathType = 'unknown';
   #contents: LogContents = 'empty';
-  #has_local_files = false;
+  /** Undefined until the first search. */
+  #has_local_files: boolean | undefined;
   /** The result of the search for role markers, which is made once, at a first start. */
   #marked_paths: readonly string[] | undefined;
   /** The databases that the log has from `--keep FILE`. */
@@ -197,19 +199,34 @@ export class KeptDirectory implements KeptData {
     if (this.keep_flags === 'databases') return this.#probe() === 'missing' ? 'missing' : undefined;
     if (this.#options.is_shared) return 'empty';
     if (this.#options.is_source) return 'adopt';
-    return this.#has_local_files ? 'files' : 'empty';
+    return this.#has_files ? 'files' : 'empty';
+  }
+
+  /** The first report precedes the first `poll`, and must not call the user's directory empty either. */
+  get #has_files(): boolean {
+    return this.#has_local_files ?? forStatus(() => this.#searchFiles(), true);
+  }
+
+  #searchFiles(): boolean {
+    // A directory that cannot be read must not be taken for an empty one.
+    this.#has_local_files = true;
+    const databases = this.#replicated_databases.map(toBytePath);
+    this.#has_local_files = hasFiles(toBytePath(this.path), this.#rules, databases);
+    return this.#has_local_files;
   }
 
   whyForeign(isMemberJournal: (journal: string) => boolean): string | undefined {
     const { is_shared, is_source } = this.#options;
-    // A shared directory is reported as empty, because any node may import its files.
-    const has_files = is_shared ? this.report === 'empty' && this.#has_local_files : this.report === 'files';
-    if (!has_files || is_source) return undefined;
+    if (!this.#has_files) return undefined;
     this.#marked_paths ??= [...markedPathsAround(this.path), ...markedPathsBelow(this.path)];
-    const marker = findForeignMarker(this.#marked_paths, isMemberJournal);
+    // A `--keep-adopt` that the earlier cluster's node already had is a leftover, and no consent.
+    const paths = this.#marked_paths.filter((path) => !is_source || readMarker(path)?.is_adopting === true);
+    const marker = findForeignMarker(paths, isMemberJournal);
     if (marker === undefined) return undefined;
     return foreignCopyText(
-      is_shared ? consentByDeleting(marker) : 'restart this node with --keep-adopt to start from these',
+      is_shared || is_source
+        ? consentByDeleting(marker)
+        : 'restart this node with --keep-adopt to start from these',
     );
   }
 
@@ -231,10 +248,12 @@ export class KeptDirectory implements KeptData {
       });
   }
 
+  get #own_directory(): string {
+    return ownDirectoryOf(this.#options);
+  }
+
   /** The files that this node itself has in the directory. */
   get #private_paths(): string[] {
-    const { replica_dir, is_shared } = this.#options;
-    const data = resolveLinks(dirname(replica_dir));
     const leftovers = this.databases.flatMap((database) => {
       const set_aside = Array.from({ length: MAX_SET_ASIDE }, (_, i) => `${database}.before-${i + 1}`);
       const copies = [discardedPath(database), ...set_aside];
@@ -245,7 +264,7 @@ export class KeptDirectory implements KeptData {
       ];
     });
     const { path } = this;
-    const inside = [is_shared ? dirname(data) : data, ...leftovers].filter((one) => isWithin(one, path));
+    const inside = [this.#own_directory, ...leftovers].filter((one) => isWithin(one, path));
     return [INNER_STATE, ...inside.map((one) => relative(path, one))];
   }
 
@@ -268,6 +287,14 @@ export class KeptDirectory implements KeptData {
       return `--keep: ${path} holds the node's own data. Give --data-dir another directory`;
     }
     const rules = this.#rules;
+    const isExcluded = (one: string): boolean => rules.excludes(toBytePath(relative(path, one)), () => false);
+    const database = this.databases.find((one) => isWithin(one, path) && isExcluded(one));
+    if (database !== undefined) {
+      return (
+        `--keep names ${database}, but it would not be replicated: it matches --keep-ignore, or is in ` +
+        "the node's data directory. Remove the pattern, or move the database"
+      );
+    }
     const isIgnored = (one: string): boolean =>
       rules.matches(toBytePath(one), () => isRealDirectory(toBytePath(`${path}/${one}`)));
     try {
@@ -372,6 +399,7 @@ export class KeptDirectory implements KeptData {
       state_path,
       configured_path: this.#options.path,
       is_source: this.#options.is_source,
+      own_path: isWithin(this.#own_directory, path) ? relative(path, this.#own_directory) : undefined,
     };
     return { ...paths, ignore, private_paths: this.#private_paths, databases, is_own, ...cluster() };
   }
@@ -389,13 +417,13 @@ export class KeptDirectory implements KeptData {
    * asynchronous, so that a frozen volume does not block the node. After a failure, the next call repeats it.
    */
   record(state: EpochState): Promise<void> {
-    const { cluster, epoch, isAlone, is_shared } = this.#options;
+    const { cluster, epoch, isAlone, is_shared, is_source: is_adopting } = this.#options;
     const state_path = this.#state_path;
     if (!this.#is_replicated || is_shared || state_path === undefined) return this.#recording;
     const is_only_copy = isAlone();
     if (this.#recorded === `${state} ${is_only_copy}`) return this.#recording;
     this.#recorded = `${state} ${is_only_copy}`;
-    const marker = { ...cluster(), epoch: epoch(), state, is_only_copy, lock: START_LOCK };
+    const marker = { ...cluster(), epoch: epoch(), state, is_only_copy, is_adopting, lock: START_LOCK };
     this.#recording = this.#recording
       .then(() => replaceMarker(rolePath(state_path), { ...marker, excluded: this.#excluded }))
       .catch(() => (this.#recorded = undefined));
@@ -442,15 +470,8 @@ export class KeptDirectory implements KeptData {
     const { control, cluster, is_shared, log } = this.#options;
     if (this.keep_flags === 'databases') return;
     try {
-      if (!this.#is_replicated) {
-        // A directory that cannot be read must not be taken for an empty one.
-        this.#has_local_files = true;
-        this.#has_local_files = hasFiles(
-          toBytePath(this.path),
-          this.#rules,
-          this.#replicated_databases.map(toBytePath),
-        );
-      } else if (is_replica && !is_shared) await this.#follow();
+      if (!this.#is_replicated) this.#searchFiles();
+      else if (is_replica && !is_shared) await this.#follow();
       if (!needs_status) {
         this.#problem = undefined;
         return;

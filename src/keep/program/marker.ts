@@ -35,6 +35,8 @@ export interface Marker {
    * all nodes share this path.
    */
   readonly is_only_copy: boolean;
+  /** In the marker of a directory: whether the node ran with `--keep-adopt`. */
+  readonly is_adopting?: boolean;
   /**
    * The node's lock file: the marker of the first database, or a name in the state directory of `--keep DIR`.
    */

@@ -29,6 +29,7 @@ import {
   statOf,
   withoutParentsOf,
 } from './outside-files.js';
+import { isNodeEntry, ownDirectoryOf } from './own-directory.js';
 
 /** The minimum interval between scans, and the ratio of that interval to the duration of a scan. */
 const SCAN_MS = 5_000;
@@ -66,6 +67,7 @@ export interface UnreplicatedFilesOptions {
   readonly names: readonly string[];
   /** The directory of this node's replica, which is inside its data directory. */
   readonly replica_dir: string;
+  readonly is_shared?: boolean;
   /** Returns the program's processes, the oldest first. */
   readonly pids: () => readonly number[];
   /** Returns the number of responses so far. */
@@ -91,6 +93,8 @@ export class UnreplicatedFiles {
   readonly #options: UnreplicatedFilesOptions;
   #databases: readonly NamedPath[] = [];
   #directory: string | undefined;
+  /** The node's own directory, if it is inside `#directory`. */
+  #hidden: string | undefined;
   /** The replicated and ignored files, as named and with links resolved. */
   #own: readonly string[] = [];
   /** The current warnings, by subject. */
@@ -134,6 +138,8 @@ export class UnreplicatedFiles {
     }
     this.#scanned_responses = undefined;
     this.#directory = directory && tryResolveLinks(directory);
+    const own = forStatus(() => ownDirectoryOf(this.#options), '/');
+    this.#hidden = this.#directory !== undefined && isWithin(own, this.#directory) ? own : undefined;
     // With `--keep DIR`, a pattern such as `/var` refers to the top of the directory.
     const excluded = directory === undefined ? ignored : withoutParentsOf([directory], ignored);
     this.#own = [...files, ...excluded].flatMap((file) => [file, tryResolveLinks(file)]);
@@ -189,6 +195,7 @@ export class UnreplicatedFiles {
       const was_empty = this.#is_empty;
       this.#is_empty = this.#options.isEmpty();
       for (const root of programDirectories(pid, this.#directory, this.#is_empty)) roots.set(root, root);
+      if (this.#hidden !== undefined) roots.set(this.#hidden, this.#hidden);
       // The program uses the directory after all, so the results of the wider search may belong to other
       // processes.
       if (was_empty && !this.#is_empty) this.#forget(({ root }) => root !== undefined && !roots.has(root));
@@ -240,10 +247,15 @@ export class UnreplicatedFiles {
     }
     this.#findings.set(subject, finding);
     this.#warnings.delete(subject);
+    const is_hidden = this.#hidden !== undefined && isWithin(file, this.#hidden);
+    const cause = is_hidden ? ', because it is in --data-dir' : '';
     const remedy = this.#directory
       ? `. If the program needs it, see ${IMPORT_GUIDE}; otherwise add it to --keep-ignore`
       : '';
-    this.#warn(subject, `${name} is not replicated: after a failover it is missing or outdated${remedy}`);
+    this.#warn(
+      subject,
+      `${name} is not replicated${cause}: after a failover it is missing or outdated${remedy}`,
+    );
   }
 
   #warn(subject: string, text: string): void {
@@ -328,7 +340,10 @@ export class UnreplicatedFiles {
   #isOwn(path: string): boolean {
     if (path === dirname(resolve(this.#options.replica_dir))) return true;
     const directory = this.#directory;
-    if (directory !== undefined) {
+    if (this.#hidden !== undefined && isWithin(path, this.#hidden)) {
+      const [entry = ''] = relative(this.#hidden, path).split('/');
+      if (isNodeEntry(entry) || isTransient(path)) return true;
+    } else if (directory !== undefined) {
       if (isWithin(path, directory) || isTransient(path) || this.#belongsToOtherNode(path)) return true;
     }
     return this.#own.some(

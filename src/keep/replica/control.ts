@@ -22,6 +22,8 @@ export interface DirectorySettings {
   readonly ignore: readonly string[];
   /** Relative paths that belong to the node, such as its data directory. */
   readonly private_paths: readonly string[];
+  /** The one of them that is the node's data directory, if that is inside the directory. */
+  readonly own_path?: string | undefined;
   /** The databases that `--keep` names, as absolute paths with links resolved. */
   readonly databases: readonly string[];
   /**

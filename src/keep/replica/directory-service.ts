@@ -61,6 +61,7 @@ import { Tree, type LocalFile } from '../fs/tree.js';
 import { isLegacyMarker, logAdoptionComplete, mayReplaceStore } from '../legacy/missed-writes.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import { databaseCount, storedFiles } from '../store/database-layout.js';
+import { ROOT } from '../store/inode-table.js';
 import type { Commit, Store } from '../store/store.js';
 import type { DirectorySettings, DirectoryStatus, Methods, Notice } from './control.js';
 import type { Replica, ReplicaListener } from './replica.js';
@@ -344,6 +345,8 @@ export class DirectoryService implements Methods, ReplicaListener {
       if (scheduler === undefined && settings.filter !== undefined && replica.log_contents !== 'empty') {
         throw new Error('cannot check out the databases: --keep differs from the flags of the other nodes');
       }
+      const hidden = scheduler && whyHidden(replica.store, settings.own_path);
+      if (hidden !== undefined) throw new Error(hidden);
       session.displaced.is_promoting = true;
       try {
         if (scheduler !== undefined) await this.#prepare();
@@ -676,7 +679,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       watches: tree?.watches.size ?? 0,
       max_watches: tree?.watches.limit ?? null,
       is_ready: primary !== undefined || scheduler?.is_ready === true,
-      problem: scheduler?.problem,
+      problem: scheduler && (scheduler.problem ?? whyHidden(store, session?.settings.own_path)),
       is_conflict: scheduler?.is_conflict,
       lacks_owners: session?.owners.is_flattened,
       in_use: session?.users.retired.notes ?? [],
@@ -837,4 +840,15 @@ function isInTree(tree: Tree, path: string): boolean {
 
 function rulesOf(patterns: readonly string[], { private_paths }: DirectorySettings): IgnoreRules {
   return new IgnoreRules(patterns, private_paths.map(toBytePath));
+}
+
+/** The checkout leaves the node's data directory alone, so it cannot provide replicated files at that path. */
+function whyHidden({ table }: Store, own_path: string | undefined): string | undefined {
+  if (own_path === undefined) return undefined;
+  let id = ROOT;
+  for (const name of toBytePath(own_path).split('/')) id = table.child(id, name) ?? 0;
+  const inode = table.get(id);
+  if (inode === undefined || (inode.type === 'directory' && (inode.entries?.size ?? 0) === 0))
+    return undefined;
+  return `the cluster has files at ${own_path}, which is this node's --data-dir. Move the data directory elsewhere`;
 }

@@ -58,6 +58,18 @@ describe('keep, directory: the node', () => {
     expect(node.report).to.equal('files');
   });
 
+  it('does not report a directory with files as empty before its first poll', () => {
+    const { primary } = newPair();
+    fs.writeFileSync(primary.at('upload'), 'data');
+    expect(nodeOf(primary).report).to.equal('files');
+  });
+
+  it('refuses a pattern that ignores a database which --keep names', () => {
+    const { primary } = newPair();
+    const databases = [primary.at('db/app.db')];
+    expect(nodeOf(primary, databases, false, ['db']).check()).to.include('would not be replicated');
+  });
+
   describe('the freshness of a database in the directory', () => {
     async function following() {
       const { primary, top } = newPair();
