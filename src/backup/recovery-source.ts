@@ -21,7 +21,7 @@ import type { ObjectFault } from '../snapshots/object-reader.js';
 import { bytesOf, objectName, readObjectList } from '../snapshots/objects.js';
 import type { Contents } from '../snapshots/text.js';
 import { AttachmentCheck } from './attachment-check.js';
-import { NO_PROGRESS, type OnProgress } from './progress.js';
+import { NO_PROGRESS, type OnProgress, type ProgressSink } from './progress.js';
 
 /** Progress is reported after objects of this total size. */
 const PROGRESS_BYTES = 16 * 1024 * 1024;
@@ -73,23 +73,8 @@ export async function readRecoverySource(
     const members = membersOf(identity);
     const state = initialState(identity);
     const base = await readBase(disk, directory, members);
-    const snapshots: string[] = [];
-    let newest: Contents | undefined;
-    const faults: string[] = [];
-    const verified = new Set<string>();
-    for (const name of await namesOfSnapshots(disk, directory, base.first)) {
-      const contents = await (skips_objects
-        ? readSnapshot(disk, directory, name)
-        : verifySnapshot(directory, name, verified, progress.of('checking the snapshot')));
-      if (typeof contents === 'string') {
-        faults.push(`${name}: ${contents}`);
-        continue;
-      }
-      if (base.first > 0 && snapshots.length === 0) restore(state, base.before, contents.snapshot);
-      snapshots.push(name);
-      newest = contents;
-    }
-    if (base.first > 0 && snapshots.length === 0) throw withoutSnapshot(directory, base.first, faults);
+    const { snapshots, oldest, newest } = await readSnapshots(directory, base.first, skips_objects, progress);
+    if (base.first > 0 && oldest !== undefined) restore(state, base.before, oldest.snapshot);
     const index = new EntryIndex();
     const summary = new JournalSummaryBuilder(base.before);
     const contents = { index, base, segments: new SegmentIndex(), summary };
@@ -142,6 +127,34 @@ export async function readRecoverySource(
     await lock?.release();
     throw error;
   }
+}
+
+/** Returns the valid snapshots from `first` on. Rejects if the log needs one, and there is none. */
+async function readSnapshots(
+  directory: string,
+  first: Entry,
+  skips_objects: boolean,
+  progress: ProgressSink,
+): Promise<{ snapshots: string[]; oldest: Contents | undefined; newest: Contents | undefined }> {
+  const snapshots: string[] = [];
+  let oldest: Contents | undefined;
+  let newest: Contents | undefined;
+  const faults: string[] = [];
+  const verified = new Set<string>();
+  for (const name of await namesOfSnapshots(disk, directory, first)) {
+    const contents = await (skips_objects
+      ? readSnapshot(disk, directory, name)
+      : verifySnapshot(directory, name, verified, progress.of('checking the snapshot')));
+    if (typeof contents === 'string') {
+      faults.push(`${name}: ${contents}`);
+      continue;
+    }
+    snapshots.push(name);
+    oldest ??= contents;
+    newest = contents;
+  }
+  if (first > 0 && snapshots.length === 0) throw withoutSnapshot(directory, first, faults);
+  return { snapshots, oldest, newest };
 }
 
 function initialState(identity: Identity): AgentState {

@@ -55,8 +55,9 @@ export class DirectoryRecord {
     const has_old_files = unlessInaccessible(() => readdirSync(old_path), []).length > 0;
     if (old_path === new_path || !has_old_files) return undefined;
     const is_nested = isWithin(old_path, new_path) || isWithin(new_path, old_path);
-    if (!is_nested && (before.run !== run || before.working_directory !== working_directory))
+    if (!is_nested && (before.run !== run || before.working_directory !== working_directory)) {
       return undefined;
+    }
     return (
       `--keep names ${path}, but this node has replicated ${before.path}, which still has files. ` +
       `The replicated files would be placed directly in ${path}. ` +

@@ -199,11 +199,11 @@ export class KeptDirectory implements KeptData {
     if (this.keep_flags === 'databases') return this.#probe() === 'missing' ? 'missing' : undefined;
     if (this.#options.is_shared) return 'empty';
     if (this.#options.is_source) return 'adopt';
-    return this.#has_files ? 'files' : 'empty';
+    return this.#is_populated ? 'files' : 'empty';
   }
 
   /** The first report precedes the first `poll`, and must not call the user's directory empty either. */
-  get #has_files(): boolean {
+  get #is_populated(): boolean {
     return this.#has_local_files ?? forStatus(() => this.#searchFiles(), true);
   }
 
@@ -217,7 +217,7 @@ export class KeptDirectory implements KeptData {
 
   whyForeign(isMemberJournal: (journal: string) => boolean): string | undefined {
     const { is_shared, is_source } = this.#options;
-    if (!this.#has_files) return undefined;
+    if (!this.#is_populated) return undefined;
     this.#marked_paths ??= [...markedPathsAround(this.path), ...markedPathsBelow(this.path)];
     // A `--keep-adopt` that the earlier cluster's node already had is a leftover, and no consent.
     const paths = this.#marked_paths.filter((path) => !is_source || readMarker(path)?.is_adopting === true);

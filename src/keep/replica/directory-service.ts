@@ -848,7 +848,8 @@ function whyHidden({ table }: Store, own_path: string | undefined): string | und
   let id = ROOT;
   for (const name of toBytePath(own_path).split('/')) id = table.child(id, name) ?? 0;
   const inode = table.get(id);
-  if (inode === undefined || (inode.type === 'directory' && (inode.entries?.size ?? 0) === 0))
+  if (inode === undefined || (inode.type === 'directory' && (inode.entries?.size ?? 0) === 0)) {
     return undefined;
+  }
   return `the cluster has files at ${own_path}, which is this node's --data-dir. Move the data directory elsewhere`;
 }

@@ -17,8 +17,9 @@ describe('keep, directory: a changed --keep path', () => {
   });
 
   it('needs confirmation if it is above or below the old one', () => {
-    for (const name of ['srv', 'srv/data/db'])
+    for (const name of ['srv', 'srv/data/db']) {
       expect(recordOf(name, 'other').fault).to.include('--keep-renamed');
+    }
   });
 
   it('needs confirmation if it is a copy, unless the command has changed too', () => {

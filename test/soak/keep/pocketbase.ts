@@ -88,8 +88,9 @@ async function write(client: HttpClient, stream: Stream, number: number, expired
   if (is_upload) form.set('requests.0.file', new Blob([new Uint8Array(data)]), 'upload.bin');
   const row = { id: idOf(stream, number), text: is_upload ? '' : data.toString('base64') };
   const requests: object[] = [{ method: 'POST', url: RECORDS_URL, body: row }];
-  if (expired !== undefined)
+  if (expired !== undefined) {
     requests.push({ method: 'DELETE', url: `${RECORDS_URL}/${idOf(stream, expired)}` });
+  }
   form.set('@jsonPayload', JSON.stringify({ requests }));
 
   const encoded = new Response(form);
