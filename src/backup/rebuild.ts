@@ -29,7 +29,7 @@ import { copySnapshotFiles, entryOfName, objectsPath } from '../snapshots/files.
 import { NewDirectory } from './new-directory.js';
 import { NO_PROGRESS, type OnProgress } from './progress.js';
 import { startWarning, type RecoverySource } from './recovery-source.js';
-import { whyDoubted } from './source-doubts.js';
+import { haveDifferentLogs, whyDoubted } from './source-doubts.js';
 
 /** Bounds `identity.json` and the description in each backup segment, however often a machine is replaced. */
 const MAX_PREDECESSORS = 64;
@@ -57,9 +57,10 @@ export interface RecoveredLog {
 
 /** Combines the sources without modifying them. Throws if they belong to different clusters. */
 export function recoverLog(sources: readonly RecoverySource[]): RecoveredLog {
-  const [first, ...others] = sources;
-  if (first === undefined) throw new RangeError('recovery needs at least one data directory');
-  for (const other of others) requireSameCluster(first, other);
+  if (sources.length === 0) throw new RangeError('recovery needs at least one data directory');
+  for (const [i, one] of sources.entries()) {
+    for (const other of sources.slice(i + 1)) requireSameCluster(one, other);
+  }
   const best = sources.reduce((a, b) => (a.state.learner.committed >= b.state.learner.committed ? a : b));
   const known = best.state.learner.committed;
   const accepted = acceptedFrom(known, sources);
@@ -108,6 +109,7 @@ function requireSameCluster(one: RecoverySource, other: RecoverySource): void {
   const name = ({ state }: RecoverySource): string | undefined => state.learner.configuration?.cluster;
   const differ =
     one.identity.cluster !== other.identity.cluster ||
+    haveDifferentLogs(one, other) ||
     (name(one) !== undefined && name(other) !== undefined && name(one) !== name(other));
   if (agents(one) === agents(other) && !differ) return;
   const text = `${one.directory} and ${other.directory} belong to different clusters. Pass the directories of a single cluster.`;

@@ -12,7 +12,6 @@ import { membersOf, readIdentity, type Identity } from '../journal/identity.js';
 import { JournalError } from '../journal/journal-error.js';
 import { SegmentIndex } from '../journal/segment-index.js';
 import { lockDirectory } from '../journal/lock.js';
-import { readMemberMetadata, type MemberMetadataMap } from '../journal/member-metadata.js';
 import { readRecords } from '../journal/recover.js';
 import { disk } from '../journal/storage.js';
 import { appPath, entryOfName, namesOfSnapshots, objectsPath, readSnapshot } from '../snapshots/files.js';
@@ -22,6 +21,7 @@ import { bytesOf, objectName, readObjectList } from '../snapshots/objects.js';
 import type { Contents } from '../snapshots/text.js';
 import { AttachmentCheck } from './attachment-check.js';
 import { NO_PROGRESS, type OnProgress, type ProgressSink } from './progress.js';
+import { readEvidence, type JournalEvidence } from './source-doubts.js';
 
 /** Progress is reported after objects of this total size. */
 const PROGRESS_BYTES = 16 * 1024 * 1024;
@@ -36,12 +36,7 @@ export interface RecoverySource {
   readonly is_temporary?: boolean;
   /** The state with which its node would start. */
   readonly state: AgentState;
-  /** For `whyDoubted`: the length of its journal, and what its node has recorded about the other members'. */
-  readonly journal: {
-    readonly batches: number;
-    readonly is_truncated: boolean;
-    readonly notes: MemberMetadataMap;
-  };
+  readonly journal: JournalEvidence;
   /** The valid snapshots from its first entry on, oldest first. */
   readonly snapshots: readonly string[];
   /** Verifies the attachments, which are otherwise checked only when they are read. */
@@ -92,11 +87,7 @@ export async function readRecoverySource(
       onRecord,
       onProgress,
     });
-    const journal = {
-      batches: result.next_sequence - 1,
-      is_truncated: result.torn?.is_truncated === true,
-      notes: await readMemberMetadata(directory, identity.agents),
-    };
+    const journal = await readEvidence(directory, identity.agents, result);
     if (identity.is_backup && !accepts_incomplete) requireEnd(directory, state);
     // A node also installs a snapshot that it received just before a crash.
     if (newest !== undefined && newest.snapshot.entry > state.learner.committed) {

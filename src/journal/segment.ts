@@ -37,7 +37,8 @@ export function segmentPath(directory: string, number: number): string {
 
 const SEGMENT_NAME = /^(\d{10})\.log$/;
 const UNFINISHED_NAME = /^\d{10}\.log\.new$/;
-const unfinished = (path: string): string => `${path}.new`;
+/** The name of a segment while it is being created. */
+export const unfinishedPath = (path: string): string => `${path}.new`;
 
 export interface Listing {
   /** The last segment. Segments are numbered consecutively. */
@@ -108,7 +109,7 @@ export async function createSegment(
   pace?: FillPace,
 ): Promise<void> {
   const path = segmentPath(directory, number);
-  const temporary = unfinished(path);
+  const temporary = unfinishedPath(path);
   await removeIfExists(storage, temporary);
   const file = await storage.open(temporary, 'create');
   try {

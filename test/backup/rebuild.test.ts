@@ -43,7 +43,7 @@ function source(self: number, cluster?: string): RecoverySource {
     directory: `d${self}`,
     identity,
     state,
-    journal: { batches: 5, is_truncated: false, notes: new Map() },
+    journal: { batches: 5, notes: new Map() },
     snapshots: [],
     read,
     entries: nothing,
@@ -73,6 +73,14 @@ describe('recovery from a directory that may lack votes', () => {
 
   it('counts the directory that the others have recorded', () => {
     expect(withNote('j1', 5)).to.deep.include({ is_all: true, doubts: [] });
+  });
+
+  it('refuses the directories of two clusters that were initialized with the same addresses', () => {
+    const noting = (self: number, peer: number): RecoverySource => {
+      const notes = new Map([[agentIndex(peer), { journal: 'other', life: '', reached: 0 }]]);
+      return { ...source(self), journal: { batches: 5, notes } };
+    };
+    expect(() => recoverLog([source(0), noting(1, 2), noting(2, 1)])).to.throw('different clusters');
   });
 
   it('does not count a new disk or an older copy', () => {

@@ -100,7 +100,7 @@ describe('a rehearsal', () => {
       yield await read(entry(first));
     };
     return {
-      journal: { batches: 0, is_truncated: false, notes: new Map() },
+      journal: { batches: 0, notes: new Map() },
       attachments: { run: () => Promise.resolve() },
       directory,
       identity,

@@ -282,6 +282,19 @@ describe('integration: recovery without a majority', function () {
     expect((await node.status())?.role).to.equal('leader');
   });
 
+  it('refuses a copy that lacks its last segments', async () => {
+    const all = await cluster({ nodes: 1, segment_bytes: 16 * 1024 });
+    const { directory } = all.nodes[0]!;
+    const client = all.client();
+    for (let i = 0; i < 20; i++) await client.request('x'.repeat(1_000));
+    await all.nodes[0]!.kill();
+    for (const name of await readdir(join(directory, 'journal'))) {
+      if (Number.parseInt(name) > 1) await rm(join(directory, 'journal', name));
+    }
+    const target = ['--listen', '127.0.0.1:7001', '--data-dir', join(all.directory, 'new')];
+    expect((await all.command('recover', directory, ...target)).stderr).to.include('incomplete copy');
+  });
+
   it('refuses an incomplete copy, and a directory into which a later one was moved', async () => {
     const all = await cluster({ nodes: 1 });
     const { directory } = all.nodes[0]!;

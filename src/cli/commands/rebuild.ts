@@ -283,10 +283,11 @@ async function make(
 function lossWarning({ known, accepted, voters, present, doubts }: RecoveredLog): string {
   const missing = voters.filter((voter) => !present.includes(voter));
   const end = known + accepted.length;
+  const given = doubts.length === 0 ? 'given' : 'given intact';
   const here =
     present.length === 0
-      ? 'none of their directories was given'
-      : `only ${list(present)} ${present.length > 1 ? 'were' : 'was'} given`;
+      ? `none of their directories was ${given}`
+      : `only ${list(present)} ${present.length > 1 ? 'were' : 'was'} ${given}`;
   const [directories, them] =
     missing.length === 1 ? ['directory of member', 'it'] : ['directories of members', 'them'];
   return [

@@ -81,8 +81,9 @@ export class ForeignNodes {
         return (
           `${names.join(' and ')} ${names.length > 1 ? 'treat' : 'treats'} this node as ` +
           `a member of another cluster: ${differences(members, ours, names[0] ?? '')}. ` +
-          'If this node has the data, keep its directory, and add the other nodes with --join and new ' +
-          'directories. Otherwise initialise it again, in a new directory, with the complete member list'
+          'Keep every data directory, because both sides may have accepted writes. If only this node has, stop ' +
+          'the others, and add them with --join and new directories. If only they have, initialise this node ' +
+          'again, in a new directory, with the complete member list'
         );
       }
     }
