@@ -36,10 +36,10 @@ const OUTPUT_DRAIN_MS = 1_000;
 const RESUME_AGAIN_MS = 100;
 
 /**
- * On SIGTERM, `su` and `runuser` kill their child after 2 s, and `nsenter` loses its exit code. Without the
- * signal they exit when it does.
+ * On SIGTERM, `su` and `runuser` kill their child after 2 s, `nsenter` loses its exit code, and `script`
+ * exits with 0. Without the signal they exit when it does.
  */
-const UNSIGNALLED_WRAPPERS: ReadonlySet<string> = new Set(['su', 'runuser', 'nsenter']);
+const UNSIGNALLED_WRAPPERS: ReadonlySet<string> = new Set(['su', 'runuser', 'nsenter', 'script']);
 
 /**
  * The process groups to kill when this process exits. They share one listener, because Node.js warns about

@@ -11,6 +11,7 @@ import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
 import { eventually, gone, isOnPath, paxosd, runToEnd, type Program } from '../support/process.js';
 import { ProgramMachine, startAll } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
+import { lacks, skipIf } from '../support/skipping.js';
 
 const HEALTH_CHECK = [
   '--health-url',
@@ -203,6 +204,39 @@ while True: db.execute('update counter set n = n + 1')`;
     const moved = await all.command('move-program', othersThan(machines, first)[0]!.node.name);
     expect(moved, moved.stderr).to.include({ code: 0 });
     expect((await client.over('the abort')).code).to.equal(255);
+  });
+
+  it('does not report success if a signal ends a command in a terminal, or its input fails', async function () {
+    skipIf(this, lacks('script', isOnPath('script')));
+    const all = await cluster({ nodes: 1, starting: [] });
+    const machine = await firstPrimary(await startMachines(all));
+    const line = shellJoin(exec(machine, '--', 'sh', '-c', 'echo "pids $$ $PPID."; exec sleep 600'));
+    for (const [target, expected] of [
+      ['client', 143],
+      ['script', 255],
+    ] as const) {
+      const terminal = all.run('terminal', [
+        'script',
+        '-qec',
+        `echo "client $$."; exec ${line}`,
+        '/dev/null',
+      ]);
+      const [, client, script] = await terminal.until(
+        'its start',
+        () => /client (\d+)\.[^]*pids \d+ (\d+)\./.exec(terminal.stdout) ?? undefined,
+      );
+      process.kill(Number(target === 'client' ? client : script), 'SIGTERM');
+      expect((await terminal.over('its exit')).code, target).to.equal(expected);
+    }
+
+    // A read from a socket pair fails once the other end is closed with unread data.
+    const broken_input = `import socket, subprocess, sys
+ours, theirs = socket.socketpair()
+theirs.send(b"unread")
+ours.close()
+sys.exit(subprocess.run(sys.argv[1:], stdin=theirs).returncode)`;
+    const { code, stderr } = await runToEnd(['python3', '-c', broken_input, ...exec(machine, '--', 'cat')]);
+    expect([code, stderr]).to.match(/^255,.*cannot read its input/);
   });
 
   itSlow('passes input, output, signals, terminals and exit codes', async () => {

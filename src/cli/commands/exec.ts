@@ -113,6 +113,9 @@ async function execute(words: readonly string[], flags: ExecFlags): Promise<Outc
   return second.type === 'outcome' ? second : notRun(`the program has moved on to ${second.primary}`);
 }
 
+/** After a signal, such as that of s6 at a switchover, `script` prints this, kills the command and exits with 0. */
+const SCRIPT_TERMINATED = /Session terminated/;
+
 async function runOnNode(
   words: readonly string[],
   { dataDir, tty, user }: ExecFlags,
@@ -121,9 +124,17 @@ async function runOnNode(
   if (typeof socket === 'string') return notRun(socket);
   const in_terminal = tty ? withTerminal(words) : undefined;
   send(socket, runRequest(in_terminal ?? words, user));
+  // The command's own errors go to the terminal.
+  let script_errors = '';
   try {
     for await (const response of receive<ExecResponse>(socket)) {
       if (response.type === 'started') forwardInput(socket, in_terminal !== undefined);
+      if (in_terminal !== undefined && response.type === 'stderr') {
+        script_errors += Buffer.from(response.data, 'base64').toString();
+      }
+      if (response.type === 'exit' && response.code === 0 && SCRIPT_TERMINATED.test(script_errors)) {
+        return aborted('a signal has ended its terminal');
+      }
       const outcome = await handle(response);
       if (outcome !== undefined) return outcome;
     }
@@ -190,7 +201,9 @@ function forwardInput(socket: Socket, is_raw: boolean): void {
     stdin.pause();
     send(socket, { type: 'input', data: data.toString('base64') });
   });
-  for (const event of ['end', 'error']) stdin.on(event, () => send(socket, { type: 'input-end' }));
+  stdin.on('end', () => send(socket, { type: 'input-end' }));
+  // The command would take a normal end for complete input. The node ends it when the connection closes.
+  stdin.on('error', (error) => socket.destroy(new Error(`cannot read its input (${describeError(error)})`)));
   onStopSignals(
     (signal) => send(socket, { type: 'interrupt', signal: signal === 'SIGINT' ? signal : 'SIGTERM' }),
     () => process.exit(OUTCOME_UNKNOWN),
