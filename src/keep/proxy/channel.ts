@@ -30,6 +30,8 @@ export abstract class Channel {
   #has_delivered_end = false;
   #is_broken = false;
   #is_closed = false;
+  /** Whether paxosd has dropped the connection, and not the other side, which may still be executing a request. */
+  was_dropped = false;
 
   /** Whether both directions have ended, or the channel was reset. */
   get is_closed(): boolean {

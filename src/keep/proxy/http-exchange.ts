@@ -20,6 +20,8 @@
  * Invariants:
  *
  * - A request is repeated only if its method is idempotent and all of its body so far is in `#retained`.
+ * - A write is not repeated in the epoch in which paxosd itself has dropped its connection. The first attempt
+ *   may still be running, and would overwrite the writes that the client sends after the response to the second.
  * - `not-executed` is reported only if no attempt has sent the request.
  * - A truncated response never looks complete: without a length or chunks, the client's connection is reset.
  * - At most one attempt is in progress. It counts in the upstream's `Drain`, so a switchover waits for it,
@@ -37,8 +39,9 @@ import { isBodiless, type ResponseHead } from './http-response-parser.js';
 import type { HttpUpstream, UpstreamListener } from './http-upstream.js';
 import type { ProxyCounts } from './limits.js';
 
-/** RFC 9110, section 9.2.2. */
-const IDEMPOTENT = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE']);
+/** RFC 9110, sections 9.2.1 and 9.2.2. */
+const SAFE = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE']);
+const IDEMPOTENT = new Set([...SAFE, 'PUT', 'DELETE']);
 
 /** A request body up to this size is retained for a retry. So is a response, until it is complete. */
 export const MAX_RETAINED_BYTES = 64 * 1024;
@@ -100,6 +103,8 @@ export class HttpExchange implements UpstreamListener {
   /** The epochs in which the request was sent, and the number of new connections that it has used. */
   readonly #epochs: number[] = [];
   #attempts = 0;
+  /** The epoch in which an attempt of a write may still be running. */
+  #abandoned_epoch: number | undefined;
   /** Whether the client has received "100 Continue", which a retry must not repeat. */
   #has_continued = false;
   /** Whether the request counts in `requests_active`, for which a stopping node waits. */
@@ -153,7 +158,7 @@ export class HttpExchange implements UpstreamListener {
       const failovers = new Set([...epochs, upstream.epoch]).size - 1;
       const max_attempts = MAX_ATTEMPTS + Math.min(MAX_FAILOVERS, failovers);
       if (!this.#is_closed) this.#attempts++;
-      if (this.#is_closed || this.#attempts > max_attempts) {
+      if (this.#is_closed || this.#attempts > max_attempts || upstream.epoch === this.#abandoned_epoch) {
         upstream.close();
         return this.#fail('lost');
       }
@@ -287,7 +292,10 @@ export class HttpExchange implements UpstreamListener {
   }
 
   onFailure(failure: 'lost' | 'invalid', is_normal_end = false): void {
-    this.#endAttempt()?.close();
+    const upstream = this.#endAttempt();
+    const is_write = !SAFE.has(this.#request.method ?? '');
+    if (is_write && upstream?.channel.was_dropped === true) this.#abandoned_epoch = upstream.epoch;
+    upstream?.close();
     if (this.#response.headersSent) {
       this.#report('the response of the program is incomplete');
       this.#deactivate();

@@ -243,6 +243,15 @@ export class ProgramProxy {
     this.#router.resetConnections();
   }
 
+  /**
+   * Resets the connections while the program keeps its state. The tunnels are closed first, because the other
+   * nodes would take a reset of a single stream for the program's own, and repeat a request that it still has.
+   */
+  cutOffProgram(): void {
+    for (const tunnel of this.#tunnels) tunnel.close();
+    this.resetConnections();
+  }
+
   /** Call when the program resumes, or its epoch ends. */
   onPauseEnd(): void {
     const waiting = [...this.#paused_streams];

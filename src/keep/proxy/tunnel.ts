@@ -122,6 +122,7 @@ export class TunnelStream extends Channel {
   }
 
   abort(): void {
+    this.was_dropped = true;
     this.sendReset();
     this.receive('reset');
   }
@@ -230,7 +231,10 @@ abstract class Tunnel {
     // Sends the frames of this tick.
     if (!this.is_closed) this.#socket.uncork();
     this.#socket.destroy();
-    for (const stream of [...this.#streams.values()]) stream.onInput('reset');
+    for (const stream of [...this.#streams.values()]) {
+      stream.was_dropped = true;
+      stream.onInput('reset');
+    }
     this.#streams.clear();
   }
 

@@ -686,6 +686,24 @@ describe('the proxy in HTTP mode', () => {
       expect(entry.proxy.counts).to.include({ retried_total: 2, failed_total: 2 });
     });
 
+    for (const path of ['on the primary', 'through a tunnel'] as const) {
+      it(`does not repeat a write that the program may still be executing, ${path}`, async () => {
+        const program = await manual();
+        const { primary, entry } = await rig.cluster(path, program.port, HTTP);
+        const put = fetchFrom(entry, { method: 'PUT' }, 'first');
+        await program.next();
+        const get = fetchFrom(entry);
+        await program.next();
+        primary.proxy.cutOffProgram();
+        (await program.next()).end('repeated');
+        expect([(await put).headers['paxosd-outcome'], (await get).body]).to.deep.equal([
+          'unknown',
+          'repeated',
+        ]);
+        expect(program.all).to.have.lengthOf(3);
+      });
+    }
+
     it('sends a request that breaks every connection only twice', async () => {
       let requests = 0;
       const port = await rig.httpProgram(({ socket }) => {
