@@ -25,6 +25,7 @@ import { DatabaseNames } from './databases/node/database-names.js';
 import { InitialDatabases } from './databases/node/initial-database.js';
 import { KeptDatabases, type KeptDatabasesOptions } from './databases/node/kept-databases.js';
 import { DirectoryRecord } from './program/directory-record.js';
+import { EarlierInstance } from './program/earlier-instance.js';
 import { KeptDirectory, type KeptDirectoryOptions } from './program/kept-directory.js';
 import type { EpochState, Marker } from './program/marker.js';
 import { forStatus } from './program/for-status.js';
@@ -87,6 +88,7 @@ export class ProgramData {
   /** Whether this node was ineligible or lacked files when it last saw a primary serve. */
   #was_unready = false;
   readonly pauses: PauseReporter;
+  readonly earlier_instance: EarlierInstance;
   readonly #last_role = new LastRole();
   readonly #directory_record: DirectoryRecord | undefined;
 
@@ -104,6 +106,7 @@ export class ProgramData {
     this.control = control;
     this.pauses = new PauseReporter(control, () => options.state().primary?.is_paused === true);
     this.#options = options;
+    this.earlier_instance = new EarlierInstance(ports);
     this.names = new DatabaseNames(replica_dir, names);
     const common: KeptDatabasesOptions = {
       databases: paths,
@@ -188,11 +191,17 @@ export class ProgramData {
     return this.#active_databases?.paths ?? [];
   }
 
+  /** The path from which the user has moved the directory of `--keep DIR`. */
+  get former_directory(): string | undefined {
+    return forStatus(() => this.#directory_record?.former_path, undefined);
+  }
+
   /** Returns why the node must not start, or undefined. */
   async check(): Promise<string | undefined> {
     const { is_renamed, program, run } = this.#options;
     const directory = this.#directory;
     if (is_renamed) this.names.confirm();
+    this.#observeEarlierInstance();
     return (
       (is_renamed ? undefined : this.#directory_record?.fault) ??
       (this.#flags === 'databases' ? this.names.fault : directory?.check()) ??
@@ -200,6 +209,13 @@ export class ProgramData {
       (directory?.mayProvide(run) === true ? undefined : await program.fault()) ??
       (await this.#active_databases?.check())
     );
+  }
+
+  /** A failure is left to the first copy, which repeats the search. */
+  #observeEarlierInstance(): void {
+    const has_no_program = this.#is_idle && this.#options.peers()?.primary === undefined;
+    if (this.#contents !== 'empty' || !has_no_program) return;
+    forStatus(() => this.earlier_instance.observe(), undefined);
   }
 
   #checkNesting(): string | undefined {
@@ -353,6 +369,7 @@ export class ProgramData {
       this.#is_replica && this.#is_idle && !isStopping() && peers()?.replica_problem === undefined;
     const pids = (): number[] => (this.#is_primary ? program.pids() : []);
     this.migration.cleanUp();
+    this.#observeEarlierInstance();
     const is_serving = (peers()?.own?.runs ?? 0) > 0;
     await this.#directory?.poll(isFollowing(), pids, this.#mode === 'directory', is_serving);
     if (this.#volumes.is_stalled) return;

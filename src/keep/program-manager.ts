@@ -48,7 +48,6 @@ import { LocalFailures } from './primary/local-failures.js';
 import { eligibilityReport, programCondition, servedEpoch, type Findings } from './primary/own-report.js';
 import { QuorumWatch } from './primary/quorum-watch.js';
 import { forStatus } from './program/for-status.js';
-import { EarlierInstance } from './program/earlier-instance.js';
 import { StartLock } from './program/start-lock.js';
 import { programUrl, type Supervision } from './program/supervision.js';
 import { ABORT_TIMEOUT_MS, Program } from './program/supervisor.js';
@@ -133,7 +132,6 @@ export class ProgramManager {
   readonly #program: Program;
   readonly #exec: ExecServer;
   readonly #lock: StartLock;
-  readonly #earlier_instance: EarlierInstance;
   readonly #unreplicated: UnreplicatedFiles;
   readonly #strays: StrayDatabases;
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
@@ -237,7 +235,6 @@ export class ProgramManager {
       pids: () => program.serverPids(),
     });
     this.#lock = new StartLock({ files: () => data.epoch_data, program, run, ports });
-    this.#earlier_instance = new EarlierInstance(ports);
     this.#proxy = this.#newProxy(ports);
   }
 
@@ -519,7 +516,7 @@ export class ProgramManager {
       // before it exits.
       const is_first_copy =
         mode === 'directory' && this.#contents === 'empty' && this.#state.primary?.stage === 'confirming';
-      const reason = is_first_copy ? await this.#earlier_instance.whyRunning() : undefined;
+      const reason = is_first_copy ? await this.#data.earlier_instance.whyRunning() : undefined;
       return reason && `the files are copied, but ${reason}`;
     };
     const hasOutput = (): boolean => !this.#gate.is_empty || isLeaving(this.#state);
@@ -583,7 +580,11 @@ export class ProgramManager {
     const started_ms = performance.now();
     this.#stats.started();
     const directory = epoch.mode === 'directory' ? this.#options.directory?.path : undefined;
-    this.#unreplicated.started(this.#state.primary?.is_first === true, directory);
+    this.#unreplicated.started(
+      this.#state.primary?.is_first === true,
+      directory,
+      this.#data.former_directory,
+    );
     log('info', 'keep-starts', `starting ${run}`, { epoch: epoch.number });
     epoch.started({
       ports: fronts.map(({ port }) => port),
@@ -809,7 +810,7 @@ export class ProgramManager {
     // A rotated key must be in the credentials before a failover needs them.
     void this.#peers?.credentials().catch(() => undefined);
     this.#data.pollVolumes();
-    if (this.#quorum.poll(this.#peers?.lacks_quorum === true, this.#grace_ms)) this.#proxy.resetConnections();
+    if (this.#quorum.poll(this.#peers?.lacks_quorum === true, this.#grace_ms)) this.#proxy.cutOffProgram();
     if (this.#is_idle_replica && this.#machine_poll.skipped < SKIPPED_MACHINE_POLLS) {
       this.#machine_poll.skipped++;
       return Promise.resolve();

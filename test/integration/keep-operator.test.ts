@@ -21,6 +21,7 @@ import { byRole, servingMachine, startAll, type Machines } from '../support/prog
 import { needsPython } from '../support/python.js';
 import { describeWithReleases, releasedScript } from '../support/releases.js';
 import { itUnless, lacksRoot } from '../support/skipping.js';
+import { useTempDirectory } from '../support/temp-directory.js';
 import { caughtUp } from '../backup/continuous/support.js';
 
 const IGNORE_UPLOADS = ['--keep-ignore', 'uploads/'];
@@ -49,6 +50,7 @@ describe('integration: --keep DIR and its operator', function () {
   needsPython();
   this.timeout(180_000);
   const cluster = useClusters();
+  const elsewhere = useTempDirectory();
   const threeNodes = (): Promise<Cluster> => cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
 
   it('replicates the files of a pattern that a rolling restart removes', async () => {
@@ -164,6 +166,41 @@ describe('integration: --keep DIR and its operator', function () {
     const flags = machine.flags(`${machine.directory}/`);
     expect((await machine.node.refusal(...flags)).text).to.include('--keep-renamed');
     await machine.node.start(...flags, '--keep-renamed');
+  });
+
+  it('reports a program that still writes to the path from which its directory was moved', async () => {
+    const [machine] = await FilesMachine.on(await cluster({ nodes: 1, starting: [] }));
+    await machine.node.start(...machine.flags(`${machine.path}/`));
+    await machine.list();
+    await machine.upload({});
+    await machine.node.process.end('SIGTERM');
+    // The node's working directory, which is searched anyway, does not contain the new path.
+    const moved = join(elsewhere(), 'files');
+    for (const suffix of ['', '.paxosd']) renameSync(machine.path + suffix, moved + suffix);
+    await machine.node.start(...machine.flags(`${moved}/`));
+    await machine.list();
+    await machine.upload({});
+    await eventually('the warning', () => machine.logged('keep-not').includes(machine.path) || undefined);
+  });
+
+  it('waits for an earlier instance that has closed its port before the first copy', async () => {
+    const all = await cluster({ nodes: 2, starting: [], flags: STABLE_PRIMARY_FLAGS });
+    const [owner, other] = await FilesMachine.on(all);
+    mkdirSync(owner.path);
+    writeFileSync(join(owner.path, 'state'), 'saved');
+    const server = `const server = require('node:net').createServer().listen(${owner.port}, '127.0.0.1', () => console.log('open'));
+      process.on('SIGTERM', () => server.close(() => console.log('closed')));
+      setInterval(() => undefined, 1000);`;
+    const old = all.run('earlier instance', [process.execPath, '-e', server]);
+    await eventually('its port', () => old.stdout.includes('open') || undefined);
+    await owner.start();
+    old.signal('SIGTERM');
+    await eventually('the closed port', () => old.stdout.includes('closed') || undefined);
+    await other.start();
+    await eventually('the wait', () => owner.logged('keep-waits').includes('is still running') || undefined);
+    expect(owner.logged('keep-starts')).to.equal('');
+    await old.end('SIGKILL');
+    await owner.list();
   });
 
   it("starts a local cluster from a replica's directory only once its marker is deleted", async () => {

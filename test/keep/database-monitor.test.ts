@@ -123,6 +123,15 @@ describe('keep, the checks before a cut of --keep FILE', () => {
       expect(readFileSync(`${old}-wal.saved-1`, 'utf8')).to.equal('commits');
     });
 
+    it('end the epoch if it is moved to another file system together with its WAL', async () => {
+      const { monitor, path, old } = setUpOpen('-wal', '-shm');
+      for (const suffix of ['', '-wal', '-shm']) {
+        copyFileSync(old + suffix, path + suffix);
+        rmSync(old + suffix);
+      }
+      expect(await monitor.check('now', true).catch(String)).to.include('data.db-wal');
+    });
+
     it('end the epoch once the switch to WAL mode causes a WAL with the old name', async () => {
       const { monitor, path, old } = setUpOpen();
       await monitor.check('now', true);

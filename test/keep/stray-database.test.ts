@@ -166,6 +166,14 @@ describe('keep, a database that the program writes instead of the replicated one
     expect(find()).to.equal(other);
   });
 
+  it('does not count merely because the tables of the replicated one are not recognized', async () => {
+    const { strays, create, find } = setUp();
+    await create('data.db', 'schema_migrations');
+    strays.served();
+    await create('sessions.db', 'sessions');
+    expect(find()).to.equal(undefined);
+  });
+
   it('counts only once clients write to it, if the replicated one does not exist yet', async () => {
     const { strays, create, find } = setUp();
     const sessions = await create('sessions.db', 'sessions');

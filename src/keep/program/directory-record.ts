@@ -6,8 +6,9 @@
  * program does not look for it. After `cp -a data new` and `--keep new/`, a program that still opens `data`
  * acknowledges writes that are not replicated.
  *
- * A directory that was moved needs no confirmation, because the program cannot use the old one. Nor does a
- * deployment that changes the command or the working directory together with the path.
+ * A deployment that changes the command or the working directory together with the path needs no confirmation.
+ * Nor does a directory that was moved. A program that still has the old path may create it again, so the record
+ * retains that path for the search for unreplicated files.
  */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,6 +24,8 @@ interface Setup {
   readonly path: string;
   readonly run: string;
   readonly working_directory: string;
+  /** The path from which the directory was last moved. */
+  readonly former_path?: string | undefined;
 }
 
 export class DirectoryRecord {
@@ -52,8 +55,7 @@ export class DirectoryRecord {
     const { path, run, working_directory } = this.#setup;
     const old_path = tryResolveLinks(before.path);
     const new_path = tryResolveLinks(path);
-    const has_old_files = unlessInaccessible(() => readdirSync(old_path), []).length > 0;
-    if (old_path === new_path || !has_old_files) return undefined;
+    if (old_path === new_path || isEmpty(old_path)) return undefined;
     const is_nested = isWithin(old_path, new_path) || isWithin(new_path, old_path);
     if (!is_nested && (before.run !== run || before.working_directory !== working_directory)) {
       return undefined;
@@ -65,12 +67,18 @@ export class DirectoryRecord {
     );
   }
 
+  get former_path(): string | undefined {
+    const before = this.#recorded;
+    if (before === undefined || before.path === this.#setup.path) return before?.former_path;
+    return isEmpty(before.path) ? before.path : undefined;
+  }
+
   /** Call once the log has the directory, so that a mistake at the first start can still be corrected. */
   write(): void {
     if (this.#is_written) return;
     this.#is_written = true;
-    const text = JSON.stringify(this.#setup);
     try {
+      const text = JSON.stringify({ ...this.#setup, former_path: this.former_path });
       if (JSON.stringify(this.#recorded) === text) return;
       mkdirSync(this.#replica_dir, { recursive: true });
       writeFileSync(join(this.#replica_dir, RECORD), text, { mode: 0o600 });
@@ -78,4 +86,9 @@ export class DirectoryRecord {
       // The disk is full or failing, which `VolumeMonitor` reports. The next start records the path.
     }
   }
+}
+
+/** A missing directory is empty too. */
+function isEmpty(path: string): boolean {
+  return unlessInaccessible(() => readdirSync(path), []).length === 0;
 }

@@ -22,10 +22,18 @@ export class EarlierInstance {
     this.#ports = ports;
   }
 
+  /**
+   * Notes the processes that have the ports now. Call from the node's start on, because the user may stop that
+   * instance before the copy begins. Throws if `/proc` cannot be read.
+   */
+  observe(): void {
+    for (const port of this.#ports) this.#track(port);
+  }
+
   /** Returns why that instance may still write, with the remedy, or undefined. Rejects if it cannot tell. */
   async whyRunning(): Promise<string | undefined> {
     const taken = await firstTaken(this.#ports, LOOPBACK_HOSTS);
-    if (taken !== undefined) for (const port of this.#ports) this.#track(port);
+    if (taken !== undefined) this.observe();
     const trees = [...this.#trees.values()];
     for (const tree of trees) tree?.update();
     const pids = [...new Set(trees.flatMap((tree) => tree?.members.map(({ pid }) => pid) ?? []))];

@@ -20,10 +20,11 @@ import { describeError, isDiskError, isOutOfSpace } from '../../common/errors.js
 import { isAccessible } from '../../common/path-errors.js';
 import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
-import type {
-  CopyProgress,
-  DirectoryReport,
-  ReplicationReport,
+import {
+  IMPORT_GUIDE,
+  type CopyProgress,
+  type DirectoryReport,
+  type ReplicationReport,
 } from '../../cluster/members/program-status.js';
 import { contentsOf, type Epochs, type LogContents } from '../common/log-entries.js';
 import { discardedDirectories, setAsideDirectories } from '../checkout/displaced.js';
@@ -220,14 +221,14 @@ export class KeptDirectory implements KeptData {
     if (!this.#is_populated) return undefined;
     this.#marked_paths ??= [...markedPathsAround(this.path), ...markedPathsBelow(this.path)];
     // A `--keep-adopt` that the earlier cluster's node already had is a leftover, and no consent.
-    const paths = this.#marked_paths.filter((path) => !is_source || readMarker(path)?.is_adopting === true);
-    const marker = findForeignMarker(paths, isMemberJournal);
-    if (marker === undefined) return undefined;
-    return foreignCopyText(
-      is_shared || is_source
-        ? consentByDeleting(marker)
-        : 'restart this node with --keep-adopt to start from these',
+    const adopting = this.#marked_paths.filter((path) => readMarker(path)?.is_adopting === true);
+    const to_delete = findForeignMarker(
+      is_shared && !is_source ? this.#marked_paths : adopting,
+      isMemberJournal,
     );
+    if (to_delete !== undefined) return foreignCopyText(consentByDeleting(to_delete));
+    const marker = is_source ? undefined : findForeignMarker(this.#marked_paths, isMemberJournal);
+    return marker && foreignCopyText('restart this node with --keep-adopt to start from these');
   }
 
   /** Whether `command` names a file that this machine may still receive from the cluster. */
@@ -292,7 +293,7 @@ export class KeptDirectory implements KeptData {
     if (database !== undefined) {
       return (
         `--keep names ${database}, but it would not be replicated: it matches --keep-ignore, or is in ` +
-        "the node's data directory. Remove the pattern, or move the database"
+        `the node's data directory. Remove the pattern. If the program has run like this, first see ${IMPORT_GUIDE}`
       );
     }
     const isIgnored = (one: string): boolean =>

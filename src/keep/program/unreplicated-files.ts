@@ -95,6 +95,7 @@ export class UnreplicatedFiles {
   #directory: string | undefined;
   /** The node's own directory, if it is inside `#directory`. */
   #hidden: string | undefined;
+  #former: string | undefined;
   /** The replicated and ignored files, as named and with links resolved. */
   #own: readonly string[] = [];
   /** The current warnings, by subject. */
@@ -127,8 +128,11 @@ export class UnreplicatedFiles {
     return [...this.#findings.values()].filter((one) => one.kind === kind).map(({ name }) => name);
   }
 
-  /** `is_first`: this is the first start of the program in this cluster. `directory`: `--keep DIR`. */
-  started(is_first: boolean, directory?: string): void {
+  /**
+   * `is_first`: this is the first start of the program in this cluster. `directory`: `--keep DIR`. `former`: the
+   * path from which that was moved.
+   */
+  started(is_first: boolean, directory?: string, former?: string): void {
     const { run, files, ignored = [], names, log } = this.#options;
     this.ended();
     // A migration has replicated the files that were reported until now.
@@ -138,6 +142,7 @@ export class UnreplicatedFiles {
     }
     this.#scanned_responses = undefined;
     this.#directory = directory && tryResolveLinks(directory);
+    this.#former = former;
     const own = forStatus(() => ownDirectoryOf(this.#options), '/');
     this.#hidden = this.#directory !== undefined && isWithin(own, this.#directory) ? own : undefined;
     // With `--keep DIR`, a pattern such as `/var` refers to the top of the directory.
@@ -195,6 +200,9 @@ export class UnreplicatedFiles {
       const was_empty = this.#is_empty;
       this.#is_empty = this.#options.isEmpty();
       for (const root of programDirectories(pid, this.#directory, this.#is_empty)) roots.set(root, root);
+      const former = this.#former && tryResolveLinks(this.#former);
+      // A link at the former path may lead to the replicated files.
+      if (former !== undefined && !isWithin(former, this.#directory)) roots.set(former, former);
       if (this.#hidden !== undefined) roots.set(this.#hidden, this.#hidden);
       // The program uses the directory after all, so the results of the wider search may belong to other
       // processes.

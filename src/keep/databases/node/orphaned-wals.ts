@@ -76,7 +76,8 @@ function walWithoutDatabase(open: readonly string[]): string | undefined {
 /** A move to another file system copies the database, and deletes the one that the program has open. */
 function walOfDeletedDatabase(open: readonly string[]): string | undefined {
   const deleted = open.filter((path) => DELETED.test(path)).map((path) => path.replace(DELETED, ''));
-  const database = deleted.find((path) => open.includes(`${path}-wal`) && !open.includes(path));
+  const hasWal = (path: string): boolean => open.includes(`${path}-wal`) || deleted.includes(`${path}-wal`);
+  const database = deleted.find((path) => hasWal(path) && !open.includes(path));
   return database && `${database}-wal`;
 }
 

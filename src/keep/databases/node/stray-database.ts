@@ -24,6 +24,10 @@ import { resolveLinks, tryResolveLinks } from '../../sqlite/paths.js';
 const MAX_FILES_PER_DIRECTORY = 500;
 const SCHEMA_BYTES = 256 * 1024;
 
+/** The schema's page follows the header. This is its start without a free block or a cell. */
+const DATABASE_HEADER_BYTES = 100;
+const EMPTY_LEAF_PAGE = '\x0d\0\0\0\0';
+
 /** File timestamps come from a coarser clock than `Date.now`. */
 const CLOCK_TICK_MS = 20;
 
@@ -142,8 +146,7 @@ export class StrayDatabases {
     // A backup that a start script has made.
     if (basename(path).startsWith(`${basename(database)}.`)) return false;
     const tables = tablesIn(database);
-    // An encrypted database shows no tables either, but lacks the header.
-    if (tables.size === 0 && headOf(database, MAGIC.length) === MAGIC) return is_written_by_clients;
+    if (tables.size === 0 && hasEmptySchema(database)) return is_written_by_clients;
     const others = tablesIn(path);
     return 2 * [...tables].filter((table) => others.has(table)).length > tables.size;
   }
@@ -211,6 +214,12 @@ function tablesIn(path: string): Set<string> {
   const text = headOf(path, SCHEMA_BYTES) + headOf(`${path}-wal`, SCHEMA_BYTES);
   const names = [...text.matchAll(/CREATE TABLE ["'`[]?(\w+)/g)].map(([, name = '']) => name);
   return new Set(names.filter((name) => !BOOKKEEPING.test(name)));
+}
+
+/** `tablesIn` also finds nothing in an encrypted database, or in one whose schema has outgrown its first page. */
+function hasEmptySchema(path: string): boolean {
+  const head = headOf(path, DATABASE_HEADER_BYTES + EMPTY_LEAF_PAGE.length);
+  return head.startsWith(MAGIC) && head.endsWith(EMPTY_LEAF_PAGE);
 }
 
 function headOf(path: string, bytes: number): string {
