@@ -55,6 +55,12 @@ describe('integration: a mistyped --keep directory', function () {
     await Promise.all(machines.map((one) => one.untilReady()));
     await primary.write('after');
 
+    // The import has failed on a replica that was promoted first, which makes it ineligible until this restart.
+    for (const replica of replicas) {
+      await replica.node.process.end('SIGTERM');
+      await replica.startWith('data/');
+      await replica.untilReady();
+    }
     await primary.node.kill();
     const [successor] = await byRole(replicas);
     expect(await successor.read()).to.deep.equal(['before', 'after']);
