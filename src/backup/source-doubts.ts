@@ -42,7 +42,11 @@ export async function readEvidence(
   try {
     const notes = await readMemberMetadata(directory, agents);
     if (!isCutOff(directory, scan)) return { batches, notes };
-    return { batches, notes, fault: 'its journal ends early, as that of an incomplete copy does' };
+    return {
+      batches,
+      notes,
+      fault: 'its journal ends early, as that of an incomplete copy or a full disk does',
+    };
   } catch (error) {
     if (!(error instanceof JournalError) || error.code !== 'corrupt') throw error;
     return { batches, notes: new Map(), fault: 'its members.json is damaged' };

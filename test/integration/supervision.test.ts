@@ -237,6 +237,8 @@ ours.close()
 sys.exit(subprocess.run(sys.argv[1:], stdin=theirs).returncode)`;
     const { code, stderr } = await runToEnd(['python3', '-c', broken_input, ...exec(machine, '--', 'cat')]);
     expect([code, stderr]).to.match(/^255,.*cannot read its input/);
+    const as_with_nohup = `${shellJoin(exec(machine, '--', 'cat'))} 0>/dev/null`;
+    expect((await runToEnd(['sh', '-c', as_with_nohup])).code).to.equal(0);
   });
 
   itSlow('passes input, output, signals, terminals and exit codes', async () => {

@@ -203,7 +203,11 @@ function forwardInput(socket: Socket, is_raw: boolean): void {
   });
   stdin.on('end', () => send(socket, { type: 'input-end' }));
   // The command would take a normal end for complete input. The node ends it when the connection closes.
-  stdin.on('error', (error) => socket.destroy(new Error(`cannot read its input (${describeError(error)})`)));
+  stdin.on('error', (error) => {
+    // `nohup` replaces a terminal with a descriptor that is not open for reading, which means no input.
+    if (hasCode(error, 'EBADF')) send(socket, { type: 'input-end' });
+    else socket.destroy(new Error(`cannot read its input (${describeError(error)})`));
+  });
   onStopSignals(
     (signal) => send(socket, { type: 'interrupt', signal: signal === 'SIGINT' ? signal : 'SIGTERM' }),
     () => process.exit(OUTCOME_UNKNOWN),

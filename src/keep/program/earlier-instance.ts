@@ -28,14 +28,15 @@ export class EarlierInstance {
    */
   observe(): void {
     for (const port of this.#ports) this.#track(port);
+    // A child is found only while its parent runs.
+    for (const tree of this.#trees.values()) tree?.update();
   }
 
   /** Returns why that instance may still write, with the remedy, or undefined. Rejects if it cannot tell. */
   async whyRunning(): Promise<string | undefined> {
     const taken = await firstTaken(this.#ports, LOOPBACK_HOSTS);
-    if (taken !== undefined) this.observe();
+    this.observe();
     const trees = [...this.#trees.values()];
-    for (const tree of trees) tree?.update();
     const pids = [...new Set(trees.flatMap((tree) => tree?.members.map(({ pid }) => pid) ?? []))];
     if (trees.includes(undefined)) {
       return (

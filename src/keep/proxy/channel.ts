@@ -95,6 +95,12 @@ export abstract class Channel {
     this.#deliver();
   }
 
+  /** As `abort`, for a connection that the other side has not ended. */
+  drop(): void {
+    this.was_dropped = true;
+    this.abort();
+  }
+
   /** Drops the connection at once. The listener receives the queued input and then a reset. */
   abstract abort(): void;
 

@@ -161,7 +161,7 @@ export class Router {
 
   /** Resets the connections to the local program. Output that the gate has released is still delivered. */
   resetConnections(): void {
-    for (const channel of [...this.#local]) channel.abort();
+    for (const channel of [...this.#local]) channel.drop();
   }
 
   /** Drops all connections, and fails the clients that wait. */
@@ -260,7 +260,7 @@ export class Router {
     this.tunnel_open_ms = -Infinity;
     this.#dials.length = 0;
     tunnel?.close();
-    for (const channel of [...this.#direct]) channel.abort();
+    for (const channel of [...this.#direct]) channel.drop();
   }
 
   /** Returns the open tunnel to the primary. If there is none, starts to open one. */

@@ -117,7 +117,6 @@ export class SocketChannel extends Channel {
 
   /** Input that is still in the gate is never delivered. */
   abort(): void {
-    this.was_dropped = true;
     this.#input = 'reset';
     resetNow(this.#socket);
     this.receive('reset');

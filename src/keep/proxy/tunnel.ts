@@ -122,14 +122,13 @@ export class TunnelStream extends Channel {
   }
 
   abort(): void {
-    this.was_dropped = true;
     this.sendReset();
     this.receive('reset');
   }
 
   onInput(input: ChannelInput): void {
     if (typeof input !== 'string') this.#queued_bytes += input.length;
-    if (this.#queued_bytes > this.#window_bytes + WINDOW_SLACK_BYTES) this.abort();
+    if (this.#queued_bytes > this.#window_bytes + WINDOW_SLACK_BYTES) this.drop();
     else this.receive(input);
   }
 

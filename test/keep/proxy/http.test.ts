@@ -704,6 +704,22 @@ describe('the proxy in HTTP mode', () => {
       });
     }
 
+    it('repeats a write after the program has exited and runs again in the same epoch', async () => {
+      const first_run = spawn('sleep', ['60']);
+      rig.defer(() => first_run.kill());
+      let { pid } = first_run;
+      const program = await manual();
+      const { entry } = await rig.cluster('on the primary', program.port, { ...HTTP, listenerOf: () => pid });
+      const put = fetchFrom(entry, { method: 'PUT' }, 'small');
+      const first = await program.next();
+      first_run.kill();
+      await once(first_run, 'exit');
+      pid = process.pid;
+      first.socket?.end();
+      (await program.next()).end('repeated');
+      expect((await put).body).to.equal('repeated');
+    });
+
     it('sends a request that breaks every connection only twice', async () => {
       let requests = 0;
       const port = await rig.httpProgram(({ socket }) => {
