@@ -7,7 +7,8 @@ import { SHELL, SHELL_PATH } from '../common/utilities.js';
  * Reads a list of ids such as `12|15` and a process tag, and then replacements of the list until the end of
  * its input, which means that the node has died. It suspends every process that has the tag, or one of the
  * ids as its pid, parent or session. It adds their pids to the list, repeats the search until it finds no
- * more, and kills them. BusyBox grep does not search past a NUL byte, so it needs the variant with `tr`.
+ * more, and kills them. That happens in a trap, because the shell exits if it cannot fork, as without memory.
+ * BusyBox grep does not search past a NUL byte, so it needs the variant with `tr`.
  */
 export const GUARD_SCRIPT = `
 if printf 'a\\000b' | grep -qF b; then
@@ -22,8 +23,9 @@ fi
 related() { grep -lsE "^($ids) |[)] . ($ids) |[)] . [0-9]+ [0-9]+ ($ids) " /proc/[0-9]*/stat; }
 read -r ids && read -r mark && {
   while read -r line; do ids=$line; done
-  kill -STOP "-\${ids%%|*}"
   pids=' ' found=1
+  trap 'kill -KILL "-\${ids%%|*}" $pids' EXIT
+  kill -STOP "-\${ids%%|*}"
   while [ "$found" ]; do
     found=
     for file in $(related; [ "$mark" ] && tagged); do
@@ -34,7 +36,6 @@ read -r ids && read -r mark && {
       pids="$pids$pid " ids="$ids|$pid"
     done
   done
-  kill -KILL "-\${ids%%|*}" $pids
 }`;
 
 /** The delay before a guard is replaced. The cause of its failure, such as a task limit, may last. */

@@ -12,11 +12,13 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { taggedFor } from '../../src/process/process-tags.js';
+import { allProcesses, processInfo } from '../../src/process/processes.js';
 import { joinWords } from '../../src/process/shell-words.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
 import { FilesMachine, type Listing } from '../support/files-service.js';
-import { eventually, PAXOSD, paxosd, runToEnd } from '../support/process.js';
+import { eventually, isAlive, PAXOSD, paxosd, runToEnd } from '../support/process.js';
 import { byRole, servingMachine, startAll, type Machines } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import { describeWithReleases, releasedScript } from '../support/releases.js';
@@ -201,6 +203,30 @@ describe('integration: --keep DIR and its operator', function () {
     expect(owner.logged('keep-starts')).to.equal('');
     await old.end('SIGKILL');
     await owner.list();
+  });
+
+  it('starts although the replica process of its last run has survived, and is suspended', async () => {
+    const [machine] = await FilesMachine.on(await cluster({ nodes: 1, starting: [] }));
+    await machine.start();
+    await machine.list();
+    const { node } = machine;
+    const replica = Number(node.process.log('app-started')[0]!['pid']);
+    node.process.signal('SIGSTOP');
+    const guards = allProcesses().filter((pid) => {
+      const { parent, command } = processInfo(pid) ?? {};
+      return parent === node.process.pid && command === 'sh';
+    });
+    for (const pid of [...guards, ...taggedFor(machine.path)]) process.kill(pid, 'SIGKILL');
+    process.kill(replica, 'SIGSTOP');
+    process.kill(node.process.pid, 'SIGKILL');
+    try {
+      await node.process.over('its exit');
+      await machine.start();
+      await machine.untilReady();
+      expect(isAlive(replica)).to.equal(false);
+    } finally {
+      if (isAlive(replica)) process.kill(replica, 'SIGKILL');
+    }
   });
 
   it("starts a local cluster from a replica's directory only once its marker is deleted", async () => {

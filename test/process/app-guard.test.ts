@@ -34,6 +34,19 @@ describe('process, the application guard', () => {
   it('kills the process group and tagged processes outside it', () =>
     expectCleanup('/bin/sh', '/usr/bin:/bin'));
 
+  itWith('strace')('kills the process group even if it cannot fork (needs strace)', async () => {
+    const group = spawn(findOnPath('sleep')!, ['600'], { detached: true, stdio: 'ignore' });
+    // The first two forks precede the input.
+    const failing_forks = ['-o', '/dev/null', '-e', 'inject=clone,?fork,?vfork:error=ENOMEM:when=3+'];
+    const guard = spawn('strace', [...failing_forks, '/bin/sh', '-c', GUARD_SCRIPT]);
+    try {
+      guard.stdin.end(`${group.pid}\n\n`);
+      await gone(group.pid!);
+    } finally {
+      for (const child of [guard, group]) child.kill('SIGKILL');
+    }
+  });
+
   itWith('busybox')('does the same with the BusyBox utilities (needs busybox)', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'paxosd-busybox-'));
     try {

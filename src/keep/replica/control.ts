@@ -116,10 +116,16 @@ type Response =
   | Notice
   | { readonly type: 'result'; readonly id: number; readonly result?: unknown; readonly error?: string };
 
+/** Returns the directory of the socket, and creates it if necessary. */
+export function controlDirectory(replica_dir: string): string {
+  const path = join(replica_dir, 'control');
+  mkdirSync(path, { recursive: true, mode: 0o700 });
+  return path;
+}
+
 /** A socket path is limited to 107 bytes, so it is reached through a descriptor of its directory. */
 function openSocketDirectory(directory: string): { fd: number; path: string } {
-  mkdirSync(join(directory, 'control'), { recursive: true, mode: 0o700 });
-  const fd = openSync(join(directory, 'control'), 'r');
+  const fd = openSync(controlDirectory(directory), 'r');
   return { fd, path: `/proc/self/fd/${fd}/socket` };
 }
 

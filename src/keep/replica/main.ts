@@ -11,8 +11,9 @@ import { configureHeap } from '../../common/heap.js';
 import { atEveryTick } from '../../common/ticks.js';
 import { runSliced } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
-import { serveControl } from './control.js';
+import { controlDirectory, serveControl } from './control.js';
 import { DirectoryService } from './directory-service.js';
+import { replacePredecessor } from './predecessor.js';
 import { Replica } from './replica.js';
 
 /** Scrubbing rests this long after each slice, which limits it to 2% of a core, and between two passes. */
@@ -42,6 +43,7 @@ process.on('uncaughtExceptionMonitor', (error) => {
   process.exit(1);
 });
 
+replacePredecessor(controlDirectory(replica_dir));
 const replica = new Replica(replica_dir);
 
 /** After this exit code the node restarts the process from a verified snapshot. */
