@@ -11,7 +11,7 @@ import { configureHeap } from '../../common/heap.js';
 import { atEveryTick } from '../../common/ticks.js';
 import { runSliced } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
-import { controlDirectory, serveControl } from './control.js';
+import { serveControl } from './control.js';
 import { DirectoryService } from './directory-service.js';
 import { replacePredecessor } from './predecessor.js';
 import { Replica } from './replica.js';
@@ -43,7 +43,7 @@ process.on('uncaughtExceptionMonitor', (error) => {
   process.exit(1);
 });
 
-replacePredecessor(controlDirectory(replica_dir));
+replacePredecessor(replica_dir);
 const replica = new Replica(replica_dir);
 
 /** After this exit code the node restarts the process from a verified snapshot. */
