@@ -132,6 +132,17 @@ describe('keep, the checks before a cut of --keep FILE', () => {
       expect(await monitor.check('now', true).catch(String)).to.include('data.db-wal');
     });
 
+    it('withhold responses, and do not restart the program, while its WAL cannot be saved', async () => {
+      // The name of the WAL has no room for a suffix.
+      const old = join(directory(), 'x'.repeat(250));
+      for (const suffix of ['', '-wal', '-shm']) descriptors.push(openSync(old + suffix, 'w'));
+      writeFileSync(old, 'data');
+      const { monitor, path } = setUp(true, [process.pid]);
+      renameSync(old, path);
+      expect((await monitor.check('now', true))?.reason).to.include('cannot be saved');
+      expect(monitor.is_clear).to.equal(false);
+    });
+
     it('end the epoch once the switch to WAL mode causes a WAL with the old name', async () => {
       const { monitor, path, old } = setUpOpen();
       await monitor.check('now', true);

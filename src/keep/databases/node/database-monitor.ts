@@ -28,8 +28,9 @@
  *   database is missing, and ends the epoch if that exists.
  * - Output that has waited for a stray is never released: the end of that wait ends the epoch, unless the
  *   stray has become the replicated database by a rename.
- * - A WAL that such a rename has left under the old name ends the epoch (orphaned-wals.ts).
+ * - A WAL that such a rename has left under the old name ends the epoch, once it is saved (orphaned-wals.ts).
  */
+import { describeError } from '../../../common/errors.js';
 import { openFilesOf } from '../../../process/processes.js';
 import { KeepError } from '../../common/errors.js';
 import type { DatabaseState } from '../database-filter.js';
@@ -159,14 +160,21 @@ export class DatabaseMonitor {
     this.#is_blocked = blocked !== undefined;
     if (blocked !== undefined) return blocked;
     if (this.#awaited_strays.size > 0) this.#requireStraysRenamed();
-    this.#requireNoOrphanedWal();
-    return undefined;
+    return this.#checkForOrphanedWal();
   }
 
-  #requireNoOrphanedWal(): void {
+  /** Ends the epoch for an orphaned WAL. The restart would delete that WAL, so it waits until it is saved. */
+  #checkForOrphanedWal(): Blocked | undefined {
     const wal = this.#orphans.find();
-    if (wal === undefined) return;
-    this.#saved_wal ??= saveWal(wal);
+    if (wal === undefined) return undefined;
+    try {
+      this.#saved_wal ??= saveWal(wal);
+    } catch (error) {
+      const reason =
+        `the program commits to ${wal}, which is not replicated, and cannot be saved (${describeError(error)}). ` +
+        'Stop the node, and copy that file and its database before the program starts here again';
+      return { reason };
+    }
     const saved = this.#saved_wal === undefined ? '' : `The WAL is saved as ${this.#saved_wal}. `;
     const text =
       `the program commits to ${wal}, which is not replicated, because its database was renamed while it ` +

@@ -84,7 +84,7 @@ function walOfDeletedDatabase(open: readonly string[]): string | undefined {
 /**
  * Gives an orphaned WAL a second name, which is never deleted, and returns it. The WAL may have commits from
  * before paxosd, and the restarted program would delete it when it creates a new database. Returns undefined if
- * the WAL is gone or cannot be linked.
+ * the WAL is gone, and throws if it cannot be linked.
  */
 export function saveWal(wal: string): string | undefined {
   for (let number = 1; ; number++) {
@@ -93,7 +93,8 @@ export function saveWal(wal: string): string | undefined {
       linkSync(wal, saved);
       return saved;
     } catch (error) {
-      if (!hasCode(error, 'EEXIST')) return undefined;
+      if (hasCode(error, 'ENOENT')) return undefined;
+      if (!hasCode(error, 'EEXIST')) throw error;
     }
   }
 }
