@@ -11,7 +11,7 @@ const BEFORE = [
   // Files and modules, as in: npm install paxosd-1.2.3.tgz.
   String.raw`\bpaxosd(?:-client)?(?:@v|[-_:])`,
   // The column RELEASE of "paxosd members".
-  String.raw`\bvoter {2}.+ `,
+  String.raw`:\d+ {2}(?:primary|replica|leader|follower)\b.+ {2}`,
   String.raw`"release":"`,
   // Constants and package manifests.
   String.raw`\b(?:PAXOSD_)?VERSION ?= ?"?`,
@@ -20,7 +20,9 @@ const BEFORE = [
   String.raw`<artifactId>paxosd-client</artifactId>\s*<version>`,
 ];
 
-const REPEATED = new RegExp(String.raw`(${BEFORE.join('|')})(\d+\.\d+\.\d+)`, 'g');
+const NUMBER = String.raw`\d+\.\d+\.\d+`;
+
+const REPEATED = new RegExp(`(${BEFORE.join('|')})(${NUMBER})`, 'g');
 
 const FILES = [
   'README.md',
@@ -32,20 +34,23 @@ const FILES = [
 describe('code base, the version', () => {
   it('is the same wherever it is repeated', () => {
     const outdated: string[] = [];
-    let count = 0;
     for (const file of FILES) {
       const text = read(file);
       const right = text.replaceAll(REPEATED, (found, before: string, version: string) => {
-        count += 1;
         if (version !== VERSION && !process.env.REWRITE) outdated.push(`${file}: ${found}`);
         return before + VERSION;
       });
       if (process.env.REWRITE && right !== text) writeFileSync(join(ROOT, file), right);
     }
     expect(outdated).to.deep.equal([]);
-    expect(count, 'places').to.be.at.least(12);
     // To update it: npm install --package-lock-only.
     expect(JSON.parse(read('package-lock.json'))).to.have.property('version', VERSION);
+  });
+
+  it('is found by each pattern', () => {
+    const texts = FILES.map(read);
+    const isFound = (before: string): boolean => texts.some((text) => new RegExp(before + NUMBER).test(text));
+    expect(BEFORE.filter((before) => !isFound(before))).to.deep.equal([]);
   });
 
   it('is newer than the last release exactly if there are unreleased changes', () => {

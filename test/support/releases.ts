@@ -19,6 +19,7 @@ export const RELEASES = {
   '0.4.0': '99065b87',
   '0.5.0': '82bc6c04',
   '0.6.0': '8ba8635e',
+  '0.7.0': '638eb4e5',
 } as const;
 
 export type Release = keyof typeof RELEASES;
