@@ -17,6 +17,8 @@ import { ProgramMachine, servingMachine, startAll, type Machines } from '../supp
 import { needsPython } from '../support/python.js';
 
 class Machine extends ProgramMachine {
+  readonly path = join(this.directory, 'data.db');
+
   get command(): string[] {
     return ['python3', '-S', join(PROJECT, 'test/keep/proxy/program.py'), this.path, `${this.port}`];
   }

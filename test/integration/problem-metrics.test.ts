@@ -10,6 +10,8 @@ import { byRole, ProgramMachine, startAll } from '../support/program-machine.js'
 import { needsPython } from '../support/python.js';
 
 class Machine extends ProgramMachine {
+  readonly path = join(this.directory, 'data.db');
+
   get command(): string[] {
     return ['python3', '-S', join(PROJECT, 'test/keep/proxy/program.py'), this.path, `${this.port}`];
   }

@@ -26,6 +26,8 @@ const HEALTH_CHECK = [
 
 /** Runs the program of the operations test. */
 class SqliteMachine extends ProgramMachine {
+  readonly path = join(this.directory, 'data.db');
+
   get command(): string[] {
     return programCommand(this.path, 'serve', `${this.port}`);
   }

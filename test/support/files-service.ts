@@ -17,7 +17,7 @@ export interface Listing {
 
 /** Runs `files_server.py`, which stores uploads in a directory. */
 export class FilesMachine extends ProgramMachine {
-  override readonly path = join(this.directory, 'files');
+  readonly path = join(this.directory, 'files');
 
   get command(): string[] {
     return ['python3', `${PROJECT}test/integration/files_server.py`, `${this.port}`, this.path];

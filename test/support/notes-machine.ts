@@ -8,6 +8,7 @@ const HEADERS = { connection: 'close' };
 
 /** Runs the SQLite program of `examples/notes`. */
 export class NotesMachine extends ProgramMachine {
+  readonly path = join(this.directory, 'data.db');
   readonly script = join(this.directory, 'notes.py');
 
   override install(): void {

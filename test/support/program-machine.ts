@@ -19,7 +19,7 @@ type MachineClass<M> = new (options: MachineOptions) => M;
 
 /**
  * A node that runs a program with `--run`, `--keep` and `--front`, in a directory of its own as on a separate
- * machine. A subclass defines the program and its client.
+ * machine. A subclass defines the program, the replicated path and the client.
  */
 export abstract class ProgramMachine {
   readonly node: TestNode;
@@ -29,8 +29,11 @@ export abstract class ProgramMachine {
   readonly proxy_port: number;
   /** The URL of the proxy. */
   readonly url: string;
-  /** The default value of `--keep`. */
-  readonly path: string;
+  /**
+   * The value of `--keep`, which selects the mode: a directory, as the manual recommends, or a SQLite database.
+   * The modes share little code, so a test of one is no evidence for the other.
+   */
+  abstract readonly path: string;
 
   constructor({ node, directory, port, proxy_port }: MachineOptions) {
     this.node = node;
@@ -38,7 +41,6 @@ export abstract class ProgramMachine {
     this.port = port;
     this.proxy_port = proxy_port;
     this.url = `http://${node.address}:${proxy_port}`;
-    this.path = join(directory, 'data.db');
   }
 
   /** Installs the program on each of the nodes, and starts nothing. */

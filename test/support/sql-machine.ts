@@ -1,9 +1,12 @@
 import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { eventually, PROJECT } from './process.js';
 import { ProgramMachine } from './program-machine.js';
 
 /** Runs `sql_server.py`, which executes the statements that it receives. */
 export class SqlMachine extends ProgramMachine {
+  readonly path = join(this.directory, 'data.db');
+
   get command(): string[] {
     return ['python3', `${PROJECT}test/integration/sql_server.py`, `${this.port}`, this.path];
   }

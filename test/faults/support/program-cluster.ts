@@ -24,6 +24,7 @@ const CHECK =
 
 /** Runs `registers.py`, which serves the requests of the key-value application from a SQLite database. */
 export class RegistersMachine extends ProgramMachine {
+  readonly path = join(this.directory, 'data.db');
   readonly #script = join(this.directory, 'registers.py');
   readonly #replica_dir = join(this.node.directory, 'kept');
 

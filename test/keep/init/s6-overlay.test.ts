@@ -33,20 +33,16 @@ const NO_NAMESPACE =
   lacks('CAP_SYS_ADMIN', spawnSync('unshare', ['-pf', '--mount-proc', 'true']).status === 0);
 
 class InitMachine extends ProgramMachine {
-  readonly data = join(this.directory, 'data');
+  readonly path = join(this.directory, 'data');
 
   get command(): string[] {
-    return [INIT, 'python3', join(this.directory, 'counter.py'), this.data, `${this.port}`];
-  }
-
-  override flags(): string[] {
-    return super.flags(`${this.data}/`);
+    return [INIT, 'python3', join(this.directory, 'counter.py'), this.path, `${this.port}`];
   }
 
   override install(): void {
     copyFileSync(`${SOURCES}/counter.py`, join(this.directory, 'counter.py'));
-    mkdirSync(this.data);
-    chownSync(this.data, 1000, 1000);
+    mkdirSync(this.path);
+    chownSync(this.path, 1000, 1000);
   }
 
   /** Resolves to the new count. */
@@ -153,7 +149,7 @@ describeUnless(NO_NAMESPACE)('a program under s6-overlay', function () {
       await machine.increment();
       const script = 'mkdir -p "$0" && mount -t tmpfs tmpfs "$0" && echo hidden > "$0/file"';
       let is_acknowledged = false;
-      const command = machine.exec('--', 'sh', '-c', script, join(machine.data, target)).then(({ code }) => {
+      const command = machine.exec('--', 'sh', '-c', script, join(machine.path, target)).then(({ code }) => {
         is_acknowledged = code === 0;
       });
       const isDecided = (): true | undefined =>
@@ -179,7 +175,7 @@ describeUnless(NO_NAMESPACE)('a program under s6-overlay', function () {
     expect(as_user).to.include({ code: 7, stdout: `1000\n1000\n${(await first.exec('pwd')).stdout}` });
 
     // The pid in the program's file is valid only inside its namespace. It is verified before it is used.
-    const pid = readFileSync(join(first.data, 'pid'), 'utf8').trim();
+    const pid = readFileSync(join(first.path, 'pid'), 'utf8').trim();
     expect((await first.exec('cat', `/proc/${pid}/cmdline`)).stdout).to.include('counter.py');
     await first.exec('--', 'sh', '-c', `kill -KILL ${pid}`);
     await eventually('the restart', () => first.node.process.log('keep-runs')[1]);
@@ -188,7 +184,7 @@ describeUnless(NO_NAMESPACE)('a program under s6-overlay', function () {
     const move = async (): Promise<true | undefined> =>
       (await all.command('move-program', second.node.name)).code === 0 || undefined;
     await eventually('the switchover', move);
-    expect(readFileSync(join(second.data, 'stops'), 'utf8')).to.equal('SIGUSR1\n');
+    expect(readFileSync(join(second.path, 'stops'), 'utf8')).to.equal('SIGUSR1\n');
     expect(await third.increment()).to.equal(3);
 
     const listener = (await second.node.status())!.kept!.pid!;

@@ -11,7 +11,7 @@ export const DATABASES = ['wal-open', 'wal-closed', 'rollback'] as const;
 export type Database = (typeof DATABASES)[number];
 
 export class OperatorMachine extends ProgramMachine {
-  override readonly path = join(this.directory, 'files');
+  readonly path = join(this.directory, 'files');
   readonly name = basename(this.directory);
   /** Where the operator moves the copies that a node has set aside. */
   readonly archive = join(this.directory, 'archive');

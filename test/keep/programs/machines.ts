@@ -12,6 +12,9 @@ export function machinesOf(cluster: Cluster, program: TriedProgram): Promise<Pro
   const ignored = (program.ignored ?? []).flatMap((path) => ['--keep-ignore', path]);
 
   class Machine extends ProgramMachine {
+    /** Relative to the node's working directory. */
+    readonly path = kept;
+
     override async install(): Promise<void> {
       mkdirSync(join(this.directory, program.directory ?? dirname(kept)), { recursive: true });
       await program.install?.(this.directory, this.port, this.node === cluster.nodes[0]);
@@ -23,7 +26,7 @@ export function machinesOf(cluster: Cluster, program: TriedProgram): Promise<Pro
 
     override async start(): Promise<void> {
       const prefix = ['env', '-C', this.directory, `HOME=${this.directory}`];
-      await this.node.launchUnder(prefix, ...this.flags(kept), ...ignored).logged('started');
+      await this.node.launchUnder(prefix, ...this.flags(), ...ignored).logged('started');
     }
   }
 
