@@ -12,8 +12,8 @@
  *     Candidates, Failovers       the reports of the other members
  *
  * `#dispatch` passes an event to the state machine, and `#execute` performs each effect, whose result is a
- * later event. Periodic checks supply the other events, and `#publish` reports this node's state to the
- * members.
+ * later event. Periodic checks supply the other events, and `ProgramReporter` reports this node's state to
+ * the members.
  *
  * Invariants:
  *
@@ -27,11 +27,9 @@ import { closeSync, type FSWatcher } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { describeError, isDiskError } from '../common/errors.js';
-import { formatAddress, type Address } from '../core/types/address.js';
-import { clientId } from '../core/types/ids.js';
+import type { Address } from '../core/types/address.js';
 import { OptionError } from '../cluster/common/options.js';
 import { afterTimeout } from '../cluster/common/platform.js';
-import type { ProgramReport } from '../cluster/members/program-status.js';
 import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
 import { KeepError } from './common/errors.js';
 import { contentsOf, entryFormatOf, formatChunk, isTree, type LogContents } from './common/log-entries.js';
@@ -45,29 +43,25 @@ import { DEFAULT_GRACE_MS } from './primary/primary-monitor.js';
 import { checkedStep } from './primary/invariants.js';
 import { LogClient } from './primary/log-client.js';
 import { LocalFailures } from './primary/local-failures.js';
-import { eligibilityReport, programCondition, servedEpoch, type Findings } from './primary/own-report.js';
 import { QuorumWatch } from './primary/quorum-watch.js';
-import { forStatus } from './program/for-status.js';
 import { StartLock } from './program/start-lock.js';
-import { programUrl, type Supervision } from './program/supervision.js';
+import type { Supervision } from './program/supervision.js';
 import { ABORT_TIMEOUT_MS, Program } from './program/supervisor.js';
 import { UnreplicatedFiles } from './program/unreplicated-files.js';
 import { OutputGate } from './proxy/output-gate.js';
 import { ProgramProxy, type ProxySettings } from './proxy/proxy.js';
 import type { Upstream } from './proxy/router.js';
 import { readReplicaState, watchReplicaState } from './replica/replica.js';
-import { sizeOf } from './sqlite/paths.js';
-import { FirstRun } from './program/first-run.js';
 import { Stats } from './stats.js';
 import { StrayDatabases } from './databases/node/stray-database.js';
 import { ProgramData, type DataSettings } from './program-data.js';
+import { ProgramReporter } from './program-reporter.js';
 import { atEveryTick, atNextTick } from '../common/ticks.js';
-import { hasFailed, hasOtherFiles, isAbandoned, isLeaving } from './primary/state-machine.js';
+import { hasOtherFiles, isAbandoned, isLeaving } from './primary/state-machine.js';
 import { hasOutputSinceCapture } from './primary/cycle.js';
 import { newProgramState, timeoutsFor, type ProgramState } from './primary/state.js';
 import type { Member, ProgramEffect, ProgramEvent, ProgramTimer } from './primary/events.js';
 import { convertEpoch } from './legacy/entry-format.js';
-import { conditionIf, type Condition } from '../cluster/common/condition.js';
 import type { Mode } from './program/mode.js';
 
 /**
@@ -127,7 +121,6 @@ export interface ProgramManagerOptions extends DataSettings {
 export class ProgramManager {
   readonly #options: ProgramManagerOptions;
   readonly #stats: Stats;
-  readonly #first_run: FirstRun;
   readonly #data: ProgramData;
   readonly #program: Program;
   readonly #exec: ExecServer;
@@ -137,6 +130,7 @@ export class ProgramManager {
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
   readonly #proxy: ProgramProxy;
   readonly #failures: LocalFailures;
+  readonly #reporter: ProgramReporter;
   readonly #quorum = new QuorumWatch();
   readonly #timers = new Map<ProgramTimer, () => void>();
   readonly #poller = new Poller({
@@ -170,12 +164,10 @@ export class ProgramManager {
   #stopMachinePolls: (() => void) | undefined;
   #is_stopping = false;
   #is_handed_over = false;
-  #is_serving = false;
 
   constructor(options: ProgramManagerOptions) {
     const { files: paths, run, fronts } = options;
     this.#stats = new Stats(options.log);
-    this.#first_run = new FirstRun(options.data_dir);
     const { log } = this.#stats;
     const ports = fronts.map(({ port }) => port);
     this.#options = { ...options, log };
@@ -236,6 +228,28 @@ export class ProgramManager {
     });
     this.#lock = new StartLock({ files: () => data.epoch_data, program, run, ports });
     this.#proxy = this.#newProxy(ports);
+    this.#reporter = this.#newReporter();
+  }
+
+  #newReporter(): ProgramReporter {
+    const components = {
+      stats: this.#stats,
+      data: this.#data,
+      program: this.#program,
+      proxy: this.#proxy,
+      failures: this.#failures,
+      unreplicated: this.#unreplicated,
+    };
+    return new ProgramReporter(this.#options, components, () => ({
+      state: this.#state,
+      peers: this.#peers,
+      candidates: this.#candidates,
+      failovers: this.#failovers,
+      epoch: this.#epoch,
+      epoch_problem: this.#epoch_problem,
+      is_stopping: this.#is_stopping,
+      grace_ms: this.#grace_ms,
+    }));
   }
 
   #newProxy(ports: readonly number[]): ProgramProxy {
@@ -253,7 +267,7 @@ export class ProgramManager {
       onInput: (has_bytes) => this.#dispatch({ type: 'input', has_bytes }),
       onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
       onResponse: (total_ms, delay_ms) => this.#stats.traffic.note(total_ms, delay_ms),
-      isPaused: () => this.#is_serving && this.#state.program === 'paused',
+      isPaused: () => this.#reporter.is_serving && this.#state.program === 'paused',
       grace_ms: () => this.#grace_ms,
       pacedBytes: () => this.#epoch?.capture.paced_bytes,
       peers: () => this.#peers,
@@ -280,7 +294,7 @@ export class ProgramManager {
     const { replica_dir, files, log } = this.#options;
     this.#peers = peers;
     peers.attach({
-      report: () => this.#report,
+      report: () => this.#reporter.report,
       copy: () => this.#data.copy,
       isProxyFull: () => this.#proxy.limits.is_at_connection_limit,
       retainedPrimary: () => (this.#failovers?.monitor.verdict ? undefined : this.#state.epochs.node),
@@ -383,7 +397,7 @@ export class ProgramManager {
     }
     if (this.#state.primary === undefined && this.#state.program === 'none') this.#closeEpoch();
     if (!has_changed) return;
-    this.#publish();
+    this.#reporter.publish();
     this.#poller.wake();
   }
 
@@ -590,7 +604,7 @@ export class ProgramManager {
       ports: fronts.map(({ port }) => port),
       timeout_ms: this.#failures.start_timeout_ms,
       onChange: () =>
-        epoch.awaits_poll ? this.#dispatch({ type: 'timer', timer: 'poll' }) : this.#publish(),
+        epoch.awaits_poll ? this.#dispatch({ type: 'timer', timer: 'poll' }) : this.#reporter.publish(),
     });
     const onEnded = (reason: string): void => {
       epoch.ended();
@@ -619,7 +633,7 @@ export class ProgramManager {
     this.#withLatest(!is_partial, (is_latest) => {
       const { is_idle, is_large } = epoch.capture;
       this.#dispatch({ type: 'captured', request_id, chunks, is_latest, is_partial, is_idle, is_large });
-      if (epoch.is_serving !== this.#is_serving) this.#publish();
+      if (epoch.is_serving !== this.#reporter.is_serving) this.#reporter.publish();
     });
   }
 
@@ -724,7 +738,7 @@ export class ProgramManager {
     } catch (error) {
       this.#options.log('debug', 'keep-failed', describeError(error));
     }
-    this.#publish();
+    this.#reporter.publish();
     failovers.poll(epochs);
     const members = candidates.membersEvent(epochs, failovers.monitor.verdict !== undefined);
     const { leads, eligible } = members;
@@ -821,134 +835,5 @@ export class ProgramManager {
     }
     this.#is_checking = true;
     return this.#data.pollDirectory(() => this.#is_stopping);
-  }
-
-  /* --- Status --- */
-
-  /** Why the program might not work here. Such a node is the last choice at a failover. */
-  get #warning(): string | undefined {
-    if (this.#is_serving) return this.#epoch?.problem;
-    const { program, cause } = this.#failures;
-    const failure = program && `the program failed here; ${this.#retry_command} tries it again: ${program}`;
-    const ports = this.#peers?.primary?.fronts.split(',').length ?? 0;
-    const fronts =
-      ports > this.#options.fronts.length ? 'it has fewer --front flags than the primary' : undefined;
-    return this.#data.warning(
-      fronts ??
-        failure ??
-        cause ??
-        (this.#state.primary ? undefined : this.#candidates?.upgradeWait(this.#state.epochs)),
-    );
-  }
-
-  get #retry_command(): string {
-    const address = this.#peers?.address;
-    return `"paxosd move-program ${address === undefined ? this.#state.node : formatAddress(address)}"`;
-  }
-
-  /** Why the program must not run here. */
-  get #ineligible(): Condition | undefined {
-    return this.#data.ineligible ?? conditionIf('epoch-unreadable', this.#epoch_problem);
-  }
-
-  get #findings(): Findings {
-    const { cause, lost_epochs } = this.#failures;
-    const shutdown = this.#proxy.is_draining ? 'draining' : 'stopping';
-    return {
-      is_serving: this.#is_serving,
-      ineligible: (this.#ineligible ?? this.#epoch?.capture.fault)?.text,
-      warning: this.#warning,
-      expects_failure: (cause ?? this.#data.conflict) !== undefined,
-      needs_failover: this.#epoch?.health?.is_overdue === true || lost_epochs.needs_failover,
-      is_cut_off: this.#state.primary !== undefined && this.#failovers?.monitor.is_cut_off === true,
-      is_unsettled: this.#data.is_unsettled,
-      lifecycle: this.#is_stopping ? shutdown : 'running',
-    };
-  }
-
-  get #proxy_ports(): string[] {
-    return this.#options.fronts.map(({ listen }) => listen.port);
-  }
-
-  #updateServing(): void {
-    const { run, log } = this.#options;
-    const was_serving = this.#is_serving;
-    this.#is_serving = this.#epoch?.is_serving === true;
-    if (this.#is_serving === was_serving) return;
-    this.#stats.traffic.setRunning(this.#is_serving);
-    if (!this.#is_serving) return;
-    this.#failures.program = undefined;
-    this.#first_run.noteServing();
-    const text =
-      `this node is the primary: ${run} accepts connections. ` +
-      `Clients can use any node; here the port is ${this.#proxy_ports.join(', ')}`;
-    log('info', 'keep-runs', text, { epoch: this.#state.primary?.epoch ?? 0 });
-  }
-
-  /** Sends this node's state to the other members, if it has changed. */
-  #publish(): void {
-    const state = this.#state;
-    this.#updateServing();
-    if (hasFailed(state) && !this.#is_serving) this.#failures.onRepeatedExits(this.#stats.problem);
-    this.#peers?.publish({
-      session: clientId(state.session),
-      runs: servedEpoch(state, this.#is_serving, this.#peers.has_quorum),
-      fronts: this.#proxy_ports.join(),
-      ...this.#data.report,
-      ...eligibilityReport(state, this.#findings),
-      tunnel: true,
-      pid: this.#epoch?.health?.listener ?? this.#program.pid,
-      health: programCondition(state, this.#epoch?.health?.condition),
-      ...(state.primary?.is_stalled === true && { is_stalled: true }),
-      ...(this.#options.is_last_resort && { is_last_resort: true }),
-      ...(!this.#first_run.has_served && { is_untried: true }),
-    });
-  }
-
-  /**
-   * Whether the proxy queues requests until there is a new primary. The node then stays ready for its load
-   * balancer.
-   */
-  get #holds_requests(): boolean {
-    if (!this.#proxy.is_holding || this.#peers?.primary !== undefined) return false;
-    // A pause or a failover must not make a node ready, because a rolling restart would then continue.
-    if (this.#data.is_still_unready || this.#epoch_problem !== undefined) return false;
-    return this.#peers?.members.some(({ is_present, is_failing }) => is_present && !is_failing) === true;
-  }
-
-  get #report(): ProgramReport {
-    const { replica_dir, run } = this.#options;
-    const data = this.#data.status;
-    const { epochs } = this.#state;
-    const wal_sizes = this.#epoch
-      ? forStatus(() => this.#data.database_paths.map((path) => sizeOf(`${path}-wal`)), [])
-      : [];
-    const ineligible = this.#ineligible ?? this.#data.checkout_wait;
-    const migration = this.#data.migration.wait;
-    const about = {
-      program: run,
-      connections: this.#proxy.counts.connections,
-      proxy: this.#proxy.counts,
-      fronts: this.#proxy.fronts,
-      grace_ms: this.#grace_ms,
-      // An absolute path may name a file outside the directory, which is specific to this machine.
-      patterns: data.directory && this.#options.directory?.patterns.filter((one) => !one.startsWith('/')),
-      url: programUrl(this.#options.supervision, this.#options.fronts[0]?.listen, this.#peers?.address),
-      ...data,
-      epoch: epochs.epoch,
-      wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),
-      unkept: [
-        ...(this.#epoch?.mode === 'databases' && migration ? [migration] : []),
-        ...this.#unreplicated.lines,
-      ],
-      unreplicated: this.#unreplicated.paths,
-      not_ready:
-        this.#epoch?.problem ??
-        (ineligible && `this node cannot be the primary: ${ineligible.text}`) ??
-        this.#proxy.problem,
-      awaited_primary: this.#failovers?.monitor.is_in_grace === true ? epochs.node : undefined,
-      holds_requests: this.#holds_requests || undefined,
-    };
-    return { ...this.#stats.report(about, replica_dir), ...data, copy: this.#data.copy };
   }
 }

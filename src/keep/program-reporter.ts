@@ -1,0 +1,207 @@
+/**
+ * Reports the state of the managed program on this node: to the other members in the greetings (`publish`),
+ * and to the status and the metrics (`report`). It reads the components of `ProgramManager`, and causes no
+ * event. The decisions on which a failover depends are in `primary/own-report.ts`.
+ */
+import { conditionIf, type Condition } from '../cluster/common/condition.js';
+import type { ProgramReport } from '../cluster/members/program-status.js';
+import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
+import { formatAddress, type Address } from '../core/types/address.js';
+import { clientId } from '../core/types/ids.js';
+import type { Candidates } from './primary/candidates.js';
+import type { PrimaryEpoch } from './primary/epoch.js';
+import type { Failovers } from './primary/failovers.js';
+import type { LocalFailures } from './primary/local-failures.js';
+import { eligibilityReport, programCondition, servedEpoch, type Findings } from './primary/own-report.js';
+import { hasFailed } from './primary/state-machine.js';
+import type { ProgramState } from './primary/state.js';
+import type { DataSettings, ProgramData } from './program-data.js';
+import { FirstRun } from './program/first-run.js';
+import { forStatus } from './program/for-status.js';
+import { programUrl, type Supervision } from './program/supervision.js';
+import type { Program } from './program/supervisor.js';
+import type { UnreplicatedFiles } from './program/unreplicated-files.js';
+import type { ProgramProxy } from './proxy/proxy.js';
+import { sizeOf } from './sqlite/paths.js';
+import type { Stats } from './stats.js';
+
+export interface ReporterOptions extends DataSettings {
+  readonly fronts: readonly { readonly listen: Address }[];
+  readonly is_last_resort: boolean;
+  readonly supervision: Supervision;
+  readonly data_dir: string;
+}
+
+/** The components that last as long as the node. */
+export interface ReportedComponents {
+  readonly stats: Stats;
+  readonly data: ProgramData;
+  readonly program: Program;
+  readonly proxy: ProgramProxy;
+  readonly failures: LocalFailures;
+  readonly unreplicated: UnreplicatedFiles;
+}
+
+/** The current values of the fields of `ProgramManager` that change. */
+export interface ManagerView {
+  readonly state: ProgramState;
+  /** These three are undefined until the node has joined the cluster. */
+  readonly peers: ReplicationPeers | undefined;
+  readonly candidates: Candidates | undefined;
+  readonly failovers: Failovers | undefined;
+  readonly epoch: PrimaryEpoch | undefined;
+  readonly epoch_problem: string | undefined;
+  readonly is_stopping: boolean;
+  readonly grace_ms: number;
+}
+
+export class ProgramReporter {
+  readonly #options: ReporterOptions;
+  readonly #components: ReportedComponents;
+  readonly #view: () => ManagerView;
+  readonly #first_run: FirstRun;
+  #is_serving = false;
+
+  constructor(options: ReporterOptions, components: ReportedComponents, view: () => ManagerView) {
+    this.#options = options;
+    this.#components = components;
+    this.#view = view;
+    this.#first_run = new FirstRun(options.data_dir);
+  }
+
+  /** Whether the program accepted clients here at the last `publish`. */
+  get is_serving(): boolean {
+    return this.#is_serving;
+  }
+
+  /** Why the program might not work here. Such a node is the last choice at a failover. */
+  get #warning(): string | undefined {
+    const { state, peers, candidates, epoch } = this.#view();
+    const { data, failures } = this.#components;
+    if (this.#is_serving) return epoch?.problem;
+    const { program, cause } = failures;
+    const failure = program && `the program failed here; ${this.#retry_command} tries it again: ${program}`;
+    const ports = peers?.primary?.fronts.split(',').length ?? 0;
+    const fronts =
+      ports > this.#options.fronts.length ? 'it has fewer --front flags than the primary' : undefined;
+    return data.warning(
+      fronts ?? failure ?? cause ?? (state.primary ? undefined : candidates?.upgradeWait(state.epochs)),
+    );
+  }
+
+  get #retry_command(): string {
+    const { state, peers } = this.#view();
+    const address = peers?.address;
+    return `"paxosd move-program ${address === undefined ? state.node : formatAddress(address)}"`;
+  }
+
+  /** Why the program must not run here. */
+  get #ineligible(): Condition | undefined {
+    return this.#components.data.ineligible ?? conditionIf('epoch-unreadable', this.#view().epoch_problem);
+  }
+
+  get #findings(): Findings {
+    const { state, failovers, epoch, is_stopping } = this.#view();
+    const { data, proxy, failures } = this.#components;
+    const shutdown = proxy.is_draining ? 'draining' : 'stopping';
+    return {
+      is_serving: this.#is_serving,
+      ineligible: (this.#ineligible ?? epoch?.capture.fault)?.text,
+      warning: this.#warning,
+      expects_failure: (failures.cause ?? data.conflict) !== undefined,
+      needs_failover: epoch?.health?.is_overdue === true || failures.lost_epochs.needs_failover,
+      is_cut_off: state.primary !== undefined && failovers?.monitor.is_cut_off === true,
+      is_unsettled: data.is_unsettled,
+      lifecycle: is_stopping ? shutdown : 'running',
+    };
+  }
+
+  get #proxy_ports(): string[] {
+    return this.#options.fronts.map(({ listen }) => listen.port);
+  }
+
+  #updateServing(): void {
+    const { run, log } = this.#options;
+    const { state, epoch } = this.#view();
+    const { stats, failures } = this.#components;
+    const was_serving = this.#is_serving;
+    this.#is_serving = epoch?.is_serving === true;
+    if (this.#is_serving === was_serving) return;
+    stats.traffic.setRunning(this.#is_serving);
+    if (!this.#is_serving) return;
+    failures.program = undefined;
+    this.#first_run.noteServing();
+    const text =
+      `this node is the primary: ${run} accepts connections. ` +
+      `Clients can use any node; here the port is ${this.#proxy_ports.join(', ')}`;
+    log('info', 'keep-runs', text, { epoch: state.primary?.epoch ?? 0 });
+  }
+
+  /** Sends this node's state to the other members, if it has changed. */
+  publish(): void {
+    const { state, peers, epoch } = this.#view();
+    const { stats, data, program, failures } = this.#components;
+    this.#updateServing();
+    if (hasFailed(state) && !this.#is_serving) failures.onRepeatedExits(stats.problem);
+    peers?.publish({
+      session: clientId(state.session),
+      runs: servedEpoch(state, this.#is_serving, peers.has_quorum),
+      fronts: this.#proxy_ports.join(),
+      ...data.report,
+      ...eligibilityReport(state, this.#findings),
+      tunnel: true,
+      pid: epoch?.health?.listener ?? program.pid,
+      health: programCondition(state, epoch?.health?.condition),
+      ...(state.primary?.is_stalled === true && { is_stalled: true }),
+      ...(this.#options.is_last_resort && { is_last_resort: true }),
+      ...(!this.#first_run.has_served && { is_untried: true }),
+    });
+  }
+
+  /**
+   * Whether the proxy queues requests until there is a new primary. The node then stays ready for its load
+   * balancer.
+   */
+  get #holds_requests(): boolean {
+    const { peers, epoch_problem } = this.#view();
+    const { data, proxy } = this.#components;
+    if (!proxy.is_holding || peers?.primary !== undefined) return false;
+    // A pause or a failover must not make a node ready, because a rolling restart would then continue.
+    if (data.is_still_unready || epoch_problem !== undefined) return false;
+    return peers?.members.some(({ is_present, is_failing }) => is_present && !is_failing) === true;
+  }
+
+  get report(): ProgramReport {
+    const { replica_dir, run, directory, supervision, fronts } = this.#options;
+    const { state, peers, failovers, epoch, grace_ms } = this.#view();
+    const { stats, data, proxy, unreplicated } = this.#components;
+    const { status } = data;
+    const wal_sizes = epoch
+      ? forStatus(() => data.database_paths.map((path) => sizeOf(`${path}-wal`)), [])
+      : [];
+    const ineligible = this.#ineligible ?? data.checkout_wait;
+    const migration = data.migration.wait;
+    const about = {
+      program: run,
+      connections: proxy.counts.connections,
+      proxy: proxy.counts,
+      fronts: proxy.fronts,
+      grace_ms,
+      // An absolute path may name a file outside the directory, which is specific to this machine.
+      patterns: status.directory && directory?.patterns.filter((one) => !one.startsWith('/')),
+      url: programUrl(supervision, fronts[0]?.listen, peers?.address),
+      ...status,
+      epoch: state.epochs.epoch,
+      wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),
+      unkept: [...(epoch?.mode === 'databases' && migration ? [migration] : []), ...unreplicated.lines],
+      unreplicated: unreplicated.paths,
+      not_ready:
+        epoch?.problem ??
+        (ineligible && `this node cannot be the primary: ${ineligible.text}`) ??
+        proxy.problem,
+      awaited_primary: failovers?.monitor.is_in_grace === true ? state.epochs.node : undefined,
+      holds_requests: this.#holds_requests || undefined,
+    };
+    return { ...stats.report(about, replica_dir), ...status, copy: data.copy };
+  }
+}
