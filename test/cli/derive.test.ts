@@ -90,6 +90,7 @@ describe('paxosd config derive', function () {
         `keep: ${path('data')}/\n`,
         'keep-ignore: [/server.pid]',
         `front-mode: [${port}=http]`,
+        'front-retry: reads',
         `WorkingDirectory=${path()}\n`,
         'SMTP',
         'before it responds',

@@ -28,6 +28,7 @@ describe('the flags of the proxy', () => {
   it('default to TCP mode without trusted hosts', () => {
     expect(proxySettings(parse(''))).to.deep.equal({
       modes: [undefined, undefined],
+      retry: undefined,
       trusted: [],
       accepts_proxy: false,
       drain_ms: 10_000,
@@ -37,10 +38,11 @@ describe('the flags of the proxy', () => {
 
   it('give a port its own mode, and survive being passed to another node', () => {
     const flags = parse(
-      '--front-mode 2222=proxy-v2 --front-mode http --front-trust 10.0.0.5 --front-trust fd00::/8 --front-accept-proxy --front-drain-ms 5 --front-wait-ms 6',
+      '--front-mode 2222=proxy-v2 --front-mode http --front-retry reads --front-trust 10.0.0.5 --front-trust fd00::/8 --front-accept-proxy --front-drain-ms 5 --front-wait-ms 6',
     );
     expect(proxySettings(flags)).to.deep.equal({
       modes: ['http', 'proxy-v2'],
+      retry: 'reads',
       trusted: [
         { address: '10.0.0.5', prefix: 32 },
         { address: 'fd00::', prefix: 8 },
@@ -57,6 +59,7 @@ describe('the flags of the proxy', () => {
       '--front-mode https': /is not a mode. Use one of tcp, http/,
       '--front-mode 80=http': /80 is not a port of the program.*3000, 2222/,
       '--front-mode http --front-mode tcp': /two modes are given for all ports/,
+      '--front-retry never': /is not valid. Use reads or idempotent/,
       '--front-trust lb.example': /is not an IP address or network/,
       '--front-trust 10.0.0.0/33': /is not an IP address or network/,
       '--front-trust 10.0.0.1': /has no effect without --front-mode http/,

@@ -220,6 +220,11 @@ describe('the status summary', () => {
     expect(summaryOf({}, nodes)).to.include('Yes. s3://b/notes is 4 s behind, verified 3 h ago.');
   });
 
+  it('shows the advice on --front-retry as a note', () => {
+    const kept = { ...KEPT, member: 1, unkept: [], default_retry: '--front-retry is not set on node 1.' };
+    expect(summaryOf({ kept })).to.include('Notes:\n- --front-retry is not set on node 1.');
+  });
+
   it('wraps a problem and its remedy at 100 columns, and never splits a command', () => {
     const advice = `${'word '.repeat(17)}Run "paxosd backup --list" first:`;
     const problems = [{ text: 'It failed.', advice, command: `paxosd remove ${'x'.repeat(100)}` }];

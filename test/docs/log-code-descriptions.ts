@@ -166,6 +166,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-proxy-plaintext': 'The primary runs an earlier release, so client traffic to it is not encrypted.',
   'keep-proxy-port':
     'No `--front` of the primary matches one of this node, so its clients are not forwarded.',
+  'keep-proxy-retry':
+    'A port is in HTTP mode and `--front-retry` is not set, so a PUT or DELETE can be executed twice.',
   'keep-proxy-untrusted':
     'The proxy discarded forwarding headers from a loopback or private address that is not in `--front-trust`.',
   'keep-refused': 'The proxy refused a connection at its connection limit.',

@@ -3,15 +3,16 @@ import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { get as httpGet, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { errorCode } from '../../src/common/errors.js';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
+import type { ClusterView } from '../../src/server/monitoring/cluster-view.js';
 import { itSlow } from '../support/depth.js';
 import { balancedRequest, requestAt } from '../keep/proxy/balancer.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
-import { testKey } from '../support/keyed.js';
+import { testKey, testToken } from '../support/keyed.js';
 import { eventually, Program, PROJECT } from '../support/process.js';
 import { ProgramMachine, servingMachine, startAll, type Machines } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
@@ -45,9 +46,15 @@ async function roles(machines: readonly Machine[]): Promise<Machines<Machine>> {
 }
 
 /** Sends a request on which the program waits. Resolves once the program has it. */
-async function blocked(all: Cluster, { proxy_port: port }: Machine, method: string, name: string) {
-  const file = join(all.directory, name);
-  const result = requestAt(port, { method, path: `/${name}`, headers: { 'X-Wait-For': file } });
+async function blocked(
+  all: Cluster,
+  { proxy_port: port }: Machine,
+  method: string,
+  name: string,
+  body?: string,
+) {
+  const file = join(all.directory, basename(name));
+  const result = requestAt(port, { method, path: `/${name}`, headers: { 'X-Wait-For': file } }, body);
   await eventually('the program to receive the request', () => existsSync(`${file}.waiting`) || undefined);
   return { result, unblock: () => writeFileSync(file, '') };
 }
@@ -113,6 +120,41 @@ describe('integration: the proxy in HTTP mode', function () {
     get.unblock();
     post.unblock();
     expect((await get.result).status).to.equal(200);
+    expect(replica.logged('keep-proxy-retry')).to.include('--front-retry reads');
+    const view = await replica.node.request('/cluster', { token: testToken() });
+    const { kept, troubles } = JSON.parse(view.body) as ClusterView;
+    expect(kept?.default_retry).to.include('--front-retry is not set on node');
+    expect(JSON.stringify(troubles)).not.to.include('--front-retry');
+  });
+
+  it("with --front-retry reads, undoes no other client's write after a crash of the program or the node", async () => {
+    const all = await cluster({ nodes: 3, starting: [] });
+    const machines = await startMachines(all, '--front-retry', 'reads');
+    for (const victim of ['program', 'node']) {
+      const [primary, replica, other] = await roles(machines);
+      const request = async (method: string, name: string, body?: string): Promise<string> => {
+        const result = await requestAt(other.proxy_port, { method, path: `/${name}` }, body);
+        expect(result.status, result.body).to.equal(200);
+        return result.body;
+      };
+      const [page, lock] = [`values/page-${victim}`, `values/lock-${victim}`];
+      const values = async (): Promise<string[]> => [await request('GET', page), await request('GET', lock)];
+      await request('PUT', lock, 'held');
+      const writes = [
+        await blocked(all, replica, 'PUT', page, 'first'),
+        await blocked(all, replica, 'DELETE', lock),
+      ];
+      const get = await blocked(all, replica, 'GET', `read-${victim}`);
+      expect(await values()).to.deep.equal(['first', '']);
+      for (const name of [page, lock]) await request('PUT', name, 'second');
+
+      if (victim === 'node') primary.node.process.signal('SIGKILL');
+      else process.kill(Number(await request('GET', 'pid')), 'SIGKILL');
+      for (const { result } of writes) expect((await result).body).to.include('outcome is unknown');
+      get.unblock();
+      expect((await get.result).status).to.equal(200);
+      expect(await values(), victim).to.deep.equal(['second', 'second']);
+    }
   });
 
   it('resets a response without a length when the program is killed or moved', async () => {

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { DEFAULT_RETRY, RETRY_POLICIES, type RetryPolicy } from '../../cluster/common/proxy-retry.js';
 import { OptionError } from '../../index.js';
 import type { ProxySettings } from '../../keep/proxy/proxy.js';
 import { PROXY_MODES, type ProxyMode } from '../../keep/proxy/router.js';
@@ -14,6 +15,7 @@ interface ModeFlag {
 export interface ProxyFlags {
   readonly front?: readonly { readonly port: number }[];
   readonly frontMode?: readonly ModeFlag[];
+  readonly frontRetry?: RetryPolicy;
   readonly frontTrust?: readonly Subnet[];
   readonly frontAcceptProxy?: true;
   readonly frontDrainMs?: number;
@@ -36,6 +38,11 @@ export function addProxyFlags(command: Command): Command {
       '--front-mode <[port=]mode>',
       `proxy mode: ${PROXY_MODES.join(', ')}; with a port of the program, for that --front only; repeatable (default: tcp)`,
       (text: string, before?: readonly ModeFlag[]) => [...(before ?? []), parseMode(text)],
+    )
+    .option(
+      '--front-retry <requests>',
+      `requests that HTTP mode repeats after a crash: reads (recommended), or idempotent, which adds PUT and DELETE (default: ${DEFAULT_RETRY})`,
+      parseRetry,
     )
     .option(
       '--front-trust <cidr>',
@@ -66,6 +73,14 @@ function parseMode(text: string): ModeFlag {
   return { port: port === undefined ? undefined : Number(port), mode };
 }
 
+function parseRetry(text: string): RetryPolicy {
+  const policy = RETRY_POLICIES.find((known) => known === text);
+  if (policy === undefined) {
+    throw new OptionError(`--front-retry: "${text}" is not valid. Use ${RETRY_POLICIES.join(' or ')}`);
+  }
+  return policy;
+}
+
 function parseTrusted(text: string): Subnet {
   const subnet = parseSubnet(text);
   if (subnet === undefined) {
@@ -85,7 +100,10 @@ function milliseconds(flag: string, max_ms: number): (text: string) => number {
   };
 }
 
-/** Rejects flags that would have no effect. */
+/**
+ * Rejects flags that would have no effect. `--front-retry` is accepted in every mode, so that it can stay in a
+ * template whose mode is changed.
+ */
 export function checkProxyFlags(flags: ProxyFlags): void {
   const { front, frontMode = [], frontTrust, frontAcceptProxy } = flags;
   const [given] = proxyArguments(flags);
@@ -118,6 +136,7 @@ export function proxySettings(flags: ProxyFlags): ProxySettings {
     flags.frontMode?.find((one) => one.port === port)?.mode;
   return {
     modes: flags.front?.map(({ port }) => modeOf(port) ?? modeOf(undefined)) ?? [],
+    retry: flags.frontRetry,
     trusted: flags.frontTrust ?? [],
     accepts_proxy: flags.frontAcceptProxy === true,
     drain_ms: flags.frontDrainMs ?? DEFAULT_DRAIN_MS,
@@ -127,9 +146,10 @@ export function proxySettings(flags: ProxyFlags): ProxySettings {
 
 /** Returns the flags as command-line arguments. */
 export function proxyArguments(flags: ProxyFlags): string[] {
-  const { frontMode = [], frontTrust = [], frontDrainMs, frontWaitMs } = flags;
+  const { frontMode = [], frontRetry, frontTrust = [], frontDrainMs, frontWaitMs } = flags;
   return [
     ...frontMode.flatMap(({ port, mode }) => ['--front-mode', port === undefined ? mode : `${port}=${mode}`]),
+    ...(frontRetry === undefined ? [] : ['--front-retry', frontRetry]),
     ...frontTrust.flatMap(({ address, prefix }) => ['--front-trust', `${address}/${prefix}`]),
     ...(flags.frontAcceptProxy ? ['--front-accept-proxy'] : []),
     ...(frontDrainMs === undefined ? [] : ['--front-drain-ms', String(frontDrainMs)]),

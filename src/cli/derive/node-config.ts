@@ -135,7 +135,12 @@ function proxySettings(ports: readonly ProxiedPort[]): Setting[] {
       ? 'The protocol is unknown, and tcp suits all. --probe tests for HTTP, with which a switchover fails no request.'
       : `In the probe, ${results.join(', ')}.`,
   };
-  return [front, mode];
+  const retry = {
+    name: 'front-retry',
+    value: 'reads',
+    evidence: "In HTTP mode, a write that is repeated after a crash could undo another client's.",
+  };
+  return [front, mode, retry];
 }
 
 function joinSetting(join: readonly Address[]): Setting {

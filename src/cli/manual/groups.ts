@@ -27,7 +27,8 @@ export const FLAG_GROUPS: Groups = {
     'pre-start health-url health-host health-command health-interval-ms health-timeout-ms health-failures ' +
     'start-timeout-ms stop-timeout-ms',
   Proxy:
-    'front-mode front-trust front-accept-proxy front-drain-ms front-wait-ms front-max-connections public-url',
+    'front-mode front-retry front-trust front-accept-proxy front-drain-ms front-wait-ms ' +
+    'front-max-connections public-url',
   'Membership and failover':
     'address learner witness last-resort tiebreaker readmit-ms failover-grace-ms heartbeat-ms leader-timeout-ms',
   Security:
@@ -42,7 +43,7 @@ export const FLAG_GROUPS: Groups = {
  * all.
  */
 const BASIC_FLAGS = new Set(
-  'nodes base-port data-dir config join http key run keep front keep-ignore front-mode app backup-to'.split(
+  'nodes base-port data-dir config join http key run keep front keep-ignore front-mode front-retry app backup-to'.split(
     ' ',
   ),
 );

@@ -117,6 +117,7 @@ function notesOf(view: ShownView, nodes: readonly AgentStatus[]): string[] {
     ...(kept ? notesOnFiles(kept) : []),
     ...(kept?.placement === undefined ? [] : [kept.placement]),
     ...(kept?.untried === undefined ? [] : [kept.untried]),
+    ...(kept?.default_retry === undefined ? [] : [kept.default_retry]),
     // The primary's own status has the same lines.
     ...(nodes.some(({ address }) => address === kept?.primary) ? [] : (kept?.costly ?? [])),
     ...nodes.flatMap((node) => warningsOf(node, isReachable)),

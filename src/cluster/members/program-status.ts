@@ -86,7 +86,7 @@ export interface ProgramReport {
   readonly connections?: number | undefined;
   readonly proxy?: ProxyTotals | undefined;
   /** The `--front` flags and, if a directory is replicated, the `--keep-ignore` patterns. */
-  readonly fronts?: readonly (PortMapping & { readonly mode: string })[];
+  readonly fronts?: readonly (PortMapping & { readonly mode: string; readonly retry?: string | undefined })[];
   readonly patterns?: readonly string[] | undefined;
   /** The grace period of a stalled primary. */
   readonly grace_ms?: number | undefined;

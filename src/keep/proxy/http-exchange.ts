@@ -2,8 +2,8 @@
  * Forwards one HTTP request and its response, and retries the request if that is safe.
  *
  * When the connection to the program is lost, as in a failover, the proxy cannot know whether the program has
- * executed the request. It hides the failure where HTTP allows a repetition, and otherwise reports the
- * uncertainty.
+ * executed the request. It hides the failure where the `RetryPolicy` allows a repetition, and otherwise
+ * reports the uncertainty.
  *
  * Normally there is one attempt: `start` obtains a connection to the program (the upstream), `#send` writes
  * the request, and the upstream calls `onHead`, `onBody` and `onComplete`. If the primary crashes before it
@@ -19,7 +19,7 @@
  *
  * Invariants:
  *
- * - A request is repeated only if its method is idempotent and all of its body so far is in `#retained`.
+ * - A request is repeated only if the policy covers its method and all of its body so far is in `#retained`.
  * - A write is not repeated in the epoch in which paxosd itself has dropped its connection. The first attempt
  *   may still be running, and would overwrite the writes that the client sends after the response to the second.
  * - `not-executed` is reported only if no attempt has sent the request.
@@ -31,6 +31,7 @@
  */
 import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
+import type { RetryPolicy } from '../../cluster/common/proxy-retry.js';
 import type { Log } from '../../common/logging.js';
 import { freeAfterWrite } from './buffer-pool.js';
 import type { ChannelStream } from './channel-stream.js';
@@ -42,6 +43,11 @@ import type { ProxyCounts } from './limits.js';
 /** RFC 9110, sections 9.2.1 and 9.2.2. */
 const SAFE = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE']);
 const IDEMPOTENT = new Set([...SAFE, 'PUT', 'DELETE']);
+
+const RETRIED_METHODS: Readonly<Record<RetryPolicy, ReadonlySet<string>>> = {
+  reads: SAFE,
+  idempotent: IDEMPOTENT,
+};
 
 /** A request body up to this size is retained for a retry. So is a response, until it is complete. */
 export const MAX_RETAINED_BYTES = 64 * 1024;
@@ -78,6 +84,7 @@ const FAILURES = {
 export interface ExchangeContext {
   readonly counts: ProxyCounts;
   readonly log: Log;
+  readonly retry: RetryPolicy;
   /** Returns the connection's upstream if it can take another request now. */
   readonly reuse: () => HttpUpstream | undefined;
   /** Waits for a new upstream. Resolves to undefined on a timeout. */
@@ -126,7 +133,7 @@ export class HttpExchange implements UpstreamListener {
     this.#request = request;
     this.#response = response;
     this.#context = context;
-    this.#retained = IDEMPOTENT.has(request.method ?? '') ? [] : undefined;
+    this.#retained = RETRIED_METHODS[context.retry].has(request.method ?? '') ? [] : undefined;
     context.counts.requests_total++;
     context.counts.requests_active++;
     response.sendDate = false;

@@ -10,6 +10,7 @@
 import { createServer, IncomingMessage, ServerResponse, STATUS_CODES, type Server } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import type { RetryPolicy } from '../../cluster/common/proxy-retry.js';
 import { errorCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { ChannelStream } from './channel-stream.js';
@@ -46,6 +47,7 @@ const REJECTIONS: Readonly<Record<string, number>> = {
 export interface HttpProxyOptions {
   readonly router: Router;
   readonly trusted: TrustedHosts;
+  readonly retry: RetryPolicy;
   readonly counts: ProxyCounts;
   readonly log: Log;
   readonly isClosing: () => boolean;
@@ -126,7 +128,7 @@ class HttpClient {
   readonly #onFinish = (): void => (this.#response = undefined);
 
   constructor(stream: Socket | ChannelStream, front: number, peer: Endpoints, options: HttpProxyOptions) {
-    const { router, counts, log, isClosing } = options;
+    const { router, counts, log, retry, isClosing } = options;
     this.#stream = stream;
     this.#peer = peer;
     this.#options = options;
@@ -134,6 +136,7 @@ class HttpClient {
     this.#context = {
       counts,
       log,
+      retry,
       isClosing,
       reuse: () => (this.#upstream?.is_reusable === true ? this.#upstream : undefined),
       connect: async () => {

@@ -32,6 +32,7 @@
 import type { IncomingMessage } from 'node:http';
 import { createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
+import { DEFAULT_RETRY, RETRY_RISK, type RetryPolicy } from '../../cluster/common/proxy-retry.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import { formatAddress, type Address } from '../../core/types/address.js';
 import { isLoopback } from '../../net/common/hosts.js';
@@ -72,6 +73,8 @@ const TUNNEL_GRACE_MS = 5_000;
 export interface ProxySettings {
   /** By front; undefined if no mode was given, which means `tcp`. */
   readonly modes: readonly (ProxyMode | undefined)[];
+  /** Undefined if it was not given, which means `DEFAULT_RETRY`. */
+  readonly retry: RetryPolicy | undefined;
   readonly trusted: readonly Subnet[];
   /** Whether the trusted hosts send a PROXY header. */
   readonly accepts_proxy: boolean;
@@ -103,9 +106,11 @@ export interface ProxyOptions
   readonly log: Log;
 }
 
+type ProxyPort = RouterOptions['fronts'][number] & Pick<ProxySettings, 'retry'>;
+
 export class ProgramProxy {
   readonly limits: ProxyLimits;
-  readonly fronts: RouterOptions['fronts'];
+  readonly fronts: readonly ProxyPort[];
   readonly #options: ProxyOptions;
   readonly #log: Log;
   readonly #trusted: TrustedHosts;
@@ -128,7 +133,7 @@ export class ProgramProxy {
   #primary_ms = -Infinity;
 
   constructor(options: ProxyOptions) {
-    const { listen, modes, max_connections } = options;
+    const { listen, modes, retry, max_connections } = options;
     const log = limitedLog(options.log, () => performance.now());
     const limits = new ProxyLimits(max_connections, () => {
       const text =
@@ -141,6 +146,7 @@ export class ProgramProxy {
       program_port: options.program_ports[front] ?? 0,
       is_loopback: isLoopback(address),
       mode: modes[front] ?? 'tcp',
+      retry,
     }));
     this.fronts = fronts;
     this.#options = options;
@@ -152,6 +158,7 @@ export class ProgramProxy {
     this.#http = new HttpProxy({
       router: this.#router,
       trusted: this.#trusted,
+      retry: retry ?? DEFAULT_RETRY,
       counts: limits.counts,
       log,
       isClosing: () => this.#is_closing,
@@ -176,7 +183,7 @@ export class ProgramProxy {
 
   /** Rejects with a `ListenError` if an address is unavailable. */
   async open(): Promise<void> {
-    const { listen, modes, log } = this.#options;
+    const { listen, modes, retry, log } = this.#options;
     for (const [front, address] of listen.entries()) {
       const server = createServer({ ...SOCKET_OPTIONS, pauseOnConnect: true }, (socket) =>
         this.#accept(socket, front),
@@ -187,6 +194,9 @@ export class ProgramProxy {
         server.on('error', (error) => reject(listenError(error, 'TCP', address)));
         server.listen({ host: address.address, port: Number(address.port) }, resolve);
       });
+    }
+    if (retry === undefined && modes.includes('http')) {
+      log('warn', 'keep-proxy-retry', `--front-retry is not set, so ${RETRY_RISK}`);
     }
     const exposed = listen.filter((address, front) => modes[front] === undefined && !isLoopback(address));
     if (exposed.length === 0) return;

@@ -56,6 +56,7 @@ export function Program({ kept }: { kept: KeptView }): JSX.Element {
         {kept.last_failover !== undefined && <p>Last failover: {kept.last_failover}</p>}
         {kept.placement !== undefined && <p>{kept.placement}</p>}
         {kept.untried !== undefined && <p>{kept.untried}</p>}
+        {kept.default_retry !== undefined && <p>{kept.default_retry}</p>}
         <dl>
           {rows.map(([name, value]) => (
             <div key={name}>

@@ -84,6 +84,8 @@ export interface KeptView extends Omit<KeptStatus, 'runs_on'> {
   readonly placement?: string;
   /** Names the voters that have not run the program, with the command to try it; absent if there are none. */
   readonly untried?: string;
+  /** Names the nodes in HTTP mode that lack `--front-retry`; absent if there are none. */
+  readonly default_retry?: string | undefined;
 }
 
 /** One value per second, oldest first; null if unknown or if there was nothing to measure. */
@@ -142,6 +144,8 @@ export interface SelfReport {
   /** `sharedSettings`, and the `--front` flags if there are any. Releases up to 0.5.0 omit both. */
   readonly settings?: Readonly<Record<string, string>> | undefined;
   readonly fronts?: readonly PortMapping[] | undefined;
+  /** See `hasDefaultRetry`. Releases up to 0.7.0 omit it. */
+  readonly has_default_retry?: true;
   /** The shortest recent round trip to a majority of the voters; absent if unknown, and up to 0.6.0. */
   readonly majority_round_trip_ms?: number | undefined;
   /**

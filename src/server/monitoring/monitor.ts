@@ -20,7 +20,7 @@ import { Stopwatch } from './stopwatch.js';
 import { StatusCollector } from './status-collector.js';
 import type { Condition } from '../../cluster/common/condition.js';
 import { atEveryTick } from '../../common/ticks.js';
-import { sharedSettings, type SharedOptions } from './shared-settings.js';
+import { hasDefaultRetry, sharedSettings, type SharedOptions } from './shared-settings.js';
 
 const TICK_MS = 1_000;
 
@@ -164,6 +164,7 @@ export class Monitor {
       ...(status.backup && { backup: status.backup }),
       settings: sharedSettings(this.#options.state.config, this.#options.settings, program),
       fronts: program?.fronts,
+      ...(hasDefaultRetry(program) && { has_default_retry: true }),
       majority_round_trip_ms,
       ...(wrong_sources.length > 0 && { wrong_sources }),
       seconds: this.#history.seconds,

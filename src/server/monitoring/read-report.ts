@@ -234,6 +234,7 @@ export function readReport(text: string): SelfReport | undefined {
     calls: callsIn(fields['calls']),
     ...('settings' in fields && { settings: settingsIn(fields['settings']) }),
     ...(Array.isArray(fields['fronts']) && { fronts: frontsIn(fields['fronts']) }),
+    ...(fields['has_default_retry'] === true && { has_default_retry: true }),
     ...('backup' in fields && { backup: backupIn(fields['backup']) }),
     seconds: { ...plotsIn(seconds), chosen: figures(seconds['chosen']) },
     ...('client_seconds' in fields && { client_seconds: plotsIn(fields['client_seconds']) }),

@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import { MAX_PENDING_BYTES } from '../../app/time/pending-limit.js';
 import type { AgentOptions } from '../../cluster/common/options.js';
 import { formatMappings, matchMappings, type PortMapping } from '../../cluster/common/port-mappings.js';
+import { DEFAULT_RETRY, RETRY_RISK } from '../../cluster/common/proxy-retry.js';
 import { list as listed } from '../../cluster/members/plan.js';
 import type { ProgramReport } from '../../cluster/members/program-status.js';
 import type { AgentState } from '../../core/state/state.js';
@@ -30,6 +31,8 @@ export function sharedSettings(
     '--heartbeat-ms': String(config.heartbeat_ms),
   };
   if (kept?.fronts) settings['--front-mode'] = listText(kept.fronts.map(({ mode }) => mode));
+  const http = kept?.fronts?.find(({ mode }) => mode === 'http');
+  if (http !== undefined) settings['--front-retry'] = http.retry ?? DEFAULT_RETRY;
   if (kept?.grace_ms !== undefined) settings['--failover-grace-ms'] = String(kept.grace_ms);
   if (kept?.patterns) settings['--keep-ignore'] = listText([...new Set(kept.patterns)].sort());
   if (kept !== undefined || config.is_witness === true) return settings;
@@ -39,6 +42,22 @@ export function sharedSettings(
     '--call-once': targetNames(options.once_calls),
     '--max-pending-bytes': String(options.max_pending_bytes ?? MAX_PENDING_BYTES),
   };
+}
+
+/** Whether a node has a port in HTTP mode, but no `--front-retry`. */
+export function hasDefaultRetry(kept: Pick<ProgramReport, 'fronts'> | undefined): boolean {
+  return kept?.fronts?.some(({ mode, retry }) => mode === 'http' && retry === undefined) === true;
+}
+
+/** Recommends `--front-retry reads`. Members of earlier releases are not named, because they reject the flag. */
+export function retryNote(reports: Iterable<SelfReport>): string | undefined {
+  const ids = [...reports].filter(({ has_default_retry }) => has_default_retry).map(({ member }) => member);
+  if (ids.length === 0) return undefined;
+  return `--front-retry is not set on ${nodesText(ids.sort((a, b) => a - b))}, so ${RETRY_RISK}.`;
+}
+
+function nodesText(ids: readonly number[]): string {
+  return `${ids.length > 1 ? 'nodes' : 'node'} ${listed(ids)}`;
 }
 
 /** The command or URL of a target may differ between machines, and may contain a secret. */
@@ -84,9 +103,7 @@ function difference(
     if (value !== undefined) members.set(value, [...(members.get(value) ?? []), report.member]);
   }
   if (members.size < 2) return [];
-  const values = [...members].map(
-    ([value, ids]) => `${value} on ${ids.length > 1 ? 'nodes' : 'node'} ${listed(ids)}`,
-  );
+  const values = [...members].map(([value, ids]) => `${value} on ${nodesText(ids)}`);
   const advice = 'Give all nodes the same value, and restart the changed nodes one at a time.';
   return [{ text: `The nodes differ in ${flag}: ${values.join('; ')}.`, advice }];
 }

@@ -27,6 +27,7 @@ import { readReport } from './read-report.js';
 import { Timeline } from './timeline.js';
 import { problemsOf } from './problems.js';
 import { untriedNote } from './program-problems.js';
+import { retryNote } from './shared-settings.js';
 import { failoverText, placementNote } from './failover-problems.js';
 
 /** Requests within this time share one result, so many open pages cost no more than one. */
@@ -276,5 +277,6 @@ function keptView(
     ...(failover && { last_failover: failoverText(failover, Date.now()) }),
     ...(placement !== undefined && { placement }),
     ...(untried !== undefined && { untried }),
+    default_retry: retryNote(reports.values()),
   };
 }

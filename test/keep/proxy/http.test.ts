@@ -9,7 +9,8 @@ import type { ProxyOptions } from '../../../src/keep/proxy/proxy.js';
 import { eventually } from '../../support/process.js';
 import { promote, readAll, Rig, ROUTES, type TestProxy } from './rig.js';
 
-const HTTP: Partial<ProxyOptions> = { modes: ['http'] };
+const HTTP: Partial<ProxyOptions> = { modes: ['http'], retry: 'idempotent' };
+const READS: Partial<ProxyOptions> = { modes: ['http'], retry: 'reads' };
 const UPGRADE = 'GET /ws HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n';
 
 interface Result {
@@ -742,6 +743,95 @@ describe('the proxy in HTTP mode', () => {
         '1',
       ]);
     });
+  });
+
+  it('repeats a write and recommends --front-retry, unless that flag is given', async () => {
+    const program = await manual();
+    const { entry } = await rig.cluster('on the primary', program.port, { modes: ['http'] });
+    const put = fetchFrom(entry, { method: 'PUT' }, 'small');
+    (await program.next()).destroy();
+    (await program.next()).end('repeated');
+    expect([(await put).body, entry.codes]).to.deep.equal(['repeated', ['keep-proxy-retry']]);
+    for (const options of [HTTP, READS, {}]) expect((await rig.node(options)).codes).to.deep.equal([]);
+  });
+
+  for (const route of ROUTES) {
+    describe(`with --front-retry reads, ${route}`, () => {
+      const WRITES = ['PUT', 'DELETE'];
+      const outcomeOf = ({ status, headers }: Result): string =>
+        `${status} ${String(headers['paxosd-outcome'])}`;
+
+      it('repeats a GET but no write when the program drops its connections', async () => {
+        const program = await manual();
+        const { entry } = await rig.cluster(route, program.port, READS);
+        const get = fetchFrom(entry);
+        const writes = WRITES.map((method) => fetchFrom(entry, { method }));
+        const attempts = [await program.next(), await program.next(), await program.next()];
+        for (const attempt of attempts) attempt.destroy();
+        expect((await Promise.all(writes)).map(outcomeOf)).to.deep.equal(['502 unknown', '502 unknown']);
+        (await program.next()).end('repeated');
+        expect([(await get).body, program.all.length]).to.deep.equal(['repeated', 4]);
+      });
+
+      it('reports not-executed only for the write that it has not sent, if no primary follows', async () => {
+        const program = await manual();
+        const { primary, entry } = await rig.cluster(route, program.port, { ...READS, wait_ms: 1_000 });
+        const sent = fetchFrom(entry, { method: 'PUT' }, 'sent');
+        await program.next();
+        primary.upstream = undefined;
+        entry.upstream = undefined;
+        primary.proxy.resetConnections();
+        const results = await Promise.all([sent, fetchFrom(entry, { method: 'PUT' }, 'unsent')]);
+        expect(results.map(outcomeOf)).to.deep.equal(['502 unknown', '503 not-executed']);
+        expect(program.all).to.have.lengthOf(1);
+      });
+
+      it('sends no write on a used connection, which the program may be closing', async () => {
+        const used = new Set<Socket>();
+        const port = await rig.httpProgram((incoming, response) => {
+          if (used.has(incoming.socket)) incoming.socket.destroy();
+          else mirror(incoming, response);
+          used.add(incoming.socket);
+        });
+        const { entry } = await rig.cluster(route, port, READS);
+        const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+        rig.defer(() => agent.destroy());
+        for (const method of ['GET', ...WRITES]) {
+          expect((await fetchFrom(entry, { agent, method })).status, method).to.equal(200);
+        }
+        expect(entry.proxy.counts).to.include({ connections: 1, retried_total: 0 });
+      });
+
+      it('fails no write in a switchover', async () => {
+        const [program, next] = [await manual(), await rig.node(READS)];
+        const { primary, entry } = await rig.cluster(route, program.port, READS);
+        const slow = fetchFrom(entry, { method: 'PUT' }, 'slow');
+        const response = await program.next();
+        const drained = primary.proxy.drain(async () => {
+          primary.proxy.resetConnections();
+          promote(next, await rig.httpProgram(mirror), 2, [primary, entry]);
+        });
+        const held = fetchFrom(entry, { method: 'PUT' }, 'held');
+        await eventually('the request to wait', () => entry.proxy.counts.waiting === 1 || undefined);
+        response.end('finished');
+        await drained;
+        expect([(await slow).body, seenIn(await held).body]).to.deep.equal(['finished', 'held']);
+      });
+    });
+  }
+
+  it('with --front-retry reads, sends the next primary only the write that was still unsent at a crash', async () => {
+    const [program, next] = [await manual(), await rig.node(READS)];
+    const { primary, entry } = await rig.cluster('through a tunnel', program.port, READS);
+    const sent = fetchFrom(entry, { method: 'PUT' }, 'sent');
+    await program.next();
+    primary.proxy.close();
+    expect((await sent).headers['paxosd-outcome']).to.equal('unknown');
+    const unsent = fetchFrom(entry, { method: 'PUT' }, 'unsent');
+    await eventually('the request to wait', () => entry.proxy.counts.waiting === 1 || undefined);
+    promote(next, await rig.httpProgram(mirror), 2, [entry]);
+    expect(seenIn(await unsent).body).to.equal('unsent');
+    expect(entry.proxy.counts).to.include({ retried_total: 0, failed_total: 1 });
   });
 
   describe('on a stopping node', () => {

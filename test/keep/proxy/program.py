@@ -1,6 +1,7 @@
 """A SQLite web program for tests of the proxy: program.py DATABASE PORT
 
 POST /ID inserts a row. GET / returns all IDs, and GET /address the client's address.
+PUT /values/NAME stores the body, DELETE removes it, and GET returns it. GET /pid returns the program's pid.
 GET /stream sends the program's pid in a response without a length, and never finishes it.
 GET /whole completes such a response. GET /crash sends one until the connection's buffers are full, and exits.
 A request with the header X-Wait-For creates the file NAME.waiting, and responds once the file NAME exists.
@@ -28,6 +29,10 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         if self.path == "/address":
             self.respond(self.headers.get("X-Forwarded-For", "none"))
+        elif self.path == "/pid":
+            self.respond(str(os.getpid()))
+        elif self.path.startswith("/values/"):
+            self.respond(execute("select value from named where name = ?", self.path))
         elif self.path == "/stream":
             self.wfile.write(f"HTTP/1.0 200 OK\r\n\r\n{os.getpid()}".encode())
             self.rfile.read()
@@ -47,6 +52,13 @@ class Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         self.respond(execute("insert into writes values (?)", self.path[1:]))
 
+    def do_PUT(self) -> None:
+        value = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        self.respond(execute("replace into named values (?, ?)", self.path, value))
+
+    def do_DELETE(self) -> None:
+        self.respond(execute("delete from named where name = ?", self.path))
+
     def respond(self, text: str) -> None:
         name = self.headers.get("X-Wait-For")
         if name is not None:
@@ -63,4 +75,5 @@ class Handler(BaseHTTPRequestHandler):
 
 
 execute("create table if not exists writes (id text)")
+execute("create table if not exists named (name text primary key, value text)")
 ThreadingHTTPServer(("127.0.0.1", int(PORT)), Handler).serve_forever()

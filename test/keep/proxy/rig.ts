@@ -71,6 +71,7 @@ export class Rig {
       listen: [local(port)],
       program_ports: [8000],
       modes: [undefined],
+      retry: undefined,
       trusted: [],
       accepts_proxy: false,
       drain_ms: 60_000,

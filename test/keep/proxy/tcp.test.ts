@@ -235,7 +235,7 @@ describe('the proxy in TCP mode', () => {
     const { codes, proxy } = await rig.node({ listen, modes: [undefined, undefined] });
     expect(codes).to.deep.equal(['keep-proxy-address']);
     proxy.close();
-    expect((await rig.node({ listen, modes: ['tcp', 'http'] })).codes).to.deep.equal([]);
+    expect((await rig.node({ listen, modes: ['tcp', 'http'], retry: 'reads' })).codes).to.deep.equal([]);
     expect((await rig.node()).codes).to.deep.equal([]);
   });
 

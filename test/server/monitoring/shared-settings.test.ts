@@ -1,25 +1,35 @@
 import { expect } from 'chai';
+import type { SelfReport } from '../../../src/server/monitoring/cluster-view.js';
 import { readReport } from '../../../src/server/monitoring/read-report.js';
-import { settingProblems, sharedSettings } from '../../../src/server/monitoring/shared-settings.js';
+import {
+  hasDefaultRetry,
+  retryNote,
+  settingProblems,
+  sharedSettings,
+} from '../../../src/server/monitoring/shared-settings.js';
 import { config } from '../../support/make.js';
 
+const reportsOf = (...members: object[]): SelfReport[] =>
+  members.map((fields, i) => readReport(JSON.stringify({ member: i + 1, ...fields }))!);
+
 function problems(...members: object[]): string[] {
-  const reports = members.map((fields, i) => readReport(JSON.stringify({ member: i + 1, ...fields }))!);
-  return settingProblems(reports).map(({ text }) => text);
+  return settingProblems(reportsOf(...members)).map(({ text }) => text);
 }
 
 const withCalls = (...calls: string[]): object => ({
   settings: sharedSettings(config(0), { calls }, undefined),
 });
 
-function withProgram(ports: number[], mode = 'tcp', patterns: string[] = []): object {
+function withProgram(ports: number[], mode = 'tcp', patterns: string[] = [], retry?: string): object {
   const fronts = ports.map((port) => ({
     proxy_port: 10 * port,
     program_port: port,
     is_loopback: false,
     mode,
+    retry,
   }));
-  return { fronts, settings: sharedSettings(config(0), {}, { fronts, patterns }) };
+  const settings = sharedSettings(config(0), {}, { fronts, patterns });
+  return { fronts, settings, has_default_retry: hasDefaultRetry({ fronts }) };
 }
 
 describe('monitoring: settings that must agree', () => {
@@ -43,6 +53,28 @@ describe('monitoring: settings that must agree', () => {
     ]);
     expect(problems(both, withProgram([8]))).to.have.length(1);
     expect(problems(both, withProgram([8, 9], 'http')).join()).to.include('--front-mode');
+  });
+
+  describe('--front-retry', () => {
+    const retrying = (retry?: string, mode = 'http'): object => withProgram([8], mode, [], retry);
+    const earlier_release = { settings: { '--front-mode': 'http' } };
+
+    it('is compared by its effect, and not with a release that lacks it', () => {
+      expect(problems(retrying('reads'), retrying(), retrying('idempotent'))).to.eql([
+        'The nodes differ in --front-retry: reads on node 1; idempotent on nodes 2 and 3.',
+      ]);
+      expect(problems(retrying('reads', 'tcp'), retrying(undefined, 'tcp'))).to.eql([]);
+      expect(problems(retrying('reads'), earlier_release)).to.eql([]);
+      expect(problems(retrying(), earlier_release)).to.eql([]);
+    });
+
+    it('is recommended for the nodes in HTTP mode that accept it and lack it', () => {
+      const others = [retrying('reads'), retrying('idempotent'), retrying(undefined, 'tcp'), earlier_release];
+      expect(retryNote(reportsOf(...others))).to.equal(undefined);
+      expect(retryNote(reportsOf(retrying(), ...others, retrying()))).to.match(
+        /^--front-retry is not set on nodes 1 and 6, .* --front-retry reads/,
+      );
+    });
   });
 
   it('compares long lists of patterns in full and in any order', () => {
