@@ -49,7 +49,8 @@ describe('integration: the applications of docs/applications.md', function () {
       expect(await deposit('ann 100')).to.equal('ann has 200');
       const leader = await all.leader();
       const { app } = await leader.until('its application', (status) => status.app.state === 'connected');
-      if ('pid' in app && app.pid !== undefined) process.kill(app.pid, 'SIGKILL');
+      if (!('pid' in app) || app.pid === undefined) expect.fail('the status has no pid of the application');
+      process.kill(app.pid, 'SIGKILL');
       await leader.process.logged('app-exited');
       expect(await deposit('ann 100')).to.equal('ann has 300');
     },

@@ -176,7 +176,11 @@ export class Program {
     return this.until(`a line "${code}"`, () => this.log(code).find(test));
   }
 
+  /** Does nothing if the process has exited, except that a pause then fails, because it would inject no fault. */
   signal(signal: NodeJS.Signals): void {
+    if (signal === 'SIGSTOP' && !this.running) {
+      throw new Error(`cannot pause ${this.name}, which has exited: ${this.#stderr}`);
+    }
     if (this.running) this.#child.kill(signal);
   }
 

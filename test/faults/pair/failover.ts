@@ -3,12 +3,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { TestNode } from '../../support/cluster.js';
 import type { FaultProxy } from '../../support/fault-proxy.js';
 import { Minio, S3_ENV } from '../../support/minio.js';
-import { PROJECT } from '../../support/process.js';
+import { eventually, PROJECT } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
 import { SEED } from '../support/random.js';
-import { expectLinearizable } from '../support/history.js';
-import { ProgramCluster } from '../support/program-cluster.js';
-import { load, type Load } from '../support/load.js';
+import { endNode } from '../support/end-node.js';
+import { ProgramCluster, type KeepMode } from '../support/program-cluster.js';
+import { expectConsistent, load, type Load } from '../support/load.js';
 import { slowRows, deep } from '../../support/depth.js';
 import type { Network } from '../support/namespaces.js';
 import type { Rows, World } from '../support/rows.js';
@@ -23,10 +23,25 @@ const REPORT = process.env['FAULTS_REPORT'];
 /** Responses between two faults. */
 const BETWEEN = 20;
 
-const FLAGS = [...TIEBREAKER_FLAGS, '--readmit-ms', '50'];
+/** The default delay before a node rejoins doubles at each failure, and would reach minutes in a long row. */
+const QUICK_READMISSION = ['--readmit-ms', '50'];
+
+const APP_FLAGS = ['--app', `${process.execPath} ${PROJECT}dist/clients/typescript/kvapp.js`];
 
 /** Longer than the follower waits before it claims, with the default timeouts. */
 const PAST_CLAIM_MS = 2_500;
+
+interface Plan {
+  readonly mode: KeepMode | '--app';
+  /** The first faults, in this order. */
+  readonly names: readonly string[];
+  /** The total number of faults, if it is higher. The further ones are chosen from `names` at random. */
+  readonly count?: number;
+  /** The probability that the victim is the leader. */
+  readonly leader_share?: number;
+  /** Replaces `QUICK_READMISSION`. */
+  readonly flags?: readonly string[];
+}
 
 interface Scene {
   readonly nodes: readonly TestNode[];
@@ -61,8 +76,8 @@ async function untilWaiting(node: TestNode, text: RegExp): Promise<void> {
   );
 }
 
-async function end(scene: Scene, signal: NodeJS.Signals): Promise<void> {
-  await scene.victim.process.end(signal);
+async function end(scene: Scene, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+  await endNode(scene.victim, signal);
   await untilAlone(scene, scene.survivor);
 }
 
@@ -93,29 +108,32 @@ const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     const store = scene.storeOf(scene.survivor);
     store.fault = () => ({ status: 503, code: 'SlowDown' });
     await scene.work.more(BETWEEN);
-    await scene.victim.kill();
+    await endNode(scene.victim, 'SIGKILL');
     await untilWaiting(scene.survivor, /Cannot continue/);
     store.fault = () => undefined;
     await untilAlone(scene, scene.survivor);
   },
   async 'partition with a slow and lossy bucket'({ network, nodes, storeOf, random }) {
+    let has_delayed = false;
     for (const node of nodes) {
       storeOf(node).fault = async () => {
+        has_delayed = true;
         await pause(random.next() ** 3 * 3 * PAST_CLAIM_MS);
         return random.chance(0.3) ? 'drop-response' : undefined;
       };
     }
     await network.partition([0], [1]);
     await pause((0.5 + random.next()) * PAST_CLAIM_MS);
+    await eventually('a request to the bucket', () => has_delayed || undefined);
   },
   async 'kill both, and start one'(scene) {
-    await Promise.all(scene.nodes.map((node) => node.kill()));
+    await Promise.all(scene.nodes.map((node) => endNode(node, 'SIGKILL')));
     await scene.start(scene.survivor);
     await untilAlone(scene, scene.survivor);
   },
   async 'a stale node returns alone'(scene) {
     await end(scene, 'SIGKILL');
-    await scene.survivor.kill();
+    await endNode(scene.survivor, 'SIGKILL');
     await scene.start(scene.victim);
     await untilWaiting(scene.victim, /may have newer writes/);
   },
@@ -126,20 +144,12 @@ function longestGap_ms({ acknowledged }: Load, first: number): number {
   return Math.round(times.reduce((most, time, i) => Math.max(most, time - (times[i - 1] ?? time)), 0));
 }
 
-async function run(
-  world: World,
-  mode: 'app' | 'keep',
-  names: readonly string[],
-  count: number,
-): Promise<void> {
-  const flags =
-    mode === 'app'
-      ? [...FLAGS, '--app', `${process.execPath} ${PROJECT}dist/clients/typescript/kvapp.js`]
-      : FLAGS;
+async function run(world: World, plan: Plan): Promise<void> {
+  const { mode, names, count = 0, leader_share = 0.6, flags = QUICK_READMISSION } = plan;
   const { all, network } = await world.start({
     nodes: 2,
     starting: [],
-    flags,
+    flags: [...TIEBREAKER_FLAGS, ...flags, ...(mode === '--app' ? APP_FLAGS : [])],
     env: S3_ENV,
     default_times: true,
   });
@@ -147,7 +157,7 @@ async function run(
   const minio = await Minio.start();
   try {
     const stores = await Promise.all(nodes.map((node) => connectStore(all, node, minio)));
-    const program = mode === 'keep' ? await ProgramCluster.start(all) : undefined;
+    const program = mode === '--app' ? undefined : await ProgramCluster.start(all, mode);
     const start = async (node: TestNode): Promise<void> =>
       (program?.machines[nodes.indexOf(node)] ?? node).start();
     const storeOf = (node: TestNode): FaultProxy => stores[nodes.indexOf(node)]!;
@@ -167,7 +177,7 @@ async function run(
       await work.more(BETWEEN);
       const name = names[i] ?? random.pick(names);
       const { leader, follower } = await all.roles();
-      const [victim, survivor] = random.chance(0.6) ? [leader, follower] : [follower, leader];
+      const [victim, survivor] = random.chance(leader_share) ? [leader, follower] : [follower, leader];
       const first = work.acknowledged.length;
       const about = { mode, fault: name, victim: victim === leader ? 'leader' : 'follower' };
       all.note(`fault ${i}: ${JSON.stringify(about)}`);
@@ -184,19 +194,32 @@ async function run(
       }
     }
     await work.more(BETWEEN);
-    await work.stop();
-    await work.readAll();
-    await expectLinearizable(work.history);
+    await (program?.expectConsistent(work) ?? expectConsistent(all, work));
   } finally {
     await minio.stop();
   }
 }
 
-export const rows: Rows = slowRows<Rows>({
-  'history stays linearizable through a partition and the return of a stale node with --app': (world) =>
-    run(world, 'app', ['partition', 'a stale node returns alone'], 0),
-  'history stays linearizable through all kinds of faults with --app': (world) =>
-    run(world, 'app', Object.keys(FAULTS), COUNT),
-  'history stays linearizable through all kinds of faults with --keep': (world) =>
-    run(world, 'keep', Object.keys(FAULTS), COUNT),
-});
+function allFaults(mode: Plan['mode']): Rows {
+  return {
+    [`history stays linearizable through all kinds of faults with ${mode}`]: (world) =>
+      run(world, { mode, names: Object.keys(FAULTS), count: COUNT }),
+  };
+}
+
+export const rows: Rows = {
+  'history stays linearizable through the isolation and a kill of the primary with --keep DIR': (world) =>
+    run(world, {
+      mode: '--keep DIR',
+      names: ['partition from peer and bucket', 'kill'],
+      leader_share: 1,
+      flags: [],
+    }),
+  ...slowRows<Rows>({
+    'history stays linearizable through a partition and the return of a stale node with --app': (world) =>
+      run(world, { mode: '--app', names: ['partition', 'a stale node returns alone'] }),
+    ...allFaults('--app'),
+    ...allFaults('--keep DIR'),
+    ...allFaults('--keep FILE'),
+  }),
+};

@@ -1,4 +1,4 @@
-/** Each partial failure, on the leader and on a follower, with `--app`, with `--keep` and in a pair. */
+/** Each partial failure, on the leader and on a follower, with `--app`, with `--keep DIR` and in a pair. */
 import { expect } from 'chai';
 import { appendFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -9,6 +9,7 @@ import { slowRows, some } from '../../support/depth.js';
 import { MINIO } from '../../support/minio.js';
 import { eventually, paxosd, Program, runToEnd } from '../../support/process.js';
 import { others, STABLE_LEADER_FLAGS } from '../network/support.js';
+import { endNode } from '../support/end-node.js';
 import { expectConsistent, load } from '../support/load.js';
 import type { Rows, World } from '../support/rows.js';
 import { tamper } from '../support/strace.js';
@@ -137,7 +138,7 @@ async function runCell(service: Service, cell: Cell): Promise<void> {
   // The status claims that a failure is tolerated. The hardest one needs the machine that was faulty.
   const current = await all.leader();
   const killed = current === faulty ? healthy[0]! : current;
-  await killed.kill();
+  await endNode(killed, 'SIGKILL');
   await service.untilServed(others(all, killed));
   await service.startStoppedNodes();
   await service.untilServed([killed]);
@@ -149,11 +150,20 @@ function isPossible({ fault, mode }: Cell): boolean {
   return (HAS_CGROUPS || !fault.needs_cgroups) && (mode !== 'pair' || MINIO !== undefined);
 }
 
-const CELLS = Object.entries(FAULTS).flatMap(([name, fault]) =>
-  (['leader', 'follower'] as const).flatMap((role) =>
-    MODES.map((mode): Cell => ({ title: `a ${role} ${name} (${mode})`, fault, role, mode })),
+/** The modes differ on the primary, and in their use of the disk, so these also run with `--keep FILE`. */
+const FILE_MODE_FAULTS = ['drops incoming TCP', 'has a frozen file system', 'has no free file descriptors'];
+
+function cellOf(name: string, role: Cell['role'], mode: Mode): Cell {
+  const fault = FAULTS[name] ?? expect.fail(`there is no fault "${name}"`);
+  return { title: `a ${role} ${name} (${mode})`, fault, role, mode };
+}
+
+const CELLS = [
+  ...Object.keys(FAULTS).flatMap((name) =>
+    (['leader', 'follower'] as const).flatMap((role) => MODES.map((mode) => cellOf(name, role, mode))),
   ),
-);
+  ...FILE_MODE_FAULTS.map((name) => cellOf(name, 'leader', '--keep FILE')),
+];
 
 /** The cells that this machine cannot run. */
 export const skipped: readonly string[] = some(1, CELLS)
@@ -189,7 +199,7 @@ async function runBriefFault(service: Service, { fault }: Cell): Promise<void> {
 
 const briefCells = Object.entries(BRIEF_FAULTS)
   .flatMap(([name, fault]) =>
-    (['--keep', 'pair'] as const).map((mode): Cell => ({
+    (['--keep DIR', 'pair'] as const).map((mode): Cell => ({
       title: `a primary that briefly ${name} keeps its program (${mode})`,
       fault,
       role: 'leader',
@@ -228,7 +238,7 @@ async function slowFlushesEverywhere(world: World, mode: Mode): Promise<void> {
       before.voters,
     ]);
     if (mode !== 'pair') {
-      await leader.kill();
+      await endNode(leader, 'SIGKILL');
       await all.leader(others(all, leader));
       await eventually('a slow write after the failover', () => write(others(all, leader)[0]!));
     }
@@ -241,9 +251,12 @@ async function slowFlushesEverywhere(world: World, mode: Mode): Promise<void> {
   }
 }
 
-function delayFlushes(node: TestNode, duration: string): Program {
+/** Resolves when the first flush is delayed. */
+async function delayFlushes(node: TestNode, duration: string): Promise<Program> {
   const delay = ['-e', 'trace=fdatasync,fsync', '-e', `inject=fdatasync,fsync:delay_enter=${duration}`];
-  return new Program('strace', ['strace', '-f', ...delay, '-p', String(node.process.pid)]);
+  const strace = new Program('strace', ['strace', '-f', ...delay, '-p', String(node.process.pid)]);
+  await strace.until('a delayed flush', () => strace.stderr.includes('sync(') || undefined);
+  return strace;
 }
 
 /** The stalled follower still greets, so the other one stays excluded, and only its votes complete a majority. */
@@ -254,9 +267,8 @@ async function stallOtherFollower({ start }: World): Promise<void> {
   const [isolated, stalled] = others(all, leader);
   await network.firewall(all.nodes.indexOf(isolated!), 'incoming', 'syn');
   await leader.process.logged('member-isolated');
-  const strace = delayFlushes(stalled!, '200s');
+  const strace = await delayFlushes(stalled!, '200s');
   try {
-    await strace.until('a delayed flush', () => strace.stderr.includes('sync(') || undefined);
     await work.more(50);
   } finally {
     await strace.end('SIGKILL');
@@ -279,7 +291,7 @@ async function slowPrimaryWithoutSuccessor(world: World, mode: Mode): Promise<vo
       programs.push(new Program('listener', [...replica.host.within, process.execPath, '-e', listen]));
       await replica.process.logged('keep-ineligible');
     }
-    programs.push(delayFlushes(primary, '250ms'));
+    programs.push(await delayFlushes(primary, '250ms'));
     // With that delay, these requests outlast the detection and any failover.
     for (let i = 0; i < 30; i++) await service.untilServed([primary]);
     await service.expectNothingLost();
@@ -321,9 +333,9 @@ async function isolateLeaderThatIsAhead({ start }: World): Promise<void> {
 }
 
 export const rows: Rows = {
-  ...Object.fromEntries(some(1, cells)),
-  ...Object.fromEntries(some(1, briefCells)),
+  ...Object.fromEntries([cells[0]!, briefCells[0]!]),
   ...slowRows({
+    ...Object.fromEntries([...cells.slice(1), ...briefCells.slice(1)]),
     ...Object.fromEntries(
       MODES.filter((mode) => mode !== 'pair' || MINIO !== undefined).map((mode) => [
         `flushes of 2 s on every node only slow down the service (${mode})`,
@@ -334,7 +346,7 @@ export const rows: Rows = {
     'the others continue without an isolated leader that has the highest commit index':
       isolateLeaderThatIsAhead,
     'a slow primary stays if no replica could start the program': (world: World) =>
-      slowPrimaryWithoutSuccessor(world, '--keep'),
+      slowPrimaryWithoutSuccessor(world, '--keep DIR'),
     ...(MINIO !== undefined && {
       'a slow primary stays if the other node of a pair could not start the program': (world: World) =>
         slowPrimaryWithoutSuccessor(world, 'pair'),

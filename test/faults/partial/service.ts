@@ -13,15 +13,15 @@ import { connectStore, TIEBREAKER_FLAGS } from '../pair/store.js';
 import { expectLinearizable } from '../support/history.js';
 import { load, type Load } from '../support/load.js';
 import type { Network } from '../support/namespaces.js';
-import { ProgramCluster, RegistersMachine } from '../support/program-cluster.js';
+import { ProgramCluster, type RegistersMachine } from '../support/program-cluster.js';
 import type { World } from '../support/rows.js';
 import { moveToOwnVolume } from './machine.js';
 import { deep } from '../../support/depth.js';
 import { SEGMENT_BYTES } from '../../../src/journal/segment.js';
 
-/** A pair runs with `--keep`. */
-export const MODES = ['--keep', '--app', 'pair'] as const;
-export type Mode = (typeof MODES)[number];
+/** The modes in which every fault is tested. A pair runs with `--keep DIR`. */
+export const MODES = ['--keep DIR', '--app', 'pair'] as const;
+export type Mode = (typeof MODES)[number] | '--keep FILE';
 
 /** Another build whose outages are to be measured. */
 export const CHECKOUT = process.env['FAULTS_CHECKOUT'];
@@ -49,7 +49,8 @@ export class Service {
 
   static async create({ start }: World, mode: Mode): Promise<Service> {
     const options = {
-      '--keep': { nodes: 3 },
+      '--keep DIR': { nodes: 3 },
+      '--keep FILE': { nodes: 3 },
       '--app': { nodes: 3, app: 'kvapp', flags: ['--http-requests'] },
       pair: { nodes: 2, flags: TIEBREAKER_FLAGS, env: S3_ENV },
     }[mode];
@@ -67,7 +68,9 @@ export class Service {
 
   async start(needs_volumes: boolean): Promise<void> {
     const { all, mode } = this;
-    if (mode !== '--app') this.#program = new ProgramCluster(all, await RegistersMachine.on(all));
+    if (mode !== '--app') {
+      this.#program = await ProgramCluster.install(all, mode === 'pair' ? '--keep DIR' : mode);
+    }
     if (mode === 'pair') {
       const minio = await Minio.start();
       this.#cleanups.push(() => minio.stop());
@@ -157,6 +160,7 @@ export class Service {
   }
 
   async expectNothingLost(): Promise<void> {
+    if (this.#program !== undefined) return this.#program.expectConsistent(this.work);
     await this.work.more(1);
     await this.work.stop();
     await this.work.readAll();

@@ -5,6 +5,8 @@ const MAX_SHOWN = 60;
 
 const START_NS = process.hrtime.bigint();
 
+let checked_operations = 0;
+
 /** An operation on a key-value store as its client saw it. Times in nanoseconds of one monotonic clock. */
 export interface Operation {
   readonly client: number;
@@ -79,6 +81,7 @@ export function verdictOf(history: History): Promise<Verdict> {
 export async function expectLinearizable(history: History): Promise<void> {
   if (porcupineMissing() !== undefined) return;
   const verdict = await verdictOf(history);
+  checked_operations += verdict.operations;
   if (verdict.verdict === 'linearizable') return;
   const { operations, open, illegal, unknown } = verdict;
   const [blamed] = [...illegal, ...unknown];
@@ -86,6 +89,11 @@ export async function expectLinearizable(history: History): Promise<void> {
     `the history of ${operations} operations, ${open} of them open, is ${verdict.verdict}; ` +
       `keys: ${[...illegal, ...unknown].join(', ')}; the first:\n${shown(history, blamed)}`,
   );
+}
+
+/** The number of operations that `expectLinearizable` has given to Porcupine in this process. */
+export function checkedOperations(): number {
+  return checked_operations;
 }
 
 /** The operations of one key in the order of their calls. */

@@ -1,12 +1,19 @@
 import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { Agent, request as httpRequest } from 'node:http';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { requestError } from '../../../clients/typescript/errors.js';
 import type { Answer } from '../../../clients/typescript/index.js';
 import { committedBlocks, filesAt } from '../../../src/keep/sqlite/committed-state.js';
-import { sizeOf } from '../../../src/keep/sqlite/paths.js';
+import { allProcesses } from '../../../src/process/processes.js';
+import {
+  differences,
+  listDirectory,
+  withoutDatabases,
+  type Listing,
+} from '../../keep/programs/directories.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually, PROJECT } from '../../support/process.js';
 import { ProgramMachine, startAll } from '../../support/program-machine.js';
@@ -19,45 +26,74 @@ import { Load, type LoadOptions } from './load.js';
 const CONNECT_TIMEOUT_MS = 500;
 const RESPONSE_TIMEOUT_MS = 10_000;
 
+/** A comparison reads all files of all machines. */
+const COMPARISON_POLL_MS = 250;
+
 const CHECK =
   'import sqlite3, sys; print(sqlite3.connect(sys.argv[1]).execute("pragma integrity_check").fetchall())';
 
-/** Runs `registers.py`, which serves the requests of the key-value application from a SQLite database. */
-export class RegistersMachine extends ProgramMachine {
-  readonly path = join(this.directory, 'data.db');
+/** The number of stores that `registers.py` has in a directory. Consecutive keys use different ones. */
+export const STORES = 4;
+
+export type KeepMode = '--keep DIR' | '--keep FILE';
+
+/** Runs `registers.py`, which serves the requests of the key-value application. */
+export abstract class RegistersMachine extends ProgramMachine {
+  /** The paths of the program's databases. */
+  abstract readonly databases: readonly string[];
   readonly #script = join(this.directory, 'registers.py');
-  readonly #replica_dir = join(this.node.directory, 'kept');
 
   override install(): void {
     copyFileSync(join(PROJECT, 'test/faults/support/registers.py'), this.#script);
   }
 
   get command(): string[] {
-    return ['python3', this.#script, `${this.port}`];
+    return ['python3', this.#script, `${this.port}`, this.path];
   }
 
-  /** The pid of the program or of the replica process, if it runs on this machine. */
-  pidOf(role: 'program' | 'replica'): number | undefined {
-    const word = role === 'program' ? this.#script : this.#replica_dir;
-    return readdirSync('/proc')
-      .map(Number)
-      .find((pid) => {
-        const words = wordsOf(pid);
-        return words.includes(word) && !words.includes('--run');
-      });
+  /** Waits until the program or the replica process runs on this machine, and returns its pid. */
+  pidOf(role: 'program' | 'replica'): Promise<number> {
+    const hasRole = (pid: number): boolean => {
+      const words = wordsOf(pid);
+      // The shell that guards the program has its command line as further arguments.
+      if (role === 'program') return words[1] === this.#script;
+      return words.includes(join(this.node.directory, 'kept'));
+    };
+    return eventually(`the ${role} process of ${this.node.name}`, () => allProcesses().find(hasRole));
   }
 
-  /** The number of bytes in the store, including staged and spooled ones. */
-  get stored_bytes(): number {
-    const store = join(this.#replica_dir, 'store');
-    const paths = [join(this.#replica_dir, 'spool'), ...readdirSync(store).map((name) => join(store, name))];
-    return paths.reduce((sum, path) => sum + sizeOf(path), 0);
+  /** Describes the replicated data. A database is described with its WAL applied. */
+  listing(): Listing {
+    const files = this.databases.map((path): [string, string] => [
+      basename(path),
+      createHash('sha256').update(committedState(path)).digest('hex'),
+    ]);
+    return { files: new Map(files), databases: [] };
+  }
+}
+
+class DirectoryMachine extends RegistersMachine {
+  readonly path = join(this.directory, 'files');
+  readonly databases = ['rollback.db', 'wal.db'].map((name) => join(this.path, name));
+
+  override install(): void {
+    super.install();
+    mkdirSync(this.path);
   }
 
-  /** The database at the `--keep` path, with its WAL applied. */
-  get committed(): Buffer {
-    return Buffer.concat(Array.from(committedBlocks(filesAt(this.path)), (block) => Buffer.from(block)));
+  override listing(): Listing {
+    const { files } = withoutDatabases(listDirectory(this.path));
+    return { files: new Map([...files, ...super.listing().files]), databases: [] };
   }
+}
+
+class DatabaseMachine extends RegistersMachine {
+  readonly path = join(this.directory, 'data.db');
+  readonly databases = [this.path];
+}
+
+function committedState(database: string): Buffer {
+  return Buffer.concat(Array.from(committedBlocks(filesAt(database)), (block) => Buffer.from(block)));
 }
 
 function wordsOf(pid: number): string[] {
@@ -70,15 +106,22 @@ function wordsOf(pid: number): string[] {
 
 /** The machines of one cluster that replicates `registers.py`. */
 export class ProgramCluster {
-  constructor(
+  private constructor(
     readonly all: Cluster,
+    readonly mode: KeepMode,
     readonly machines: readonly RegistersMachine[],
   ) {}
 
-  static async start(all: Cluster): Promise<ProgramCluster> {
-    const machines = await RegistersMachine.on(all);
-    await startAll(machines);
-    return new ProgramCluster(all, machines);
+  /** Installs the program on every node, and starts nothing. */
+  static async install(all: Cluster, mode: KeepMode): Promise<ProgramCluster> {
+    const machines = await (mode === '--keep DIR' ? DirectoryMachine.on(all) : DatabaseMachine.on(all));
+    return new ProgramCluster(all, mode, machines);
+  }
+
+  static async start(all: Cluster, mode: KeepMode): Promise<ProgramCluster> {
+    const program = await ProgramCluster.install(all, mode);
+    await startAll(program.machines);
+    return program;
   }
 
   /** The running machine that has started the program in the latest epoch. */
@@ -113,6 +156,7 @@ export class ProgramCluster {
           this.machines.map(({ url }) => url),
           number,
         ),
+      keys: STORES,
       ...options,
     });
   }
@@ -124,13 +168,34 @@ export class ProgramCluster {
     await work.readAll();
     await expectLinearizable(work.history);
     await this.all.settled();
-    await eventually('equal replicas', () => {
-      const copies = this.machines.map((machine) => machine.committed);
-      return copies.every((copy) => copy.length > 0 && copy.equals(copies[0] ?? copy)) ? true : undefined;
-    });
-    const path = join(this.all.directory, 'checked.db');
-    writeFileSync(path, this.machines[0]!.committed);
-    expect(execFileSync('python3', ['-c', CHECK, path], { encoding: 'utf8' })).to.equal("[('ok',)]\n");
+    await this.#untilEqual();
+    const { node, databases } = await this.primary();
+    const { kept } = await node.until('the program in the status', (status) => status.kept !== undefined);
+    expect(kept!.directory === undefined ? '--keep FILE' : '--keep DIR').to.equal(this.mode);
+    for (const database of databases) this.#expectValid(database);
+  }
+
+  async #untilEqual(): Promise<void> {
+    let found: string[] = [];
+    const areEqual = (): true | undefined => {
+      try {
+        const [first, ...others] = this.machines.map((machine) => machine.listing());
+        found = others.flatMap((other) => differences(first!, other));
+      } catch (error) {
+        // A replica that is still updating its directory may rename or truncate a file meanwhile.
+        found = [String(error)];
+      }
+      return found.length === 0 || undefined;
+    };
+    await eventually('equal replicas', areEqual, { poll_ms: COMPARISON_POLL_MS, seen: () => found });
+  }
+
+  #expectValid(database: string): void {
+    const copy = join(this.all.directory, `checked-${basename(database)}`);
+    const state = committedState(database);
+    expect(state.length, `the size of ${database}`).to.be.above(0);
+    writeFileSync(copy, state);
+    expect(execFileSync('python3', ['-c', CHECK, copy], { encoding: 'utf8' })).to.equal("[('ok',)]\n");
   }
 }
 

@@ -1,13 +1,17 @@
-"""A key-value store on SQLite that accepts the requests of kvapp over HTTP: python3 registers.py PORT."""
+"""A key-value store that accepts the requests of kvapp over HTTP: python3 registers.py PORT PATH.
 
+If PATH is a directory, the keys are divided among four stores that write in different ways, because paxosd captures
+each of them differently. Otherwise PATH is the only database.
+"""
+
+import contextlib
 import json
+import os
 import sqlite3
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-
-DATABASE = Path(__file__).with_name("data.db")
 
 SCHEMA = """
 create table if not exists registers (key text primary key, value text);
@@ -18,36 +22,119 @@ create table if not exists ballast (id integer primary key, bytes blob);
 
 BUSY_TIMEOUT_S = 20
 
-own = threading.local()
-
 # The thread of each connection that has sent a "mark" request, by key.
 marked = {}
 
 
-def database():
-    if not hasattr(own, "db"):
-        own.db = sqlite3.connect(DATABASE, timeout=BUSY_TIMEOUT_S, isolation_level=None)
-    return own.db
+class Database:
+    """A SQLite database, with a connection for each thread."""
+
+    def __init__(self, path, journal_mode=None):
+        self.path = path
+        self.local = threading.local()
+        if journal_mode is not None:
+            self.connection().execute(f"pragma journal_mode = {journal_mode}")
+        self.connection().executescript(SCHEMA)
+
+    def connection(self):
+        if not hasattr(self.local, "db"):
+            self.local.db = sqlite3.connect(self.path, timeout=BUSY_TIMEOUT_S, isolation_level=None)
+        return self.local.db
+
+    def put(self, key, value):
+        db = self.connection()
+        db.execute("begin immediate")
+        db.execute("insert or replace into registers values (?, ?)", (key, value))
+        db.execute("insert into visits (key, value, at) values (?, ?, datetime())", (key, value))
+        db.execute("commit")
+
+    def get(self, key):
+        row = self.connection().execute("select value from registers where key = ?", (key,)).fetchone()
+        return None if row is None else row[0]
+
+    def fill(self, size):
+        self.connection().execute("insert or replace into ballast values (1, randomblob(?))", (size,))
+
+
+class ReplacedFiles:
+    """A file for each key. A write renames a temporary file over it."""
+
+    def __init__(self, directory):
+        self.directory = directory
+        directory.mkdir(exist_ok=True)
+
+    def replace(self, name, contents):
+        temporary = self.directory / f"{threading.get_ident()}.new"
+        temporary.write_bytes(contents)
+        temporary.replace(self.directory / name)
+
+    def put(self, key, value):
+        self.replace(key, value.encode())
+
+    def get(self, key):
+        with contextlib.suppress(FileNotFoundError):
+            return (self.directory / key).read_text()
+        return None
+
+    def fill(self, size):
+        self.replace("ballast", os.urandom(size))
+
+
+class AppendedFiles:
+    """A file of JSON lines for each key. The last complete line is the value."""
+
+    def __init__(self, directory):
+        self.directory = directory
+        directory.mkdir(exist_ok=True)
+
+    def append(self, name, contents):
+        with (self.directory / name).open("ab") as file:
+            file.write(contents)
+
+    def put(self, key, value):
+        # The newline comes first, so that it ends a line that a crash has left incomplete.
+        self.append(key, f"\n{json.dumps(value)}".encode())
+
+    def get(self, key):
+        with contextlib.suppress(FileNotFoundError):
+            for line in reversed((self.directory / key).read_text().splitlines()):
+                with contextlib.suppress(json.JSONDecodeError):
+                    return json.loads(line)
+        return None
+
+    def fill(self, size):
+        (self.directory / "ballast").unlink(missing_ok=True)
+        self.append("ballast", os.urandom(size))
+
+
+def open_stores(path):
+    if not path.is_dir():
+        return [Database(path)]
+    return [
+        Database(path / "rollback.db"),
+        Database(path / "wal.db", "wal"),
+        ReplacedFiles(path / "replaced"),
+        AppendedFiles(path / "appended"),
+    ]
 
 
 def answer(request):
+    key = request["key"]
     if request["op"] == "mark":
-        marked[request["key"]] = threading.current_thread()
+        marked[key] = threading.current_thread()
         return {"ok": True}
     if request["op"] == "is-open":
-        return {"ok": request["key"] in marked and marked[request["key"]].is_alive()}
-    db = database()
+        return {"ok": key in marked and marked[key].is_alive()}
+    # The keys of the load end in consecutive digits.
+    store = stores[ord(key[-1]) % len(stores)]
     if request["op"] == "put":
-        db.execute("begin immediate")
-        db.execute("insert or replace into registers values (?, ?)", (request["key"], request["value"]))
-        db.execute("insert into visits (key, value, at) values (?, ?, datetime())", (request["key"], request["value"]))
-        db.execute("commit")
+        store.put(key, request["value"])
         return {"ok": True, "value": request["value"]}
     if request["op"] == "fill":
-        db.execute("insert or replace into ballast values (1, randomblob(?))", (request["bytes"],))
+        store.fill(request["bytes"])
         return {"ok": True}
-    row = db.execute("select value from registers where key = ?", (request["key"],)).fetchone()
-    return {"ok": False, "error": "not found"} if row is None else {"ok": True, "value": row[0]}
+    value = store.get(key)
+    return {"ok": False, "error": "not found"} if value is None else {"ok": True, "value": value}
 
 
 class Registers(BaseHTTPRequestHandler):
@@ -72,6 +159,5 @@ class Server(ThreadingHTTPServer):
     request_queue_size = 100
 
 
-with database() as db:
-    db.executescript(SCHEMA)
+stores = open_stores(Path(sys.argv[2]))
 Server(("127.0.0.1", int(sys.argv[1])), Registers).serve_forever()

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Cluster, type ClusterOptions } from '../../support/cluster.js';
+import { checkedOperations } from './history.js';
 import { checkedTitle, porcupineEnvironment } from './porcupine.js';
 import { DEEP, FAULTS_TIMEOUT_MS } from '../../support/depth.js';
 import { describeUnless } from '../../support/skipping.js';
@@ -19,7 +20,9 @@ export interface World {
 export type Rows = Readonly<Record<string, (world: World) => Promise<void>>>;
 
 /** The message that a row's process sends before it exits. */
-export type Outcome = { readonly failed: false } | { readonly failed: true; readonly error: string };
+export type Outcome =
+  | { readonly failed: false; readonly checked_operations: number }
+  | { readonly failed: true; readonly error: string };
 
 const RUNNER = fileURLToPath(new URL(import.meta.resolve('./row-runner.js')));
 
@@ -51,7 +54,7 @@ export function describeRows(name: string, url: string, rows: Rows, whyNot?: str
     });
 
     for (const title of Object.keys(rows)) {
-      it(title, async () => {
+      it(title, async function () {
         directory = await mkdtemp(join(tmpdir(), 'paxosd-row-'));
         const [execPath, ...words] = unshareCommand();
         runner = fork(url, [], {
@@ -68,6 +71,8 @@ export function describeRows(name: string, url: string, rows: Rows, whyNot?: str
         });
         const outcome = await outcomeOf(runner);
         if (outcome.failed) throw new Error(outcome.error);
+        const { checked_operations } = outcome;
+        if (checked_operations > 0) this.runnable().title += ` (${checked_operations} operations checked)`;
       });
     }
   });
@@ -90,7 +95,7 @@ export async function runRow(rows: Rows, title: string): Promise<Outcome> {
   });
   try {
     await Promise.race([row({ start }), tooLong]);
-    return { failed: false };
+    return { failed: false, checked_operations: checkedOperations() };
   } catch (error) {
     const written = clusters.map(({ output }) => output).join('');
     process.stderr.write(`\nOutput of the nodes of the failed row:\n${written}\n`);
