@@ -4,7 +4,10 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
+import { OMITTED_VARIABLE } from '../support/depth.js';
 import { PROJECT } from '../support/project.js';
 import { bundledRuntime } from './bundled-runtime.js';
 import { allTestFiles, compiledPath, filesOfPart, selectFiles, summarize } from './parts.js';
@@ -27,6 +30,12 @@ interface Selection {
   readonly mocha_options: readonly string[];
 }
 
+interface Result {
+  readonly code: number;
+  /** The number of slow tests that the files declare, and that only the deeper run has. */
+  readonly slow_count: number;
+}
+
 /** Runs the tests and returns the exit code. */
 type TestCommand = (selection: Selection) => Promise<number>;
 
@@ -46,8 +55,8 @@ async function runChecksAndQuickTests(selection: Selection): Promise<number> {
 }
 
 async function runQuickTests(selection: Selection): Promise<number> {
-  const code = await runInParallel(process.execPath, selection, filesOfPart('quick'));
-  printOmitted(selection, [
+  const { code, slow_count } = await runInParallel(process.execPath, selection, filesOfPart('quick'));
+  printOmitted(selection, slow_count, [
     'npm run test:system',
     'tests that are slower, or need other programs, root, the Git history or a registry:',
     ...wrap(summarize(filesOfPart('system')).join(', ')),
@@ -60,8 +69,8 @@ async function runSystemTests(selection: Selection): Promise<number> {
   const node = 'node' in runtime ? runtime.node : process.execPath;
   process.stdout.write('Node.js ');
   await run(node, ['--version']);
-  const code = await runInParallel(node, selection, filesOfPart('system'));
-  printOmitted(selection, ['npm test', 'the types, the lint and the quick tests']);
+  const { code, slow_count } = await runInParallel(node, selection, filesOfPart('system'));
+  printOmitted(selection, slow_count, ['npm test', 'the types, the lint and the quick tests']);
   if ('missing' in runtime) {
     print(`  The tests ran on this machine's Node.js. The bundled runtime needs ${runtime.missing}.\n`);
   }
@@ -76,7 +85,11 @@ function runEveryTest({ files = allTestFiles(), mocha_options }: Selection): Pro
 }
 
 /** Tests start nodes with their own executable or with `node` from PATH, so both are the given runtime. */
-function runInParallel(node: string, selection: Selection, defaults: readonly string[]): Promise<number> {
+async function runInParallel(
+  node: string,
+  selection: Selection,
+  defaults: readonly string[],
+): Promise<Result> {
   const { files = defaults, mocha_options } = selection;
   const has_reporter = mocha_options.some((option) => /^(-R|--reporter(=.*)?)$/.test(option));
   const options = [
@@ -85,15 +98,25 @@ function runInParallel(node: string, selection: Selection, defaults: readonly st
     ...mocha_options,
   ];
   const env = node === process.execPath ? {} : { PATH: `${dirname(node)}:${process.env['PATH'] ?? ''}` };
-  return run(node, [MOCHA, ...options, ...files.map(compiledPath)], env);
+  const directory = mkdtempSync(join(tmpdir(), 'paxosd-omitted-'));
+  try {
+    const omitted = join(directory, 'titles');
+    writeFileSync(omitted, '');
+    const words = [MOCHA, ...options, ...files.map(compiledPath)];
+    const code = await run(node, words, { ...env, [OMITTED_VARIABLE]: omitted });
+    return { code, slow_count: readFileSync(omitted, 'utf8').split('\n').length - 1 };
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
 }
 
 /** Names the tests that a run has left out. `other_part` is the command of the other part, and its description. */
-function printOmitted({ paths }: Selection, other_part: readonly string[]): void {
+function printOmitted({ paths }: Selection, slow_count: number, other_part: readonly string[]): void {
   const slow = ['npm run test:faults', ...(paths.length > 0 ? ['--', ...paths] : [])].join(' ');
   const omitted = paths.length === 0 ? [other_part] : [];
   if (process.env['FAULTS'] === undefined) {
-    omitted.push([slow, 'the same tests with more cases, and those that are declared with itSlow']);
+    const tests = slow_count === 1 ? 'test' : 'tests';
+    omitted.push([slow, `${slow_count} slow ${tests} of these files, and the others with more cases`]);
   }
   if (omitted.length === 0) return;
   print('  Not run:');

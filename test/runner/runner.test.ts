@@ -42,6 +42,30 @@ describe('the test runner', () => {
   });
 });
 
+describe('a slow test', () => {
+  const directory = useTempDirectory();
+
+  it('is counted once when it is omitted, even if a test loads its file in another process', async () => {
+    const file = join(directory(), 'slow.mjs');
+    writeFileSync(
+      file,
+      `import { execFileSync } from 'node:child_process';
+      import { itSlow, slowRows } from '${PROJECT}dist/test/support/depth.js';
+      import { itSlowUnless } from '${PROJECT}dist/test/support/skipping.js';
+      itSlow('same title', () => {});
+      itSlowUnless('reason')('same title', () => {});
+      slowRows({ first: 1, second: 2 });
+      globalThis.it?.('loads the file', () => void execFileSync(process.execPath, ['${file}']));`,
+    );
+    const command = [process.execPath, 'dist/test/runner/main.js', 'unit', 'test/codebase/patterns.test.ts'];
+    const env = { INIT_CWD: PROJECT, FAULTS: undefined };
+    const options = ['--spec', file, '--parallel', '--jobs', '2'];
+    const { code, stdout } = await runToEnd([...command, ...options], { env });
+    expect(code, stdout).to.equal(0);
+    expect(stdout).to.include('loads the file').and.include(' 4 slow tests of these files');
+  });
+});
+
 describe('a skipped test', () => {
   const directory = useTempDirectory();
 

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { suggestConfig } from '../../src/cli/terminal/shell.js';
 import { setDefaultCredentials } from '../../src/keys/credentials.js';
-import { EVERY } from './depth.js';
+import { EVERY, OMITTED_VARIABLE } from './depth.js';
 import { findOnPath } from './process.js';
 
 const SAVED_CA_CERTS = 'TEST_EXTRA_CA_CERTS';
@@ -38,7 +38,15 @@ export function runDirectory(): string | undefined {
 }
 
 export function mochaHooks(): Mocha.RootHookObject {
-  return { beforeAll: startTimer, afterEach: [includeHooksInDuration, guardKill(), forgetConfig] };
+  return {
+    beforeAll: [startTimer, hideOmittedFile],
+    afterEach: [includeHooksInDuration, guardKill(), forgetConfig],
+  };
+}
+
+/** A process that a test starts may load test files again, whose omitted tests have already been counted. */
+function hideOmittedFile(): void {
+  Reflect.deleteProperty(process.env, OMITTED_VARIABLE);
 }
 
 /** A command with `--config` sets these for its process, which a test shares with later tests. */

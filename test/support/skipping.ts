@@ -3,7 +3,7 @@
  * lacks. Mocha binds `it` and `describe` to the file that it is loading, and a worker loads this module only once, so
  * they are read at each call.
  */
-import { EVERY } from './depth.js';
+import { EVERY, itSlow } from './depth.js';
 import { isOnPath } from './process.js';
 
 /** Why a test cannot run on this machine, such as "needs strace", or undefined if it can. */
@@ -37,7 +37,7 @@ export function itUnless(reason: SkipReason): DeclareTest {
 
 /** `itSlow`, skipped if there is a reason. */
 export function itSlowUnless(reason: SkipReason): DeclareTest {
-  return EVERY ? itUnless(reason) : () => undefined;
+  return EVERY ? itUnless(reason) : itSlow;
 }
 
 /** `describe`, skipped if there is a reason. */
