@@ -10,6 +10,8 @@ const TIMEOUT_MS = 400_000;
 type Plan = Omit<SeedOptions, 'signal'>;
 
 /** The steps are listed, so that a new kind of step changes neither the coverage nor the duration. */
+const SHORT_PLAN: Plan = { seed: 1, steps: ['add-files', 'open-shells', 'lose-majority'] };
+
 const DIRECTORY_PLAN: Plan = {
   seed: 1,
   steps: [
@@ -61,6 +63,11 @@ function usePlans(): (plan: Plan) => Promise<SeedResult> {
 describe('careless operator', function () {
   this.timeout(TIMEOUT_MS);
   const run = usePlans();
+
+  it('loses no data to a forgotten shell, or to files that are moved into a paused primary', async () => {
+    const { passed, report } = await run(SHORT_PLAN);
+    expect(passed, report).to.equal(true);
+  });
 
   itSlow('loses no data to shells, cron jobs and files that are moved in', async () => {
     const { passed, report } = await run(DIRECTORY_PLAN);
