@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
+import { substitute } from '../support/patterns.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 import { FakeNode } from './fake-node.js';
 import { describeLanguage, LANGUAGES, type Language } from './languages.js';
@@ -66,7 +67,7 @@ for (const { build, block, checks } of [
       };
 
       it('the client sends a request and prints the response', async () => {
-        const program = run(examples[0]!.replace('7001,7002,7003', `${node.port}`));
+        const program = run(substitute(examples[0]!, ['7001,7002,7003', `${node.port}`]));
         const connection = await node.accept();
         expect(await connection.receive()).to.deep.equal({ type: 11, watch: true });
         connection.send({ type: 10, request: { id: 1, no: 1 } });

@@ -2,6 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { substitute } from '../support/patterns.js';
 import { FakeNode } from './fake-node.js';
 import { codeBlocks, readText } from '../docs/markdown.js';
 import { FakeLeader } from './fake-leader.js';
@@ -33,7 +34,7 @@ describe('the examples of clients/README.md', () => {
     it('the client has at most ten lines and prints its response', async () => {
       const source = pythonUnder('A client in ten lines');
       expect(source.trimEnd().split('\n').length).to.be.at.most(10);
-      writeFileSync(join(directory, 'example.py'), source.replace('7001,7002,7003', `${node.port}`));
+      writeFileSync(join(directory, 'example.py'), substitute(source, ['7001,7002,7003', `${node.port}`]));
       const program = new RunningProgram(example, 'driver', [], env);
       const connection = await node.accept();
       expect(await connection.receive()).to.deep.equal({ type: 11, watch: true });

@@ -36,6 +36,7 @@ export class PageReader {
 
   constructor(page: string, environment: PageEnvironment) {
     this.#steps = stepsOf(page);
+    if (this.#steps.length === 0) throw new Error(`the page has no code block to execute:\n${page}`);
     this.#own = new VariableNumbers(page);
     this.#environment = environment;
   }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
 import type { Cluster, ClusterOptions } from '../support/cluster.js';
+import { substitute } from '../support/patterns.js';
 import { PROJECT, runToEnd } from '../support/process.js';
 
 /** The environment of the example programs. */
@@ -48,9 +49,11 @@ export class Example {
     const [source = ''] = codeBlocks(this.#readme, 'js');
     const file = join(this.all.directory, 'program.mjs');
     const client = `${PROJECT}dist/clients/typescript/index.js`;
-    const imports = this.#localize(source)
-      .replace('paxosd/client', client)
-      .replace("'./", `'${this.#directory}/`);
+    const imports = substitute(
+      this.#localize(source),
+      ['paxosd/client', client],
+      ["'./", `'${this.#directory}/`],
+    );
     await writeFile(file, imports);
     const { code, stderr } = await runToEnd([process.execPath, file]);
     expect({ code, stderr }).to.deep.equal({ code: 0, stderr: '' });

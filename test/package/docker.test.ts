@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { readText } from '../docs/markdown.js';
+import { substitute } from '../support/patterns.js';
 import { containerGuide } from './systems/guide.js';
 import {
   GATEWAY_ADDRESS,
@@ -153,7 +154,7 @@ function onThreeHosts(): void {
 
     it('changes a file of the second volume', async () => {
       expect(await about()).to.include('theme=light');
-      const edit = containerGuide('busybox vi').replace(' vi ', " vi -c '%s/light/dark/' -c wq ");
+      const edit = substitute(containerGuide('busybox vi'), [' vi ', " vi -c '%s/light/dark/' -c wq "]);
       await underLoad(() => hosts.systems[2]!.run(edit));
       expect(await about()).to.include('theme=dark');
     });

@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import type { Cluster, TestNode } from '../support/cluster.js';
+import { firstGroup } from '../support/patterns.js';
 import { eventually } from '../support/process.js';
 import { must } from './options.js';
 
@@ -37,10 +38,8 @@ function descriptorsOf({ process: { pid } }: TestNode): number {
 
 /** A field of `/proc/PID/status`, in bytes. */
 function memoryOf({ process: { pid } }: TestNode, field: 'VmRSS' | 'VmHWM'): number {
-  const kib = new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(
-    readFileSync(`/proc/${pid}/status`, 'utf8'),
-  )?.[1];
-  return Number(kib ?? 0) * 1024;
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
+  return Number(firstGroup(new RegExp(`^${field}:\\s+(\\d+) kB`, 'm'), status)) * 1024;
 }
 
 /** Counts the new log lines with a code. */

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { firstGroup } from './patterns.js';
 
 /**
  * With PAXOSD_KEY_FILE and PAXOSD_CLIENT set, as in `test/integration/with-key.test.ts`, all test nodes have a key and
@@ -7,7 +8,7 @@ import { readFileSync } from 'node:fs';
 export function testToken(): string | undefined {
   const path = process.env['PAXOSD_CLIENT'];
   if (path === undefined || path === '') return undefined;
-  return /^token (.+)$/m.exec(readFileSync(path, 'utf8'))?.[1];
+  return firstGroup(/^token (.+)$/m, readFileSync(path, 'utf8'));
 }
 
 /** Adds the token to the hello in a raw text. */

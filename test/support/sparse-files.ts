@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { closeSync, ftruncateSync, openSync, readFileSync, statSync, writeSync } from 'node:fs';
 import { checksumOfFile } from './file-checksum.js';
+import { firstGroup } from './patterns.js';
 
 export const MIB = 2 ** 20;
 
@@ -41,7 +42,7 @@ export async function expectFewReads<T>(
   max_bytes = 16 * MIB,
   pid = process.pid,
 ): Promise<T> {
-  const bytesRead = (): number => Number(/rchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]);
+  const bytesRead = (): number => Number(firstGroup(/rchar: (\d+)/, readFileSync(`/proc/${pid}/io`, 'utf8')));
   const before = bytesRead();
   const result = await work();
   expect(bytesRead() - before, 'the bytes read').to.be.below(max_bytes);

@@ -6,6 +6,7 @@ import type { BackupStatus } from '../../../src/server/backup/status.js';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { S3_ENV } from '../../support/minio.js';
+import { substitute } from '../../support/patterns.js';
 import { eventually, paxosd, PROJECT, runToEnd } from '../../support/process.js';
 
 const NOTES = await readFile(`${PROJECT}examples/notes/notes.py`, 'utf8');
@@ -48,7 +49,7 @@ export async function installNotes(
   const [front, port] = await freePorts(2);
   const [kept, file] = kind === 'database' ? [`${name}.db`, `${name}.db`] : [name, `${name}/data.db`];
   if (kind === 'directory') await mkdir(join(cluster.directory, name));
-  const notes = NOTES.replace('.with_name("data.db")', `.parent / "${file}"`);
+  const notes = substitute(NOTES, ['.with_name("data.db")', `.parent / "${file}"`]);
   await writeFile(
     join(cluster.directory, `${name}.py`),
     `import os\nopen("environment", "w").write(str(os.environ))\n${notes}`,

@@ -13,6 +13,7 @@ import type { initialise } from '../../../src/journal/identity.js';
 import type { disk } from '../../../src/journal/storage.js';
 import type { NodeBackup } from '../../../src/server/backup/node-backup.js';
 import type { Snapshots } from '../../../src/snapshots/snapshots.js';
+import { substitute, type Substitution } from '../../support/patterns.js';
 import { PROJECT } from '../../support/project.js';
 import { releaseDirectory } from '../../support/releases.js';
 import { MUTANTS, type Change, type Mutant } from './mutants.js';
@@ -67,12 +68,12 @@ const CHANGES: readonly Change[] = [
 ];
 
 /** The names that the simulated node uses and that release 0.4.0 spells differently. */
-const RENAMES: readonly (readonly [old: string, current: string])[] = [
-  ['proposer.reign', 'proposer.term'],
-  ['type: "say"', 'type: "system-entry"'],
-  ['makeFolder(', 'makeDirectory('],
-  ['hear(member', 'record(member'],
-  ['{ directory, draw }', '{ directory, randomSuffix: draw }'],
+const RENAMES: readonly Substitution[] = [
+  [/proposer\.reign/g, 'proposer.term'],
+  [/type: "say"/g, 'type: "system-entry"'],
+  [/makeFolder\(/g, 'makeDirectory('],
+  [/hear\(member/g, 'record(member'],
+  [/\{ directory, draw \}/g, '{ directory, randomSuffix: draw }'],
 ];
 
 /** Bundles the sources of this checkout or of a release, and evaluates them in a sandbox. */
@@ -117,7 +118,7 @@ export async function loadSubject(release?: '0.4.0', mutant?: Mutant): Promise<S
     ],
   });
   let code = outputFiles[0]!.text;
-  if (release !== undefined) for (const [old, current] of RENAMES) code = code.replaceAll(old, current);
+  if (release !== undefined) code = substitute(code, ...RENAMES);
   const sandbox = new Sandbox();
   const exports = sandbox.evaluate(code) as Exports;
   sandbox.runUploader = exports.runUploader;

@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { substitute } from '../../support/patterns.js';
 import { eventually, Program } from '../../support/process.js';
 import type { Rows } from '../support/rows.js';
 import {
@@ -18,8 +19,8 @@ import {
 /** Runs the shipped configuration in the namespace of the row, which has no syslog and may have no users. */
 async function startHaproxy({ machines, daemons }: Site): Promise<Program> {
   const file = join(machines[0].root, 'haproxy.cfg');
-  const text = deployFile('haproxy.cfg').replace('log /dev/log', 'log stderr');
-  writeFileSync(file, text.replaceAll(/^ +(user|group) .*$/gm, ''));
+  const text = deployFile('haproxy.cfg');
+  writeFileSync(file, substitute(text, ['log /dev/log', 'log stderr'], [/^ +(user|group) .*$/gm, '']));
   const haproxy = new Program('haproxy', ['haproxy', '-W', '-db', '-f', file]);
   daemons.push(haproxy);
   await haproxy.until('its start', () => haproxy.stderr.includes('Loading success') || undefined);

@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { deep, slowRows } from '../../support/depth.js';
+import { firstGroup } from '../../support/patterns.js';
 import { eventually, gone } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
 import type { Load } from '../support/load.js';
@@ -114,7 +115,7 @@ const SINGLE_FAULTS = {
 
 /** The bytes that a machine has received from the network. */
 function receivedBytes({ node }: RegistersMachine): number {
-  return Number(/eth0: *(\d+)/.exec(readFileSync(`/proc/${node.process.pid}/net/dev`, 'utf8'))![1]);
+  return Number(firstGroup(/eth0: *(\d+)/, readFileSync(`/proc/${node.process.pid}/net/dev`, 'utf8')));
 }
 
 /** Injects one of the other faults when a replica has received a part of a large, unacknowledged transaction. */

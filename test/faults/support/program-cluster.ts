@@ -55,7 +55,6 @@ export abstract class RegistersMachine extends ProgramMachine {
   pidOf(role: 'program' | 'replica'): Promise<number> {
     const hasRole = (pid: number): boolean => {
       const words = wordsOf(pid);
-      // The shell that guards the program has its command line as further arguments.
       if (role === 'program') return words[1] === this.#script;
       return words.includes(join(this.node.directory, 'kept'));
     };

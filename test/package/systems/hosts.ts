@@ -4,6 +4,7 @@ import { expect } from 'chai';
 import { parse, stringify } from 'yaml';
 import { codeBlocks, readText } from '../../docs/markdown.js';
 import { MINIO, S3_ENV } from '../../support/minio.js';
+import { substitute } from '../../support/patterns.js';
 import { eventually, Program } from '../../support/process.js';
 import { lacks } from '../../support/skipping.js';
 import { containerGuide } from './guide.js';
@@ -84,10 +85,10 @@ export class Hosts {
   }
 
   inspectBackup(flag: '--list' | '--check'): string {
-    return containerGuide('backup --check').replace(
+    return substitute(containerGuide('backup --check'), [
       '--check s3://acme/notes',
       `${flag} '${this.backup_url}'`,
-    );
+    ]);
   }
 
   async onAll(script: string): Promise<string[]> {
@@ -123,9 +124,7 @@ export class Hosts {
     await this.onAll(containerGuide('docker volume create'));
     if (user !== '') {
       await this.onAll(
-        containerGuide('chown 1000')
-          .replace('/data', data)
-          .replaceAll('1000', await this.#uid()),
+        substitute(containerGuide('chown 1000'), ['/data', data], [/1000/g, await this.#uid()]),
       );
     }
     await this.first.run(`${containerGuide('docker stop notes')}\n${before_start}`);
@@ -140,13 +139,18 @@ export class Hosts {
   }
 
   async #writeFiles(data: string, service: object): Promise<void> {
-    const compose = containerGuide('PAXOSD_KEEP', 'yaml').replaceAll('/data', data);
-    await this.first.write('compose.yaml', this.#has_gateway ? compose : compose.replace(/^include:.*/m, ''));
-    const env = containerGuide('PAXOSD_JOIN', 'ini')
-      .replace('eth0', 'host0')
-      .replace('s3://acme/notes', this.backup_url)
-      .replace('your-key-id', S3_ENV.PAXOSD_S3_ACCESS_KEY_ID)
-      .replace('your-secret', S3_ENV.PAXOSD_S3_SECRET_ACCESS_KEY);
+    const compose = substitute(containerGuide('PAXOSD_KEEP', 'yaml'), [/\/data/g, data]);
+    await this.first.write(
+      'compose.yaml',
+      this.#has_gateway ? compose : substitute(compose, [/^include:.*/m, '']),
+    );
+    const env = substitute(
+      containerGuide('PAXOSD_JOIN', 'ini'),
+      ['eth0', 'host0'],
+      ['s3://acme/notes', this.backup_url],
+      ['your-key-id', S3_ENV.PAXOSD_S3_ACCESS_KEY_ID],
+      ['your-secret', S3_ENV.PAXOSD_S3_SECRET_ACCESS_KEY],
+    );
     await this.first.write('.env', env);
     await this.first.run(`rm -f *.key && cp /mnt/files/*.pem .\n${containerGuide('key new')}`);
     const archive = await this.first.run(`tar --create ${COPIED_FILES} | base64`);
@@ -216,8 +220,12 @@ export class Hosts {
     const later = notes.acknowledged.splice(in_backup);
 
     await this.onAll(`${containerGuide('mv /var/lib/paxosd/node')}\n${before_restore}`);
-    const restore = containerGuide('--at 10m-ago').replace('s3://acme/notes', `'${this.backup_url}'`);
-    await this.first.run(`${restore.replace('10m-ago', time.toISOString())}\n${UP}`);
+    const restore = substitute(
+      containerGuide('--at 10m-ago'),
+      ['s3://acme/notes', `'${this.backup_url}'`],
+      ['10m-ago', time.toISOString()],
+    );
+    await this.first.run(`${restore}\n${UP}`);
     await this.onAll(UP);
     await this.healthy();
     await notes.writeDuring();

@@ -1,6 +1,7 @@
 /** Substitutes for the published images of programs. None contains paxosd; each serves notes on port 8000 from /data. */
 import { dirname } from 'node:path';
 import { readText } from '../../docs/markdown.js';
+import { substitute } from '../../support/patterns.js';
 import { containerGuide } from './guide.js';
 import { MIGRATION } from './notes.js';
 import { buildPackages, prepare, type Site, type System } from './systems.js';
@@ -33,10 +34,12 @@ export const DEBIAN: Image = {
   parts: ['python'],
   base: 'python',
   files: {
-    'notes.py': readText('examples/notes/notes.py')
-      .replace('import sys', 'import os, sys')
-      .replace('"127.0.0.1"', 'os.getenv("NOTES_ADDRESS", "")')
-      .replace('    def do_GET(self) -> None:', ABOUT),
+    'notes.py': substitute(
+      readText('examples/notes/notes.py'),
+      ['import sys', 'import os, sys'],
+      ['"127.0.0.1"', 'os.getenv("NOTES_ADDRESS", "")'],
+      ['    def do_GET(self) -> None:', ABOUT],
+    ),
     'config/notes.conf': 'theme=default',
     'data/welcome.txt': 'Welcome',
     'usr/bin/notes-admin': '#!/bin/sh\ntouch "/data/user-$2"',
@@ -141,5 +144,5 @@ export async function importImage(system: System, image: Image): Promise<void> {
 /** The Containerfile of the guide, with the command of an image. */
 export function wrappingContainerfile(command: readonly string[]): string {
   const words = JSON.stringify(command).slice(1, -1);
-  return containerGuide('COPY --from', 'dockerfile').replace('"/entrypoint.sh", "serve"', () => words);
+  return substitute(containerGuide('COPY --from', 'dockerfile'), ['"/entrypoint.sh", "serve"', words]);
 }

@@ -3,6 +3,7 @@ import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { DATA, type TriedProgram } from '../program.js';
+import { firstGroup } from '../../../support/patterns.js';
 import {
   httpRequest,
   httpJson,
@@ -79,7 +80,7 @@ const gitea: TriedProgram = {
     };
     run('migrate');
     const user = '--username ann --email ann@here.example --random-password --must-change-password=false';
-    client.token = /[0-9a-f]{40}/.exec(run(`admin user create ${user} --access-token`))?.[0] ?? '';
+    client.token = firstGroup(/([0-9a-f]{40})/, run(`admin user create ${user} --access-token`));
     rmSync(currentOf(machine_dir));
     client.repository = join(machine_dir, '..', 'client.git');
     execFileSync('git', ['init', '--quiet', '--bare', client.repository]);

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DATA, type TriedProgram } from '../program.js';
+import { substitute } from '../../../support/patterns.js';
 import { httpRequest, httpJson, basic, contentOf, expectContent, fetched } from './support.js';
 
 const PASSWORD = 'a long secret';
@@ -32,7 +33,7 @@ const roundup: TriedProgram = {
     // Each machine has a port of its own here.
     const path = join(machine_dir, DATA, 'config.ini');
     const text = readFileSync(path, 'utf8');
-    writeFileSync(path, text.replace(/^(csrf_enforce_header_host) = .*/m, '$1 = no'));
+    writeFileSync(path, substitute(text, [/(?<=^csrf_enforce_header_host = ).*/m, 'no']));
     admin('initialise', PASSWORD);
   },
   run: (port) =>

@@ -6,6 +6,7 @@ import { expectText, httpJson, httpRequest, make } from '../known/support.js';
 import { DATA } from '../program.js';
 import { execute, growDatabase } from '../sqlite.js';
 import { runStandalone } from '../standalone.js';
+import { substitute } from '../../../support/patterns.js';
 import { OLD_TEXT, READABLE_ROWS, type LivedInProgram } from './data-sets.js';
 
 const ISSUES = 'api/v1/repos/ann/tried/issues';
@@ -47,7 +48,7 @@ const gitea: LivedInProgram = {
     addHistory(database, mb);
     // Gitea has recorded its absolute path, which differs in each copy.
     const settings = join(machine_dir, DATA, 'custom', 'conf', 'app.ini');
-    writeFileSync(settings, readFileSync(settings, 'utf8').replace(/^WORK_PATH.*\n/m, ''));
+    writeFileSync(settings, substitute(readFileSync(settings, 'utf8'), [/^WORK_PATH.*\n/m, '']));
   },
   begin: (url) =>
     make(`${url}/api/v1/user/repos`, { json: { name: 'tried', auto_init: true }, headers: HEADERS }),
