@@ -108,7 +108,7 @@ describe('schema: agreement with the types', () => {
   it('only the request of a ClientRequest has a value field', () => {
     for (const name of MESSAGE_NAMES) {
       const inside = keysOf(schemaNamed(name).properties?.request?.properties);
-      expect(inside, name).to.deep.equal(name === 'ClientRequest' ? ['value'] : []);
+      expect(inside, name).to.deep.equal(name === 'ClientRequest' ? ['val', 'value'] : []);
     }
   });
 

@@ -144,9 +144,12 @@ describe('codec: entry and value at the top level and in the request', () => {
     });
   });
 
-  it("reads a client's value from either location, and rejects two different values", () => {
+  it("reads a client's value from each of its locations, and rejects two different values", () => {
     for (const text of [
       '{"type":7,"request":{"value":"v"}}',
+      '{"type":7,"request":{"val":"v"}}',
+      '{"type":7,"request":{"val":"v","value":""}}',
+      '{"type":7,"value":"v","request":{"val":"v","value":"v"}}',
       '{"type":7,"value":"v"}',
       '{"type":7,"value":"","request":{"value":"v"}}',
       '{"type":7,"value":"v","request":{"value":"v"}}',
@@ -156,6 +159,52 @@ describe('codec: entry and value at the top level and in the request', () => {
     expect(refused('{"type":7,"value":"v","request":{"value":"w"}}').text).to.match(
       /^value and request.value differ/,
     );
+    expect(refused('{"type":7,"request":{"val":"v","value":"w"}}').text).to.match(
+      /^request.val and request.value differ/,
+    );
+    expect(refused('{"type":7,"value":"v","request":{"val":"w"}}').text).to.match(
+      /^value and request.val differ/,
+    );
+  });
+
+  it('rejects a request whose value has a misspelt name, and names the field and the request', () => {
+    for (const name of ['Value', 'VALUE', 'Val', 'vaule', 'valu', 'values', 'velue', 'value ', '_value']) {
+      expect(refused(JSON.stringify({ type: 7, request: { no: 3, [name]: 'v' } }))).to.deep.equal({
+        ok: false,
+        code: 'malformed',
+        text: `request.value is missing, and "request.${name}" is not a field; rename it to request.value`,
+        request: { id: 0, no: 3, noset: false },
+      });
+    }
+  });
+
+  it('rejects a value in the wrong place, of any type, and a misspelt value of an application', () => {
+    for (const [text, field] of [
+      ['{"type":7,"request":{"no":1},"val":"v"}', 'val'],
+      ['{"type":7,"request":{"no":1},"request.value":"v"}', 'request.value'],
+      ['{"type":7,"Request":{"no":1,"value":"v"}}', 'Request.value'],
+      ['{"type":7,"request":{"value":"","Value":{"op":"put"}}}', 'request.Value'],
+      ['{"type":7,"request":{"Value":0},"read":true}', 'request.Value'],
+      ['{"Type":7,"Request":{"No":1,"Value":"v"}}', 'Type'],
+      ['{"type":14,"entry":1,"Value":"v"}', 'Value'],
+      ['{"type":14,"entry":1,"val":"v"}', 'val'],
+    ] as const) {
+      expect(refused(text).text, text).to.include(`"${field}" is not a field`);
+    }
+  });
+
+  it('accepts empty values and unknown fields', () => {
+    for (const [text, value] of [
+      ['{"type":7,"request":{"no":1}}', ''],
+      ['{"type":7,"request":{"no":1,"Value":"","valid":true,"trace":"a"},"meta":{"value":"m"}}', ''],
+      ['{"type":7,"roundvalue":{"round":-1,"value":"v"},"list":[],"none":null}', ''],
+      ['{"type":7,"request":{"value":"v","Value":"w"}}', 'v'],
+      ['{"type":7,"request":{"noset":true,"Value":"w"}}', ''],
+      // An application may repeat the entire request of the original specification.
+      ['{"type":14,"request":{"no":1,"val":"put"}}', ''],
+    ] as const) {
+      expect(decoded(text), text).to.have.property('value', value);
+    }
   });
 
   it('ignores request.value in peer messages', () => {

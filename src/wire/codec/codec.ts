@@ -4,6 +4,7 @@ import type { ErrorCode } from '../../core/types/errors.js';
 import { MAX_LARGE_VALUE_COST } from '../../core/types/limits.js';
 import { MESSAGE_NAMES, MessageType, type Message } from '../../core/types/message.js';
 import { costOf, fitsLog } from '../../core/types/value.js';
+import { findMisspeltType, findNearMiss } from './near-miss.js';
 import { MAX_NESTING, nestsTooDeep } from './nesting.js';
 import { contradiction, flatten, readableRequest, senderOf, type WireObject } from './normalise.js';
 import { explainSyntax, explainViolation, quoteInput } from './refusal.js';
@@ -63,15 +64,31 @@ function typeOf(parsed: { readonly type?: unknown }): MessageType | undefined {
   return known ? ((type + 0) as MessageType) : undefined;
 }
 
-/** Checks the rules that a schema cannot express: fields with two locations, and the maximum value size. */
+/**
+ * Checks the rules that a schema cannot express: fields with several locations, a misspelt value, and the
+ * maximum value size.
+ */
 function decodeValid(type: MessageType, wire: WireObject): Decoded {
   const contradicting = contradiction(type, wire);
   if (contradicting !== undefined) return refuse('malformed', contradicting, readableRequest(wire));
   const message = flatten(type, wire);
+  const near_miss = nearMissOf(message, wire);
+  if (near_miss !== undefined) return refuse('malformed', near_miss, readableRequest(wire));
   if (message.type === MessageType.ClientRequest && !fitsLog(message.value)) {
     const cost = costOf(message.value);
     const text = `request.value takes ${cost} bytes as JSON with worst-case escaping; the limit is ${MAX_LARGE_VALUE_COST}`;
     return refuse('value-too-large', text, message.request);
   }
   return { ok: true, message, from: senderOf(wire) };
+}
+
+function nearMissOf(message: Message, wire: WireObject): string | undefined {
+  if (wire.type === undefined) return findMisspeltType(wire);
+  return lacksValue(message) ? findNearMiss(message.type, wire) : undefined;
+}
+
+/** Whether a client or an application has sent no value where one would be used. A query has none. */
+function lacksValue(message: Message): boolean {
+  if (message.type === MessageType.AppResponse) return message.value === '';
+  return message.type === MessageType.ClientRequest && !message.request.noset && message.value === '';
 }

@@ -23,8 +23,8 @@ function numberOf(raw: unknown): number {
 
 /**
  * Returns a description if the two locations of a field disagree. `entry` may be at the top level, in
- * `request` or both, and two present copies must be equal. A client's value may also be in both, but an empty
- * copy is ignored, because encoders that write zero values send one.
+ * `request` or both, and two present copies must be equal. A client's value may be in `request.value`,
+ * `request.val` and `value`, but an empty copy is ignored, because encoders that write zero values send one.
  */
 export function contradiction(type: MessageType, wire: WireObject): string | undefined {
   const fields: Fields = MESSAGES[MESSAGE_NAMES[type] ?? 'Empty'];
@@ -41,12 +41,16 @@ export function contradiction(type: MessageType, wire: WireObject): string | und
     return `preceding is ${preceding}, but there are only ${entry} entries before this one`;
   }
   if (type !== MessageType.ClientRequest) return undefined;
-  const outer = wire.value ?? '';
-  const inner = inside?.value ?? '';
-  if (outer !== '' && inner !== '' && outer !== inner) {
-    return 'value and request.value differ; send only request.value';
-  }
-  return undefined;
+  return (
+    difference('value', wire.value, 'request.value', inside?.value) ??
+    difference('request.val', inside?.val, 'request.value', inside?.value) ??
+    difference('value', wire.value, 'request.val', inside?.val)
+  );
+}
+
+function difference(name: string, value: unknown, other_name: string, other: unknown): string | undefined {
+  if (!value || !other || value === other) return undefined;
+  return `${name} and ${other_name} differ; send only ${other_name}`;
 }
 
 type Reader = (wire: WireObject) => Message;
@@ -71,7 +75,9 @@ const READERS: readonly Reader[] = MESSAGE_NAMES.map((name, type) => {
 function readerOf(type: MessageType, name: string, field: Field, i: number): string {
   let raw = `wire.${name}`;
   if (name === 'entry') raw = '(wire.entry ?? inside?.entry)';
-  else if (name === 'value' && type === MessageType.ClientRequest) raw = '(inside?.value || wire.value)';
+  if (name === 'value' && type === MessageType.ClientRequest) {
+    raw = '(inside?.value || inside?.val || wire.value)';
+  }
   const plain: Partial<Record<Field['kind'], string>> = { number: '(raw ?? 0) + 0', flag: 'raw ?? false' };
   const is_text = !['request', 'object', 'list'].includes(field.kind);
   const read = plain[field.kind] ?? (is_text ? "raw ?? ''" : `held(fields[${i}], raw)`);
