@@ -10,11 +10,13 @@ import { createHash } from 'node:crypto';
 import {
   chmodSync,
   existsSync,
+  lstatSync,
   mkdirSync,
   readdirSync,
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import process from 'node:process';
@@ -89,6 +91,17 @@ function removeOrphans() {
   }
 }
 
+/** Provides `./kvapp` for `paxosd --app ./kvapp`, unless the user has a program of that name. */
+function linkKeyValueApp() {
+  if (lstatSync('kvapp', { throwIfNoEntry: false }) !== undefined) return;
+  try {
+    symlinkSync(bin.kvapp, 'kvapp');
+  } catch (error) {
+    // Some file systems have no symbolic links, and the build is complete without this one.
+    process.stderr.write(`paxosd: cannot link ./kvapp (${error.code}); use "--app kvapp" instead.\n`);
+  }
+}
+
 /** Runs the outdated steps and returns whether all succeeded. */
 function build(commands) {
   const done = existsSync(FINGERPRINTS) ? read(FINGERPRINTS) : {};
@@ -105,6 +118,7 @@ function build(commands) {
     writeFileSync(FINGERPRINTS, JSON.stringify(done));
   }
   for (const file of Object.values(bin)) chmodSync(file, 0o755);
+  linkKeyValueApp();
   return true;
 }
 

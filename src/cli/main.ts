@@ -2,6 +2,7 @@ import { CommanderError } from 'commander';
 import { exitProcess } from './terminal/exit.js';
 import { Exit } from './terminal/failure.js';
 import { printed } from './terminal/print.js';
+import { withImpliedCluster } from './commands/cluster.js';
 import { withConfigLine } from './config/config-flag.js';
 import { createProgram } from './program.js';
 import { exitWithoutTerminal } from './terminal/terminal.js';
@@ -13,7 +14,7 @@ export async function main(): Promise<void> {
   const program = createProgram();
   try {
     requireText(process.argv);
-    await program.parseAsync();
+    await program.parseAsync(withImpliedCluster(process.argv.slice(2)), { from: 'user' });
   } catch (error) {
     if (error instanceof CommanderError) process.exitCode = error.exitCode === 0 ? Exit.Ok : Exit.Usage;
     else exitProcess(withConfigLine(program, error));

@@ -35,10 +35,10 @@ import { addTransferLeader } from './commands/transfer-leader.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd cluster --nodes 3 --base-port 7001 --data-dir data --app kvapp   run a local cluster
-  paxosd status 8001 8002 8003                                            show its health
-  paxosd init --listen 127.0.0.1:7001 --data-dir data/single              create a data directory
-  paxosd start --data-dir data/single --app kvapp                         run one node
+  paxosd --app kvapp                                           run a local cluster; short for "paxosd cluster"
+  paxosd status 8001 8002 8003                                 show its health
+  paxosd init --listen 127.0.0.1:7001 --data-dir data/single   create a data directory
+  paxosd start --data-dir data/single --app kvapp              run one node
 
 Run "paxosd COMMAND --help" for the options of a command.`;
 

@@ -1,6 +1,6 @@
 import { constants } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
-import { delimiter, join, resolve } from 'node:path';
+import { basename, delimiter, join, resolve } from 'node:path';
 import { describeError } from '../common/errors.js';
 import { isPathError } from '../common/path-errors.js';
 import type { Address } from '../core/types/address.js';
@@ -80,7 +80,12 @@ export async function findProgram(
 ): Promise<readonly string[] | string> {
   if (program.includes('/')) {
     const file = resolve(program);
-    return (await faultOf(file)) ?? [file];
+    const fault = await faultOf(file);
+    if (fault === undefined) return [file];
+    const bundled = basename(file);
+    return Object.hasOwn(options.ownCommands, bundled)
+      ? `${fault}; to run the bundled application, give only its name, ${bundled}`
+      : fault;
   }
   const found = await findOnPath(program, searchPath(options));
   if (found !== undefined) return [found];

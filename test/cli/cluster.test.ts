@@ -1,12 +1,13 @@
+import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { readdir } from 'node:fs/promises';
+import { mkdir, readdir, symlink } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
 import { splitWords } from '../../src/process/shell-words.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
-import { eventually, gone, isAlive, PROJECT, runToEnd, type Program } from '../support/process.js';
+import { eventually, gone, isAlive, paxosd, Program, PROJECT, runToEnd } from '../support/process.js';
 import { itSlow } from '../support/depth.js';
 import { run, useSandbox } from './support.js';
 
@@ -203,7 +204,8 @@ describe('paxosd cluster', function () {
     },
   );
 
-  it('exits with an error instead of retrying when a port is in use', async () => {
+  it('exits with an error instead of retrying when a port of an existing cluster is in use', async () => {
+    await (await running()).end('SIGTERM');
     const server = createServer().listen(base + 1, LOOPBACK);
     await once(server, 'listening');
     const { code, stdout, stderr } = await run(...args, '--restart');
@@ -214,6 +216,64 @@ describe('paxosd cluster', function () {
       .to.include(`node 127.0.0.1:${base + 1} `)
       .and.include('could not start (exit code 1)');
     expect(stdout).to.include('stopping the other nodes. Fix the error above');
+  });
+
+  describe('without a command or a directory', () => {
+    const ports = (): string[] => ['--base-port', String(base), '--http-base-port', String(base + 3)];
+    const command = (): string[] => paxosd('--app', './kvapp', ...ports());
+    const runHere = () => runToEnd(command(), { cwd: path() });
+
+    beforeEach(() => symlink(`${PROJECT}kvapp`, path('kvapp')));
+
+    async function whileRunning(work: () => Promise<void>): Promise<void> {
+      const cluster = new Program('cluster', command(), { cwd: path() });
+      try {
+        await waitForOutput(cluster, /Ctrl-C stops all nodes\./);
+        await work();
+      } finally {
+        await cluster.end('SIGTERM');
+      }
+    }
+
+    it('runs three nodes in data, refuses a second copy, and resumes at the next run', async () => {
+      await whileRunning(async () => {
+        expect((await kvclient(String(base), 'put', 'greeting', 'hello')).stdout).to.equal('hello\n');
+        const { code, stdout, stderr } = await runHere();
+        expect([code, stdout]).to.deep.equal([1, '']);
+        expect(stderr)
+          .to.include('If this cluster is running already')
+          .and.include('--base-port and --data-dir');
+      });
+      expect(await readdir(path('data'))).to.deep.equal([0, 1, 2].map((i) => `node-${base + i}`));
+      await whileRunning(async () => {
+        expect((await kvclient(String(base + 2), 'get', 'greeting')).stdout).to.equal('hello\n');
+      });
+    });
+
+    for (const [title, offset, flag, occupy] of [
+      ['TCP', 1, '--base-port', (port: number) => createServer().listen(port, LOOPBACK)],
+      ['UDP', 2, '--base-port', (port: number) => createSocket('udp4').bind(port, LOOPBACK)],
+      ['HTTP', 5, '--http-base-port', (port: number) => createServer().listen(port, LOOPBACK)],
+    ] as const) {
+      it(`names the flag for an occupied ${title} port, and creates nothing`, async () => {
+        const occupant = occupy(base + offset);
+        await once(occupant, 'listening');
+        const { code, stderr } = await runHere().finally(() => occupant.close());
+        expect(code).to.equal(1);
+        expect(stderr)
+          .to.include(`another process uses 127.0.0.1:${base + offset}.`)
+          .and.include(`with ${flag}`);
+        expect(await readdir(path())).to.deep.equal(['kvapp']);
+      });
+    }
+
+    it("leaves a directory data alone that is not a cluster's", async () => {
+      await mkdir(path('data/photos'), { recursive: true });
+      const { code, stderr } = await runHere();
+      expect(code).to.equal(2);
+      expect(stderr).to.include('contains photos, but no cluster').and.include('--data-dir');
+      expect(await readdir(path('data'))).to.deep.equal(['photos']);
+    });
   });
 
   itSlow('exits with an error when the application does not exist', async () => {

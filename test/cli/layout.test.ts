@@ -1,7 +1,12 @@
 import { mkdir, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { planNodes, prepareDirectories } from '../../src/cli/cluster/cluster-layout.js';
+import {
+  createDirectories,
+  findDirectories,
+  planNodes,
+  type NodePlan,
+} from '../../src/cli/cluster/cluster-layout.js';
 import { describeExit, manualStartCommand, nextSteps } from '../../src/cli/cluster/cluster-format.js';
 import { commandLine, ownCommand } from '../../src/cli/terminal/shell.js';
 import { formatAddress, initialise, JournalError, OptionError, readIdentity } from '../../src/index.js';
@@ -15,6 +20,12 @@ async function failureOf(promise: Promise<unknown>): Promise<Error> {
   );
   if (!(outcome instanceof Error)) throw new Error('expected a rejection');
   return outcome;
+}
+
+async function prepareDirectories(dataDir: string, plans: NodePlan[]): Promise<'found' | 'initialised'> {
+  if (await findDirectories(dataDir, plans)) return 'found';
+  await createDirectories(plans);
+  return 'initialised';
 }
 
 describe('ports of a cluster', () => {

@@ -1,8 +1,10 @@
 import { expect } from 'chai';
 import { CommanderError, type Command } from 'commander';
+import { withImpliedCluster } from '../../src/cli/commands/cluster.js';
 import { COMMAND_GROUPS, FLAG_GROUPS } from '../../src/cli/manual/groups.js';
 import { createProgram } from '../../src/cli/program.js';
 import { VERSION } from '../../src/index.js';
+import { readText } from '../docs/markdown.js';
 
 interface Parsed {
   readonly error: unknown;
@@ -107,11 +109,30 @@ describe('the command line', () => {
     await expectUsage(['journal', 'a', 'b'], 'too many arguments');
   });
 
+  it('implies the command cluster only for flags that include --app', () => {
+    for (const args of [
+      ['--app', './kvapp'],
+      ['--nodes', '1', '--app=kvapp'],
+    ]) {
+      expect(withImpliedCluster(args)).to.deep.equal(['cluster', ...args]);
+    }
+    for (const args of [[], ['--data-dir', 'x'], ['start', '--app', 'kvapp'], ['--help', '--app', 'kvapp']]) {
+      expect(withImpliedCluster(args)).to.deep.equal(args);
+    }
+  });
+
+  it('gives a local cluster the defaults of npm start', () => {
+    const cluster = createProgram().commands.find((command) => command.name() === 'cluster');
+    const { nodes, basePort, dataDir } = cluster!.opts<Record<string, string | number>>();
+    expect(readText('package.json')).to.include(
+      ` cluster --nodes ${nodes} --base-port ${basePort} --data-dir ${dataDir} --app kvapp"`,
+    );
+  });
+
   it('rejects a command without its required arguments', async () => {
     await expectUsage(['init', '--data-dir', 'x'], "'--listen <host:port>' not specified");
     await expectUsage(['start'], "'--data-dir <dir>' not specified");
     await expectUsage(['start', '--data-dir'], 'argument missing');
-    await expectUsage(['cluster', '--nodes', '3', '--base-port', '1'], "'--data-dir <dir>' not specified");
     for (const command of ['status', 'done', 'journal']) {
       await expectUsage([command], 'missing required argument');
     }

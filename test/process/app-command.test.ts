@@ -103,6 +103,7 @@ describe('the --app command (spec.md, "Applications")', () => {
     const shadowed = options('program x', { ownCommands: { program: ['/usr/bin/node', 'own.js'] } });
     expect(await checkCommand(shadowed)).to.deep.include({ file: join(directory(), 'program') });
     expect(await errorOf('constructor')).to.include('no such program "constructor" on PATH');
+    expect(await errorOf(`${directory()}/kvapp`)).to.match(/no such program .*give only its name, kvapp$/);
   });
 
   it("searches the inherited PATH, and sets the application's environment", async () => {

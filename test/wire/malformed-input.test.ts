@@ -123,7 +123,8 @@ const TEXTS: [name: string, text: string, expected: object | undefined][] = [
   ['a number for a key', '{1:11}', undefined],
   ['a key in apostrophes', "{'type':11}", undefined],
   ['an escaped key', '{"\\u0074ype":11}', HELLO],
-  ['a key in capitals, which is another key', '{"TYPE":11}', { type: 0 }],
+  ['a key in capitals, which is another key', '{"type":11,"TYPE":7}', HELLO],
+  ['a type in capitals only', '{"TYPE":11}', undefined],
   ['a duplicate key: the last wins', '{"type":15,"type":11}', HELLO],
   ['a duplicate key: the last is wrong', '{"type":11,"type":"x"}', undefined],
   [

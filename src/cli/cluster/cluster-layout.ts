@@ -1,5 +1,7 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { hasCode } from '../../common/errors.js';
+import { printable } from '../../common/logging.js';
 import {
   formatAddress,
   initialise,
@@ -57,26 +59,32 @@ function requireRange(flag: string, first: number, count: number): void {
 }
 
 /**
- * Initializes the data directories if none exists; otherwise verifies that they belong to this cluster. A
- * mismatch rejects with an OptionError or a JournalError before anything is modified.
+ * Returns whether the data directories exist, and modifies nothing. Rejects with an OptionError or a
+ * JournalError if only some exist, or if they belong to another cluster.
  */
-export async function prepareDirectories(
-  dataDir: string,
-  plans: readonly NodePlan[],
-): Promise<'initialised' | 'found'> {
+export async function findDirectories(dataDir: string, plans: readonly NodePlan[]): Promise<boolean> {
   const found = await Promise.all(plans.map(({ directory }) => exists(directory)));
   if (found.every(Boolean)) {
     for (const plan of plans) await requireMember(plan, plans, dataDir);
-    return 'found';
+    return true;
   }
   if (found.some(Boolean)) throw incomplete(dataDir, plans, found);
   await requireNoOthers(dataDir, plans);
-  await makeAll(plans);
-  return 'initialised';
+  return false;
+}
+
+/** For a directory that the user has not named: it may belong to the project in the working directory. */
+export async function requireEmpty(dataDir: string): Promise<void> {
+  const [name] = await namesIn(dataDir);
+  if (name === undefined) return;
+  throw new OptionError(
+    `the directory ${dataDir} contains ${printable(name)}, but no cluster. ` +
+      `Choose another directory with --data-dir, or pass --data-dir ${dataDir} to add the cluster to it`,
+  );
 }
 
 /** Creates all directories or none, because a partial set would block the next attempt. */
-async function makeAll(plans: readonly NodePlan[]): Promise<void> {
+export async function createDirectories(plans: readonly NodePlan[]): Promise<void> {
   const agents = plans.map(({ address }) => address);
   const made: string[] = [];
   try {
@@ -96,8 +104,17 @@ async function exists(path: string): Promise<boolean> {
     await stat(path);
     return true;
   } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return false;
+    if (hasCode(error, 'ENOENT')) return false;
     throw unusable(path, error);
+  }
+}
+
+async function namesIn(dataDir: string): Promise<string[]> {
+  try {
+    return await readdir(dataDir);
+  } catch (error) {
+    if (hasCode(error, 'ENOENT')) return [];
+    throw unusable(dataDir, error);
   }
 }
 
@@ -119,13 +136,7 @@ function incomplete(dataDir: string, plans: readonly NodePlan[], found: readonly
 
 /** Rejects a directory that contains a cluster on other ports, since the two could be confused. */
 async function requireNoOthers(dataDir: string, plans: readonly NodePlan[]): Promise<void> {
-  let names: string[];
-  try {
-    names = await readdir(dataDir);
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return;
-    throw unusable(dataDir, error);
-  }
+  const names = await namesIn(dataDir);
   const others = names.filter((name) => /^node-[0-9]+$/.test(name)).sort();
   if (others.length === 0) return;
   const port = plans[0]?.address.port ?? '';

@@ -7,12 +7,15 @@ import { needsKey } from '../../cluster/common/security.js';
 import { levelFrom } from '../../cluster/common/log.js';
 import { standardError } from '../../cluster/common/output.js';
 import {
+  createDirectories,
+  findDirectories,
   planNodes,
-  prepareDirectories,
+  requireEmpty,
   type LayoutOptions,
   type NodePlan,
 } from '../cluster/cluster-layout.js';
 import { ClusterBar } from '../cluster/cluster-bar.js';
+import { requireFreePorts } from '../cluster/cluster-ports.js';
 import { Cluster } from '../cluster/cluster-run.js';
 import { stopWait_ms } from '../cluster/supervised.js';
 import { Exit } from '../terminal/failure.js';
@@ -39,7 +42,8 @@ const MAX_PORT = 65_535;
 
 const EXAMPLES = `
 Examples:
-  paxosd cluster --nodes 3 --base-port 7001 --data-dir data --app kvapp
+  paxosd cluster --app kvapp
+  paxosd --app ./kvapp          (with --app, the word "cluster" is optional)
   paxosd cluster --nodes 5 --base-port 7101 --data-dir data5 --app "python3 kvapp.py" --restart
   paxosd cluster --nodes 1 --base-port 7201 --data-dir single
 
@@ -58,9 +62,9 @@ export function addCluster(program: Command): void {
     .description(
       'Run a cluster on this machine until Ctrl-C, creating it if necessary. Each node is a child process.',
     )
-    .requiredOption('--nodes <n>', `number of nodes, up to ${MAX_AGENTS}`, wholeNumber(1, MAX_AGENTS))
-    .requiredOption('--base-port <port>', 'port of the first node; the others use consecutive ports', port)
-    .requiredOption('--data-dir <dir>', "parent of the nodes' data directories")
+    .option('--nodes <n>', `number of nodes, up to ${MAX_AGENTS}`, wholeNumber(1, MAX_AGENTS), 3)
+    .option('--base-port <port>', 'port of the first node; the others use consecutive ports', port, 7001)
+    .option('--data-dir <dir>', "parent of the nodes' data directories", 'data')
     .option(
       '--http-base-port <port>',
       'HTTP port of the first node, for status and requests (default: base port + 1000)',
@@ -76,14 +80,36 @@ export function addCluster(program: Command): void {
     )
     .addHelpText('after', EXAMPLES)
     .action(async (flags: ClusterFlags) => {
-      process.exit(await runCluster(flags));
+      process.exit(await runCluster(flags, command.getOptionValueSource('dataDir') === 'default'));
     });
 }
 
-async function runCluster(flags: ClusterFlags): Promise<Exit> {
+/** Returns the arguments of `paxosd`, with `cluster` inserted if they are only flags and include `--app`. */
+export function withImpliedCluster(args: readonly string[]): readonly string[] {
+  const has_command = args[0]?.startsWith('--') !== true || ['--help', '--version'].includes(args[0]);
+  const has_app = args.some((word) => word === '--app' || word.startsWith('--app='));
+  return has_app && !has_command ? ['cluster', ...args] : args;
+}
+
+/** Checks the directories and the ports without modifying anything. Returns whether the cluster exists. */
+async function checkLayout(
+  dataDir: string,
+  plans: readonly NodePlan[],
+  is_default: boolean,
+): Promise<boolean> {
+  const exists = await findDirectories(dataDir, plans);
+  if (!exists && is_default) await requireEmpty(dataDir);
+  // In a named directory, the nodes report their own ports: a member that was replaced at the same address
+  // exits before it listens, and the others must still start.
+  if (!exists || is_default) await requireFreePorts(plans, !exists);
+  return exists;
+}
+
+async function runCluster(flags: ClusterFlags, has_default_directory: boolean): Promise<Exit> {
   levelFrom(process.env); // refuses a wrong LOG_LEVEL once, before every node does
   checkKeepFlags(flags);
   const plans = planNodes(flags);
+  const exists = await checkLayout(flags.dataDir, plans, has_default_directory);
   if (flags.key !== undefined && !isAccessible(flags.key)) {
     if (plans.some(({ directory }) => needsKey(directory))) {
       throw new OptionError(
@@ -95,9 +121,9 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
   }
   const bar = new ClusterBar(standardError, columnsOfTerminal);
   const announce = (line: string): void => bar.aside(() => print(`${line}\n`));
-  const how = await prepareDirectories(flags.dataDir, plans);
+  if (!exists) await createDirectories(plans);
   announce(
-    `${how === 'found' ? 'Found' : 'Created'} the data ` +
+    `${exists ? 'Found' : 'Created'} the data ` +
       `${plans.length === 1 ? 'directory of 1 node' : `directories of ${plans.length} nodes`} ` +
       `in ${flags.dataDir}.`,
   );
