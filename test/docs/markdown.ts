@@ -55,8 +55,11 @@ export function section(text: string, heading: string): string {
   if (start < 0) throw new Error(`there is no heading "${heading}"`);
   const lines = text.split('\n').slice(start + 1);
   const depth = /^#+/.exec(heading)?.[0].length ?? 1;
+  let is_in_code = false;
   const end = lines.findIndex((line) => {
-    const marks = /^(#+) /.exec(line)?.[1];
+    if (line.trimStart().startsWith('```')) is_in_code = !is_in_code;
+    // In a code block, such a line is a comment.
+    const marks = is_in_code ? undefined : /^(#+) /.exec(line)?.[1];
     return marks !== undefined && marks.length <= depth;
   });
   return lines.slice(0, end < 0 ? undefined : end).join('\n');

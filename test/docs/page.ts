@@ -41,12 +41,12 @@ function consoleStepsOf(text: string): Step[] {
   });
 }
 
-/** Numbers that vary between runs, such as pids. An HTML comment that begins with `yours:` lists them. */
+/** Numbers that vary between runs, such as pids. HTML comments that begin with `yours:` list them. */
 export class VariableNumbers {
   readonly #known = new Map<string, string | undefined>();
 
   constructor(page: string) {
-    const named = /<!-- yours: ([\d, ]+) -->/.exec(page)?.[1] ?? '';
+    const named = page.match(/<!-- yours: [\d, ]+ -->/g)?.join() ?? '';
     for (const number of named.match(/\d+/g) ?? []) this.#known.set(number, undefined);
   }
 

@@ -1,4 +1,4 @@
-/** Executes the examples of the README and the application guide, and compares their output. */
+/** Executes the examples of the README, the protocol page and the application guide, and compares their output. */
 import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '../support/cluster-ports.js';
@@ -12,11 +12,17 @@ const TIMEOUT_MS = 120_000;
 
 const MANIFEST = JSON.parse(readText('package.json')) as {
   readonly bin: Record<string, string>;
-  readonly scripts: { readonly start: string };
 };
 
 const EXAMPLES = [
-  { page: 'README.md', heading: '### A client with only nc', tools: ['nc'], test: itUnless },
+  { page: 'README.md', heading: '## Quick start', tools: [], test: itUnless },
+  { page: 'README.md', heading: '### A client with only nc', tools: ['nc', 'curl'], test: itUnless },
+  {
+    page: 'docs/protocol.md',
+    heading: '# The protocol without an SDK',
+    tools: ['nc', 'curl', 'json_pp'],
+    test: itUnless,
+  },
   { page: 'README.md', heading: '## Learning Paxos', tools: [], test: itUnless },
   {
     page: 'README.md',
@@ -24,7 +30,6 @@ const EXAMPLES = [
     tools: ['python3', 'curl'],
     test: itUnless,
   },
-  { page: 'README.md', heading: '### A key-value store', tools: ['curl'], test: itSlowUnless },
   { page: 'README.md', heading: '### Your own application', tools: ['python3'], test: itSlowUnless },
   {
     page: 'docs/applications.md',
@@ -46,7 +51,9 @@ const PORTS_PER_GROUP = 4;
 
 /** Replaces the ports in commands and output with free ones. Consecutive ports stay consecutive. */
 async function withFreePorts(example: string): Promise<string> {
-  const text = example.replaceAll(/--base-port 7(\d+)/g, '$& --http-base-port 8$1');
+  const text = example
+    .replace(/^\$ npx paxosd --app \S+$/m, '$& --base-port 7001')
+    .replaceAll(/--base-port 7(\d+)/g, '$& --http-base-port 8$1');
   const groups = [...new Set([...text.matchAll(PORT)].map(([, group]) => group))];
   if (groups.length === 0) return text;
   const ports = await freePorts(groups.length * PORTS_PER_GROUP);
@@ -60,7 +67,7 @@ async function linkCheckout(directory: string): Promise<NodeJS.ProcessEnv> {
   const commands = join(directory, 'node_modules', '.bin');
   await mkdir(commands, { recursive: true });
   await symlink(PROJECT, join(directory, 'node_modules', 'paxosd'));
-  for (const name of ['dist', 'clients', 'examples']) {
+  for (const name of ['dist', 'clients', 'examples', 'kvapp']) {
     await symlink(join(PROJECT, name), join(directory, name));
   }
   for (const [name, file] of Object.entries(MANIFEST.bin)) {
@@ -84,7 +91,7 @@ describe('the quick starts', function () {
   for (const { page, heading, tools, test } of EXAMPLES) {
     const title = `${page}, ${heading.replace(/^#+ /, '')}`;
     test(lacksPrograms(...tools))(title, async () => {
-      const example = section(readText(page), heading).replace('$ npm start', `$ ${MANIFEST.scripts.start}`);
+      const example = section(readText(page), heading);
       reader = new PageReader(await withFreePorts(example), {
         directory: directory(),
         env: await linkCheckout(directory()),

@@ -1,5 +1,5 @@
-import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { copyFile, mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { expect } from 'chai';
 import { BUILD_TIMEOUT_MS, GO, RUST } from '../clients/native.js';
 import { itSlow, some } from '../support/depth.js';
@@ -60,17 +60,18 @@ describe('the tutorials', function () {
   this.timeout(PAGE_TIMEOUT_MS);
   const directory = useTempDirectory();
   let reader: PageReader | undefined;
-  /** Contains the repository to install from, and the npm wrappers. */
+  /** Contains the npm wrappers. */
   const shared = useTempDirectory('suite');
 
-  before(async () => {
-    await makeRepository(shared());
+  beforeEach(async () => {
+    const packed = await packedFile(shared());
+    await copyFile(packed, join(directory(), basename(packed)));
   });
   afterEach(async () => {
     await reader?.stop();
   });
 
-  /** Executes a page, substituting only the repository address and the ports. */
+  /** Executes a page, substituting only the ports. */
   async function read(page: string, env: NodeJS.ProcessEnv = {}, more: Substitutions = []): Promise<void> {
     const [base = 0, second, third, http, , , front = 0, , , program] = await freePorts(10);
     reader = new PageReader(page, {
@@ -78,7 +79,6 @@ describe('the tutorials', function () {
       env: { ...NPM_ENV, ...registryEnvironment(), ...env },
       timeout_ms: BUILD_TIMEOUT_MS,
       substitutions: [
-        ['git+https://HOST/paxosd.git', `git+file://${shared()}/package`],
         ['--base-port 7001', `--base-port ${base} --http-base-port ${http}`],
         ['7001,7002,7003', [base, second, third].join(',')],
         ...more,
@@ -109,6 +109,13 @@ describe('the tutorials', function () {
       const page = routeOf('Backup and point-in-time restore').text;
       await read(page, S3_ENV, [['s3://acme/notes', `'${minio.url('notes')}'`]]).finally(() => minio.stop());
     });
+  });
+
+  it('can also install paxosd from a Git URL', async () => {
+    await makeRepository(shared());
+    const PATH = `${await npmOf(12, shared())}:${process.env['PATH'] ?? ''}`;
+    const install = `npm install --prefix . --allow-git=root git+file://${shared()}/package`;
+    await read(['```sh', install, 'node_modules/.bin/paxosd --version', '```', ''].join('\n'), { PATH });
   });
 
   it('fail when the output differs', async () => {
