@@ -309,6 +309,8 @@ export class HttpExchange implements UpstreamListener {
       this.#request.resume();
       // Without a length or chunks, a normal end would mark the response as complete.
       const is_delimited = this.#response.chunkedEncoding || this.#left_bytes < Infinity;
+      // Recent Node.js retains written chunks in the response until the next tick, where `cutOff` would miss them.
+      while (this.#response.writableCorked > 0) this.#response.uncork();
       this.#context.cutOff(!is_normal_end || !is_delimited);
     } else if (failure === 'invalid' || this.#retained === undefined) this.#fail(failure);
     else setTimeout(() => this.#connect(), RETRY_PAUSE_MS);
