@@ -38,7 +38,8 @@ let loaded: NativeExtensions | undefined;
  * loaded on first use, since most commands never lock. Throws a JournalError if locking is unsupported.
  */
 export function tryLock(fd: number): boolean {
-  return tryLockRange(fd, WHOLE_FILE, 'exclusive');
+  loaded ??= load();
+  return loaded.tryLock(fd, WHOLE_FILE.offset, WHOLE_FILE.length, { shared: false });
 }
 
 /**
@@ -64,6 +65,8 @@ export function tryLockRange(
   { offset, length }: ByteRange,
   kind: 'shared' | 'exclusive',
 ): boolean {
+  // On macOS, the module locks only whole files, and with locks that SQLite does not use.
+  if (process.platform !== 'linux') throw unsupportedPlatform('Locking a part of a file requires Linux');
   loaded ??= load();
   return loaded.tryLock(fd, offset, length, { shared: kind === 'shared' });
 }
@@ -73,11 +76,15 @@ export function unlockRange(fd: number, { offset, length }: ByteRange): void {
   loaded.unlock(fd, offset, length);
 }
 
+/** Returns the error for a requirement that this operating system does not meet. */
+export function unsupportedPlatform(requirement: string): JournalError {
+  const advice = 'Use a Linux machine, a virtual one or a container';
+  return new JournalError('unsupported', `${requirement}, and this is ${process.platform}. ${advice}.`);
+}
+
 function load(): NativeExtensions {
-  if (process.platform !== 'linux') {
-    const advice = 'Use a Linux machine, a virtual one or a container';
-    throw new JournalError('unsupported', `Nodes run on Linux, and this is ${process.platform}. ${advice}.`);
-  }
+  if (!['linux', 'darwin'].includes(process.platform))
+    throw unsupportedPlatform('Nodes run on Linux and macOS');
   try {
     return require(PACKAGE) as NativeExtensions;
   } catch (error) {

@@ -272,8 +272,9 @@ export const disk: Storage = {
     const { bavail, bsize } = await statfs(path);
     return bavail * bsize;
   },
-  // Node.js has no `syncfs`, but coreutils and BusyBox do.
+  // Node.js has no `syncfs`, but coreutils and BusyBox do. The `sync` of macOS ignores its arguments.
   async syncFileSystem(path) {
+    if (process.platform !== 'linux') return false;
     const error = await new Promise((resolve) => execFile(utility('sync'), ['-f', path], resolve));
     has_failed_syncfs ||= error !== null;
     return !has_failed_syncfs;

@@ -37,15 +37,15 @@ describe('the platform check', function () {
     expect(second.stderr).to.include('is in use by process');
   });
 
-  it('rejects start on a system other than Linux, but allows init', async () => {
-    await writeFile(path('mac.cjs'), "Object.defineProperty(process, 'platform', { value: 'darwin' });");
-    const env = { NODE_OPTIONS: `--require=${path('mac.cjs')}` };
+  it('rejects start on a system other than Linux and macOS, but allows init', async () => {
+    await writeFile(path('bsd.cjs'), "Object.defineProperty(process, 'platform', { value: 'freebsd' });");
+    const env = { NODE_OPTIONS: `--require=${path('bsd.cjs')}` };
     expect((await runWith(env, 'init', '--listen', '127.0.0.1:7001', '--data-dir', path('a'))).code).to.equal(
       0,
     );
     const { code, stderr } = await runWith(env, 'start', '--data-dir', path('a'));
     expect(code).to.equal(3);
-    expect(stderr).to.match(/^paxosd: Nodes run on Linux, and this is darwin\. [^\n]*\n$/);
+    expect(stderr).to.match(/^paxosd: Nodes run on Linux and macOS, and this is freebsd\. [^\n]*\n$/);
   });
 
   it('rejects an argument that is not valid UTF-8', async () => {

@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Command } from 'commander';
 import { formatAddress, OptionError, parseAddress, type AgentOptions, type Log } from '../../index.js';
+import { unsupportedPlatform } from '../../journal/native-lock.js';
 import { unescapePattern, whyInvalidPatterns } from '../../keep/program/ignore-flag.js';
 import { removeFence } from '../../keep/legacy/fence.js';
 import { classifyKeepPaths } from '../../keep/program/keep-paths.js';
@@ -156,6 +157,11 @@ export function checkKeepFlags(
   if (missing.length > 0) {
     throw new OptionError(
       `${missing.join(' and ')}: missing; replicating a program requires --run, --keep and --front`,
+    );
+  }
+  if (process.platform !== 'linux') {
+    throw unsupportedPlatform(
+      "--keep: finding a program's writes requires the inotify, file leases and /proc of Linux",
     );
   }
   const { databases, directory } = classifyKeepPaths(keep ?? []);

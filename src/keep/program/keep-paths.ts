@@ -65,7 +65,7 @@ const UNSUPPORTED = new Map([
   [0xfe534d42, 'SMB'],
   [0xff534d42, 'SMB'],
   [0x65735546, 'FUSE'],
-  [0x01021997, '9P'],
+  [0x01021997, '9P (such as a Windows drive in WSL)'],
   [0x00c36400, 'Ceph'],
   [0x5346414f, 'AFS'],
   [0x01161970, 'GFS2'],

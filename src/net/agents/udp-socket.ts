@@ -20,12 +20,19 @@ export function newUdpSocket({ address }: Address): Socket {
   });
 }
 
+/**
+ * Linux reduces a request above its limit. macOS refuses it, and its default send buffer is too small for the
+ * largest datagram, so smaller sizes are tried too.
+ */
 export function enlargeBuffers(socket: Socket): void {
-  try {
-    socket.setRecvBufferSize(SOCKET_BUFFER_BYTES);
-    socket.setSendBufferSize(SOCKET_BUFFER_BYTES);
-  } catch {
-    // The default size also works, since lost datagrams are retransmitted.
+  for (let bytes = SOCKET_BUFFER_BYTES; bytes > DEFAULT_BUFFER_BYTES; bytes /= 2) {
+    try {
+      socket.setRecvBufferSize(bytes);
+      socket.setSendBufferSize(bytes);
+      return;
+    } catch {
+      // A smaller buffer also works, since lost datagrams are retransmitted.
+    }
   }
 }
 
