@@ -1,7 +1,7 @@
 # Builds a node image from a checkout: podman build --format docker --tag paxosd-node .
 # or: docker build --file Containerfile --tag paxosd-node .
 
-FROM docker.io/library/node:24-bookworm-slim AS build
+FROM docker.io/library/node:26-bookworm-slim AS build
 WORKDIR /paxosd
 # Install dependencies first, so that this layer is cached until they change.
 COPY package.json package-lock.json ./
@@ -9,7 +9,7 @@ RUN npm ci --no-audit --no-fund
 COPY . .
 RUN npm run --silent build && npm pack --ignore-scripts --pack-destination /tmp
 
-FROM docker.io/library/node:24-bookworm-slim
+FROM docker.io/library/node:26-bookworm-slim
 COPY --from=build /tmp/paxosd-*.tgz /tmp/
 RUN npm install --global --no-audit --no-fund /tmp/paxosd-*.tgz \
   && npm cache clean --force \

@@ -9,8 +9,8 @@ arch=$2
 system=$root/lib/paxosd/system
 sources=$(dirname "$0")/system
 
-readonly PACKAGES=(libc6 libgcc-s1 libstdc++6 busybox-static tini bsdutils)
-readonly LIBRARIES=(libc.so.6 libm.so.6 libdl.so.2 libpthread.so.0 librt.so.1 libresolv.so.2 libutil.so.1 libgcc_s.so.1 libstdc++.so.6)
+readonly PACKAGES=(libc6 libatomic1 libgcc-s1 libstdc++6 busybox-static tini bsdutils)
+readonly LIBRARIES=(libc.so.6 libm.so.6 libdl.so.2 libpthread.so.0 librt.so.1 libresolv.so.2 libutil.so.1 libatomic.so.1 libgcc_s.so.1 libstdc++.so.6)
 readonly APPLETS=(sh env grep id mkfifo nsenter stty sync tr unshare)
 # From this release on, glibc resolves host names without loading modules.
 readonly MIN_GLIBC=2.34

@@ -2,15 +2,18 @@
 # npm run package -- [ARCHIVE...]
 #
 # Builds a .deb and a .tar.gz in build/ for each architecture that has a runtime. An ARCHIVE is an official Node.js
-# release, such as node-v24.16.0-linux-arm64.tar.xz. Without one, an architecture gets the conda-forge packages that
-# packaging/runtime-ARCH.txt pins.
+# release, such as node-v26.10.0-linux-arm64.tar.xz, which must match its checksum. Without one, an architecture gets
+# the conda-forge packages that packaging/runtime-ARCH.txt pins.
 set -euo pipefail
 shopt -s nullglob
 umask 022
 caller=${INIT_CWD:-$PWD}
 cd "$(dirname "$0")/.."
 
-readonly NODE_MAJOR=24
+readonly NODE_MAJOR=26
+# Earlier releases of paxosd were packaged with this line, whose archives remain usable.
+readonly PREVIOUS_NODE_MAJOR=24
+readonly CHECKSUMS=packaging/node-archives.txt
 readonly OUTPUT=${PACKAGE_DIR:-build}
 # Debian policy requires an email address. The project has none, so the builder of a package supplies it.
 readonly MAINTAINER=${DEBFULLNAME:-paxosd contributors}
@@ -31,10 +34,28 @@ add_license() {
   cat "${@:2}" </dev/null
 } >>"$licenses"
 
+# Prints the checksum that a list in the format of sha256sum has for a file name.
+listed_checksum() {
+  [ ! -f "$1" ] || awk -v name="$2" '$2 == name { print $1; exit }' "$1"
+}
+
+# Compares an archive with its pinned checksum or, for another release, with the SHASUMS256.txt beside it.
+verify_archive() {
+  local name=${1##*/} list=$CHECKSUMS expected actual
+  [ -f "$1" ] || fail "$1 does not exist."
+  [ -n "$(listed_checksum "$list" "$name")" ] || list=${1%/*}/SHASUMS256.txt
+  expected=$(listed_checksum "$list" "$name")
+  [ -n "$expected" ] || fail "$name has no checksum in $CHECKSUMS or $list." \
+    "Keep the archive's original name, and put the SHASUMS256.txt of its release beside it, after verifying that file's signature."
+  actual=$(sha256sum <"$1")
+  [ "${actual%% *}" = "$expected" ] || fail "$name does not match its checksum in $list. Download it again."
+}
+
 # Unpacks an official archive as the runtime of its architecture.
 unpack_runtime() {
   local archive=$1 unpacked arch major
   [[ $archive == /* ]] || archive=$caller/$archive
+  verify_archive "$archive"
   local remedy="Pass the file node-v$NODE_MAJOR.*-linux-x64.tar.xz or node-v$NODE_MAJOR.*-linux-arm64.tar.xz of a Node.js release."
   unpacked=$(mktemp -d -p "$work")
   tar --extract --file "$archive" --directory "$unpacked" --strip-components=1 --no-same-owner --wildcards \
@@ -46,7 +67,7 @@ unpack_runtime() {
     *) fail "$1 is not for Linux with glibc on x64 or arm64. $remedy" ;;
   esac
   major=$(sed -n 's/^#define NODE_MAJOR_VERSION //p' "$unpacked/include/node/node_version.h")
-  [ "$major" = "$NODE_MAJOR" ] || fail "$1 contains Node.js $major. $remedy"
+  [ "$major" = "$NODE_MAJOR" ] || [ "$major" = "$PREVIOUS_NODE_MAJOR" ] || fail "$1 contains Node.js $major. $remedy"
   [ ! -e "$work/$arch" ] || fail "$1 is the second archive for $arch. Pass one for each architecture."
   install -D "$unpacked/bin/node" "$work/$arch/runtime/bin/node"
   licenses=$work/$arch/licenses add_license "Node.js, from ${archive##*/}" "$unpacked/LICENSE"
@@ -131,6 +152,11 @@ debian_changelog() {
     "$version" "$MAINTAINER" "${DEBEMAIL:-}" "$(date --rfc-email --utc --reference=CHANGELOG.md)"
 }
 
+# The official builds of Node.js 26 load libatomic, and those of conda-forge do not.
+runtime_dependencies() {
+  if [[ $(LC_ALL=C readelf --dynamic "$1/lib/paxosd/runtime/bin/node") == *libatomic.so* ]]; then echo ', libatomic1'; fi
+}
+
 build() {
   local arch=$1 name=paxosd-$version-linux-$1 deb=$work/$1/deb
   lay_out "$arch" "$work/$name"
@@ -143,8 +169,8 @@ build() {
 
   mv "$deb"/usr/share/zsh/{site-functions,vendor-completions}
   debian_changelog | gzip --best --no-name >"$deb/usr/share/doc/paxosd/changelog.gz"
-  sed "s/@VERSION@/$version/; s/@ARCH@/${DEBIAN_ARCH[$arch]}/; s/@SIZE@/$(du -sk "$deb/usr" | cut -f1)/" \
-    packaging/control >"$deb/DEBIAN/control"
+  sed "s/@VERSION@/$version/; s/@ARCH@/${DEBIAN_ARCH[$arch]}/; s/@SIZE@/$(du -sk "$deb/usr" | cut -f1)/" packaging/control |
+    sed "s/@RUNTIME_DEPENDS@/$(runtime_dependencies "$deb/usr")/" >"$deb/DEBIAN/control"
   echo "Maintainer: $MAINTAINER${DEBEMAIL:+ <$DEBEMAIL>}" >>"$deb/DEBIAN/control"
   (cd "$deb" && find usr -type f -exec md5sum {} +) >"$deb/DEBIAN/md5sums"
   install packaging/prerm.sh "$deb/DEBIAN/prerm"

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync } from 'node:fs';
+import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { succeed } from '../package/systems/systems.js';
 import { deep } from '../support/depth.js';
@@ -10,9 +10,8 @@ import { capture, CAPTURE_SUMMARY, cluster, FAILOVER_SUMMARY, format, report } f
 
 /** The guest is Debian 13, whose own Node.js runs the checkout and the tests. */
 
-/** The path of an official Node.js release for arm64, which `npm run package` needs unless a runtime is pinned. */
+/** The path of an official Node.js release for arm64, which `npm run package` needs. */
 const ARCHIVE = process.env['NODE_ARM64_ARCHIVE'];
-const HAS_RUNTIME = ARCHIVE !== undefined || existsSync(join(PROJECT, 'packaging/runtime-arm64.txt'));
 
 /** The short list makes the capture use leases, mappings and SQLite's locks through the native module. */
 const SCENARIOS = deep('short_mapping,long_mapping,journal_commits', 'named,journals');
@@ -41,7 +40,7 @@ describeGuest(
 
     before(async () => {
       const packages = join(directory(), 'packages');
-      const build = [join(PROJECT, 'packaging/build.sh'), ...(ARCHIVE === undefined ? [] : [ARCHIVE])];
+      const build = [join(PROJECT, 'packaging/build.sh'), ARCHIVE!];
       await succeed(build, { PACKAGE_DIR: packages, INIT_CWD: process.cwd() });
       // The host unpacks the archive, which would take minutes under emulation.
       const unpacked = join(directory(), 'unpacked');
@@ -67,5 +66,5 @@ describeGuest(
       });
     }
   },
-  lacks('an official Node.js archive in NODE_ARM64_ARCHIVE', HAS_RUNTIME),
+  lacks('an official Node.js archive in NODE_ARM64_ARCHIVE', ARCHIVE !== undefined),
 );
