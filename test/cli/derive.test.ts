@@ -10,17 +10,19 @@ import { findDataDirectory } from '../../src/cli/derive/data-directory.js';
 import { comment, createFiles } from '../../src/cli/derive/files.js';
 import { nextSteps } from '../../src/cli/derive/next-steps.js';
 import { nodeConfig } from '../../src/cli/derive/node-config.js';
-import { overrideFile, SANDBOX_FILTERS, SANDBOX_SWITCHES } from '../../src/cli/derive/override.js';
+import { overrideFile } from '../../src/cli/derive/override.js';
 import { servesHttp } from '../../src/cli/derive/ports.js';
 import { redactCommand } from '../../src/cli/derive/redaction.js';
-import { readProcess, type RunningProcess } from '../../src/cli/derive/running-process.js';
+import { readProcess } from '../../src/cli/derive/running-process.js';
 import { findService, problemIn, serviceOf } from '../../src/cli/derive/service.js';
-import { settingNames, type Properties, type Unit } from '../../src/cli/derive/unit.js';
+import { SANDBOX_FILTERS, SANDBOX_SWITCHES } from '../../src/cli/derive/unit-settings.js';
+import { assignmentsIn } from '../../src/cli/derive/unit.js';
 import { splitWords } from '../../src/process/shell-words.js';
 import { readText } from '../docs/markdown.js';
 import { useDiskSweeps } from '../journal/disk-sweep.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { Program } from '../support/process.js';
+import { MAIN, unitWith } from './services.js';
 import { run, useSandbox } from './support.js';
 
 const SERVER = `const fs = require('node:fs');
@@ -33,26 +35,6 @@ const server = require('node:http').createServer((request, response) => {
   response.end();
 });
 server.listen(0, '127.0.0.1', () => console.log(server.address().port));`;
-
-const MAIN: RunningProcess = {
-  pid: 42,
-  name: 'shop',
-  command: ['/bin/sh', 'expanded'],
-  environment: [],
-  user: 'shop',
-  group: 'shop',
-  umask: '0022',
-  max_open_files: 1024,
-  working_directory: '/',
-  written_files: [],
-  listeners: [{ host: '127.0.0.1', port: 3000 }],
-  other_sockets: [],
-  used_ports: [3000],
-};
-
-function unitWith(properties: Properties, command = ['/bin/shop']): Unit {
-  return { id: 'shop.service', properties, command, environment: [], declared: Object.keys(properties) };
-}
 
 describe('paxosd config derive', function () {
   this.timeout(60_000);
@@ -241,25 +223,34 @@ describe('paxosd config derive', function () {
   });
 
   it('names the settings that it omits, and the ports that bypass the proxy', () => {
-    const declared = settingNames('User=a\nExecStartPre=login \\\n# note\n  secret=1\n');
+    const assignments = assignmentsIn('User=a\nExecReload=login \\\n# note\n  secret=1\n', 'shop.service');
     const main = { ...MAIN, listeners: [{ host: '0.0.0.0', port: 3000 }] };
-    const caveats = caveatsOf(serviceOf(main, { ...unitWith({}), declared }), undefined);
-    expect(caveats).to.include('Not copied from shop.service: ExecStartPre.');
+    const caveats = caveatsOf(serviceOf(main, { ...unitWith({}), assignments }), undefined);
+    expect(caveats).to.include(
+      'Not copied from shop.service, because the program starts without them: ExecReload.',
+    );
     expect(caveats.join()).to.include('0.0.0.0:3000, where clients bypass');
   });
 
   it('can lift every restriction of the template', () => {
-    const template = settingNames(readText('docs/deploy/paxosd@.service'));
+    const assignments = assignmentsIn(readText('docs/deploy/paxosd@.service'), 'paxosd@shop.service');
+    const template = [...new Set(assignments.map(({ name }) => name))];
     const restrictions = template.slice(
       template.indexOf('NoNewPrivileges'),
       template.indexOf('SystemCallErrorNumber'),
     );
-    expect(restrictions).to.have.members([...SANDBOX_SWITCHES, ...SANDBOX_FILTERS, 'CapabilityBoundingSet']);
+    expect(restrictions).to.have.members([
+      ...SANDBOX_SWITCHES,
+      ...Object.keys(SANDBOX_FILTERS),
+      'CapabilityBoundingSet',
+    ]);
+    for (const [name, value] of Object.entries(SANDBOX_FILTERS))
+      expect(assignments).to.deep.include({ name, value });
   });
 
   it('does not let a file name become a setting', () => {
     const service = serviceOf(MAIN, undefined);
-    expect(overrideFile(service, '/srv/100% a')).to.include('ReadWritePaths="/srv/100%% a"\n');
+    expect(overrideFile(service, '/srv/100% a').text).to.include('ReadWritePaths="/srv/100%% a"\n');
     expect(() => overrideFile(service, '/srv/a\nUser=root')).to.throw('control character');
     expect(comment('a\nrun: b\\')).to.equal('# a?run: b?');
   });

@@ -68,6 +68,7 @@ const EXAMPLES: readonly Example[] = [
     port: 5432,
     install: 'systemctl start postgresql@15-main',
     start: `runuser -u postgres -- psql --command "ALTER ROLE postgres PASSWORD 'hunter2'; CREATE TABLE notes (id text)"`,
+    edit: '/^decide-ExecStart:/d',
     expected: ['keep: /var/lib/postgresql/15/main/', 'keep-ignore: [/postmaster.pid]', '.s.PGSQL.5432'],
     write: (port, id) => psql(port, `INSERT INTO notes VALUES ('${id}')`),
     list: (port) => psql(port, 'TABLE notes'),

@@ -61,8 +61,7 @@ async function derive(target: string, flags: DeriveFlags): Promise<void> {
 
 function unitFiles(service: Service, keep: string | undefined): DerivedFile[] {
   const paths = pathsFor(service.name);
-  const text = overrideFile(service, keep);
-  const override = { path: paths.override, mode: 0o644, text, shown: text };
+  const override = overrideFile(service, keep);
   const variables = variablesOf(service);
   if (variables.size === 0) return [override];
   const names = comment(

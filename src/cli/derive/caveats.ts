@@ -6,8 +6,9 @@ import { whyUnsupported } from '../../keep/program/keep-paths.js';
 import { namedDirectories, writablePaths } from './data-directory.js';
 import { variablesOf } from './environment.js';
 import { pathsFor } from './files.js';
-import { omittedSettings } from './override.js';
+import { preparationOf } from './preparation.js';
 import type { Service } from './service.js';
+import { omittedSettings } from './unit-settings.js';
 import { dependentsOf, environmentFilesOf } from './unit.js';
 
 const MAX_LISTED_PATHS = 10;
@@ -111,10 +112,14 @@ function launchCaveats(service: Service): string[] {
     );
   }
   const omitted = unit === undefined ? [] : omittedSettings(unit);
-  if (omitted.length > 0) caveats.push(`Not copied from ${unit?.id}: ${omitted.join(', ')}.`);
-  if (omitted.includes('ExecStartPre')) {
+  if (omitted.length > 0)
     caveats.push(
-      'An ExecStartPre command that changes the data belongs in "pre-start", which runs only on the primary.',
+      `Not copied from ${unit?.id}, because the program starts without them: ${omitted.join(', ')}.`,
+    );
+  if (preparationOf(service).before_node.length > 0) {
+    caveats.push(
+      'The privileged ExecStartPre commands now run only when the node starts, and their changes to the data are not ' +
+        'replicated. A command that changes the data belongs in "pre-start".',
     );
   }
   if (omitted.includes('ExecStop') || omitted.includes('KillSignal')) {

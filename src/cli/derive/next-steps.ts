@@ -9,6 +9,7 @@ import { pathExists } from '../../common/file-io.js';
 import type { Address } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
 import { commandLine } from '../terminal/shell.js';
+import { stateDirectories } from './data-directory.js';
 import { pathsFor } from './files.js';
 import { nameOf } from './running-process.js';
 import type { Service } from './service.js';
@@ -32,7 +33,9 @@ export async function nextSteps(
     ['kill', `${main.pid}`],
     ['tail', `--pid=${main.pid}`, '--follow', '/dev/null'],
   ];
-  const directories = keep === undefined ? [] : directoriesToCreate(keep, service);
+  // systemd no longer creates the unit's state directories.
+  const state = stateDirectories(unit).filter((path) => pathExists(path) && path !== keep);
+  const directories = [...state, ...(keep === undefined ? [] : directoriesToCreate(keep, service))];
   return [
     ...dependentSteps(service),
     step('On this machine, create the cluster and replace the running program:', [

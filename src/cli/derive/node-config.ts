@@ -7,8 +7,10 @@ import { caveatsOf } from './caveats.js';
 import { pidFilesIn, type DataDirectory } from './data-directory.js';
 import { comment, pathsFor, section, type DerivedFile } from './files.js';
 import { allocatePort, proxiedPorts, type ProxiedPort } from './ports.js';
+import { preparationOf, preStartCommand } from './preparation.js';
 import { HIDDEN, redactCommand } from './redaction.js';
 import type { Service } from './service.js';
+import { undecidedSettings, type Decision } from './unit-settings.js';
 
 const DEFAULT_NODE_PORT = 7001;
 
@@ -41,7 +43,9 @@ export async function nodeConfig(
   const used = new Set([...main.used_ports, ...join.map(({ port }) => Number(port))]);
   const http = `0.0.0.0:${allocatePort(node_port + HTTP_PORT_OFFSET, used)}`;
   const settings: Setting[] = [
+    ...undecidedSettings(service, data.chosen?.path).map(decisionSetting),
     runSetting(service),
+    ...preStartSettings(service),
     ...keepSettings(data, main.pid),
     ...proxySettings(await proxiedPorts(main, used, probes)),
     joinSetting(join),
@@ -94,6 +98,27 @@ function runSetting({ main, launch }: Service): Setting {
     ? ' Arguments that could be secrets are not printed; --write stores them.'
     : '';
   return { name: 'run', evidence: origin + note, value: joinWords(command), shown };
+}
+
+/** The node has no such setting, so it refuses the file until the user has deleted the line. */
+function decisionSetting({ name, reason }: Decision): Setting {
+  return {
+    name: `decide-${name}`,
+    evidence: `${name} was not carried over. ${reason}. When you have decided, delete the next line.`,
+  };
+}
+
+function preStartSettings(service: Service): Setting[] {
+  const commands = preparationOf(service).before_program;
+  if (commands.length === 0) return [];
+  return [
+    {
+      name: 'pre-start',
+      evidence: `ExecStartPre of ${service.unit?.id}. It runs on the primary, before each start of the program.`,
+      value: preStartCommand(commands),
+      shown: commands.map(({ words }) => redactCommand(words, service.main)).join(' && '),
+    },
+  ];
 }
 
 function keepSettings({ chosen, candidates }: DataDirectory, pid: number): Setting[] {

@@ -5,91 +5,40 @@ import { isWithin } from '../../keep/fs/paths.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { stateDirectories, writablePaths } from './data-directory.js';
 import { variablesOf } from './environment.js';
-import { pathsFor, section } from './files.js';
+import { pathsFor, section, type DerivedFile } from './files.js';
+import { preparationOf, privilegedCommand } from './preparation.js';
+import { redactCommand } from './redaction.js';
 import type { Service } from './service.js';
-import { environmentFilesOf, type Properties, type Unit } from './unit.js';
+import { copiedSettings, SANDBOX_FILTERS, SANDBOX_SWITCHES } from './unit-settings.js';
+import { declaredIn, environmentFilesOf, type Assignment, type Unit, type UnitCommand } from './unit.js';
 
 /** `LimitNOFILE` in the template. */
 const TEMPLATE_OPEN_FILES = 65_536;
 
-/** The restrictions that the template enables, and that `no` disables. */
-export const SANDBOX_SWITCHES = [
-  'NoNewPrivileges',
-  'LockPersonality',
-  'PrivateDevices',
-  'PrivateTmp',
-  'PrivateUsers',
-  'ProtectClock',
-  'ProtectControlGroups',
-  'ProtectHome',
-  'ProtectHostname',
-  'ProtectKernelLogs',
-  'ProtectKernelModules',
-  'ProtectKernelTunables',
-  'ProtectSystem',
-  'RemoveIPC',
-  'RestrictNamespaces',
-  'RestrictRealtime',
-  'RestrictSUIDSGID',
-];
-
-/**
- * The template's filters. The program's own could block the node, so a unit that has one gets the template's.
- */
-export const SANDBOX_FILTERS = ['RestrictAddressFamilies', 'SystemCallArchitectures', 'SystemCallFilter'];
-
-const COPIED = [
-  'SupplementaryGroups',
-  'AmbientCapabilities',
-  'RuntimeDirectory',
-  'RuntimeDirectoryMode',
-  'LogsDirectory',
-  'LogsDirectoryMode',
-  'CacheDirectory',
-  'CacheDirectoryMode',
-  'ConfigurationDirectory',
-  'ConfigurationDirectoryMode',
-];
-
-/** Settings that the generated files express, or whose job the node takes over. */
-const TRANSLATED = [
-  'Description',
-  'Documentation',
-  'WantedBy',
-  'Alias',
-  'Type',
-  'ExecStart',
-  'PIDFile',
-  'Restart',
-  'RestartSec',
-  'User',
-  'Group',
-  'UMask',
-  'WorkingDirectory',
-  'Environment',
-  'EnvironmentFile',
-  'LimitNOFILE',
-  'StateDirectory',
-  'ReadWritePaths',
-  'ReadWriteDirectories',
-  'CapabilityBoundingSet',
-];
-
-/** Returns the names of the unit's settings that the drop-in does not reproduce. */
-export function omittedSettings({ declared }: Unit): string[] {
-  const handled = new Set([...SANDBOX_SWITCHES, ...COPIED, ...TRANSLATED]);
-  return declared.filter((name) => !handled.has(name));
+export function overrideFile(service: Service, keep: string | undefined): DerivedFile {
+  const redacted = ({ words }: UnitCommand): string => `+${redactCommand(words, service.main)}`;
+  return {
+    path: pathsFor(service.name).override,
+    mode: 0o644,
+    text: overrideText(service, keep, privilegedCommand),
+    shown: overrideText(service, keep, redacted),
+  };
 }
 
-export function overrideFile(service: Service, keep: string | undefined): string {
+function overrideText(
+  service: Service,
+  keep: string | undefined,
+  formatCommand: (command: UnitCommand) => string,
+): string {
   const { name, main, unit, launch } = service;
   const { config, key } = pathsFor(name);
   const mounts = keep === undefined ? [] : [setting('RequiresMountsFor', quoted(keep))];
-  const copied = COPIED.filter((one) => unit?.declared.includes(one));
+  const copied = copiedSettings(unit, keep);
   const has_higher_limit = main.max_open_files > TEMPLATE_OPEN_FILES;
   return [
     '[Unit]\n',
     section('The replicated directory must be mounted first.', ...mounts),
+    section(`Copied from ${unit?.id}.`, ...copied.unit.map(lineOf)),
     '\n[Service]\n',
     section(
       `The user and the working directory of ${launch.source}.`,
@@ -104,20 +53,25 @@ export function overrideFile(service: Service, keep: string | undefined): string
       setting('ExecStartPre', `+chgrp ${quoted(main.group)} ${config}`),
     ),
     section(
+      `The privileged commands of ${unit?.id}. They now run on every machine, before the node starts.`,
+      ...preparationOf(service).before_node.map((command) => `ExecStartPre=${formatCommand(command)}`),
+    ),
+    section(`Copied from ${unit?.id}.`, ...copied.service.map(lineOf)),
+    section(
       `As in process ${main.pid}.`,
       setting('UMask', main.umask),
       ...(has_higher_limit ? [`LimitNOFILE=${main.max_open_files}`] : []),
     ),
     section(`The environment of ${launch.source}.`, ...environmentSettings(service)),
-    section(`Copied from ${unit?.id}.`, ...copied.map((one) => setting(one, unit?.properties[one] ?? ''))),
     section(
       'The replicated directory, and any paths that the unit declares as writable.',
       ...writeAccess(unit, keep),
     ),
     section(
       'The program now runs without these restrictions of paxosd@.service. Delete a line to enable one.',
-      ...relaxedSandbox(unit?.properties ?? {}, unit?.declared ?? []),
+      ...relaxedSandbox(unit),
     ),
+    section(`The filters of ${unit?.id}, each followed by what the node needs.`, ...widenedFilters(unit)),
   ].join('');
 }
 
@@ -143,16 +97,40 @@ function writeAccess(unit: Unit | undefined, keep: string | undefined): string[]
   return ['ReadWritePaths=', ...paths.map((path) => setting('ReadWritePaths', quoted(path)))];
 }
 
-function relaxedSandbox(properties: Properties, declared: readonly string[]): string[] {
+function relaxedSandbox(unit: Unit | undefined): string[] {
+  const properties = unit?.properties ?? {};
+  const declared = declaredIn(unit);
   const switches = SANDBOX_SWITCHES.filter(
     (name) => properties[name] !== (name === 'ProtectSystem' ? 'strict' : 'yes'),
   );
   const capabilities = declared.includes('CapabilityBoundingSet') ? properties['CapabilityBoundingSet'] : '~';
   return [
     ...switches.map((name) => setting(name, properties[name] ?? 'no')),
-    ...SANDBOX_FILTERS.filter((name) => !declared.includes(name)).map((name) => `${name}=`),
+    ...Object.keys(SANDBOX_FILTERS)
+      .filter((name) => !hasFilter(unit, name))
+      .map((name) => `${name}=`),
     ...(capabilities ? [setting('CapabilityBoundingSet', capabilities)] : []),
   ];
+}
+
+/**
+ * The template's filter could block the program, and the program's could block the node. A later assignment
+ * extends an allow list and shortens a deny list, so the result admits both.
+ */
+function widenedFilters(unit: Unit | undefined): string[] {
+  return Object.entries(SANDBOX_FILTERS).flatMap(([name, needed]) => {
+    const own = unit?.assignments.filter((one) => one.name === name) ?? [];
+    return hasFilter(unit, name) ? [`${name}=`, ...own.map(lineOf), `${name}=${needed}`] : [];
+  });
+}
+
+function hasFilter(unit: Unit | undefined, name: string): boolean {
+  return Boolean(unit?.assignments.findLast((one) => one.name === name)?.value);
+}
+
+/** The value comes from a unit file, so it is already escaped. */
+function lineOf({ name, value }: Assignment): string {
+  return `${name}=${value}`;
 }
 
 /** The program chooses the names of its directories, and systemd executes this file as root. */

@@ -20,8 +20,28 @@ export interface Unit {
   readonly command: readonly string[];
   /** The assignments of `Environment`. */
   readonly environment: readonly string[];
-  /** The names of the settings in the unit's files. */
-  readonly declared: readonly string[];
+  /** The commands of `ExecStartPre`; undefined if systemd is too old to report their prefixes. */
+  readonly start_pre: readonly UnitCommand[] | undefined;
+  /** The settings in the unit's files, in order. Only the specifiers for the unit's name are expanded. */
+  readonly assignments: readonly Assignment[];
+}
+
+export interface Assignment {
+  readonly name: string;
+  readonly value: string;
+}
+
+export interface UnitCommand {
+  readonly words: readonly string[];
+  readonly ignores_failure: boolean;
+  readonly expands_variables: boolean;
+  /** It has the prefix `+` or `!`. */
+  readonly is_privileged: boolean;
+}
+
+/** Returns the names of the settings in the unit's files. */
+export function declaredIn(unit: Unit | undefined): string[] {
+  return [...new Set(unit?.assignments.map(({ name }) => name))];
 }
 
 export async function outputOf(program: string, ...args: readonly string[]): Promise<string> {
@@ -73,7 +93,21 @@ export async function readUnit(properties: Properties): Promise<Unit> {
   const command = start === undefined ? [] : [start[0], ...start[1].slice(1)];
   const environment = await exactProperty<string[]>(id, 'Environment');
   const files = await askSystemd(id, 'systemctl', 'cat', '--', id);
-  return { id, properties, command, environment, declared: settingNames(files) };
+  const start_pre = await startPreCommands(id).catch(() => undefined);
+  return { id, properties, command, environment, start_pre, assignments: assignmentsIn(files, id) };
+}
+
+async function startPreCommands(id: string): Promise<UnitCommand[]> {
+  const commands = await exactProperty<[path: string, argv: string[], flags: string[]][]>(
+    id,
+    'ExecStartPreEx',
+  );
+  return commands.map(([path, argv, flags]) => ({
+    words: [path, ...argv.slice(1)],
+    ignores_failure: flags.includes('ignore-failure'),
+    expands_variables: !flags.includes('no-env-expand'),
+    is_privileged: flags.includes('privileged') || flags.includes('no-setuid'),
+  }));
 }
 
 /** `systemctl show` does not preserve the boundaries between a command's words, and D-Bus does. */
@@ -85,10 +119,23 @@ async function exactProperty<T>(id: string, name: string): Promise<T> {
   return (JSON.parse(text) as { data: T }).data;
 }
 
-/** A continuation line is part of a value, which may be a secret. */
-export function settingNames(text: string): string[] {
+/** Parses the files of the unit `id`. A continuation line is part of a value, which may be a secret. */
+export function assignmentsIn(text: string, id: string): Assignment[] {
   const lines = text.replaceAll(/^\s*[#;].*\n/gm, '').replaceAll(/\\\r?\n/g, ' ');
-  return [...new Set([...lines.matchAll(/^\s*(\w+)\s*=/gm)].map(([, name = '']) => name))];
+  return [...lines.matchAll(/^\s*(\w+)[ \t]*=(.*)$/gm)].map(([, name = '', value = '']) => ({
+    name,
+    value: expandNameSpecifiers(value.trim(), id),
+  }));
+}
+
+function expandNameSpecifiers(value: string, id: string): string {
+  const full_name = id.replace(/\.service$/, '');
+  const [prefix = '', instance = ''] = full_name.split('@');
+  const unescaped = instance
+    .replaceAll('-', '/')
+    .replaceAll(/\\x([\da-f]{2})/g, (_, hex: string) => String.fromCodePoint(Number.parseInt(hex, 16)));
+  const values: Record<string, string> = { n: id, N: full_name, p: prefix, i: instance, I: unescaped };
+  return value.replaceAll(/%(.)/g, (specifier, letter: string) => values[letter] ?? specifier);
 }
 
 /** Returns the system service in whose cgroup the process runs, if any. */
