@@ -28,6 +28,7 @@ import { addRebuilding } from './commands/rebuild.js';
 import { addRecord } from './commands/record.js';
 import { addRehearse } from './commands/rehearse.js';
 import { addReplay } from '../../tools/replay/cli.js';
+import { addSetup } from './setup/command.js';
 import { addStart } from './commands/start.js';
 import { addStatus } from './commands/status.js';
 import { addMoveProgram } from './commands/move-program.js';
@@ -61,6 +62,7 @@ export function createProgram(): Command {
     .addHelpText('after', EXAMPLES);
   addInit(program);
   const start = addStart(program);
+  addSetup(program, start);
   addCluster(program);
   addStatus(program);
   addMembers(program);

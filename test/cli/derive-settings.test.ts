@@ -127,7 +127,7 @@ describe('the settings of a unit in config derive', () => {
 
   it('make the node refuse the file until the decision is made', async () => {
     const { missing, text } = await configOf(serviceWith('ExecStartPost=/bin/register'));
-    expect(missing).to.eql(['decide-ExecStartPost']);
+    expect(missing.map(({ name }) => name)).to.eql(['decide-ExecStartPost']);
     expect(text).to.include('# FILL IN. ExecStartPost was not carried over.');
     expect(await readSettings(path('node.yaml')).catch(String)).to.include(
       'decide-ExecStartPost has no value',

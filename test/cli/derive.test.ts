@@ -92,7 +92,7 @@ describe('paxosd config derive', function () {
       await startServer({ TITLE: 'node' });
       const service = serviceOf(await readProcess(server.pid), undefined);
       const { missing, text } = await nodeConfig(service, findDataDirectory(service), [], false);
-      expect(missing).to.eql(['run', 'join']);
+      expect(missing.map(({ name }) => name)).to.eql(['run', 'join']);
       writeFileSync(path('node.yaml'), text);
       expect(await readSettings(path('node.yaml')).catch(String)).to.include('run has no value');
       expect(server.stdout).not.to.include('request');
@@ -244,8 +244,9 @@ describe('paxosd config derive', function () {
       ...Object.keys(SANDBOX_FILTERS),
       'CapabilityBoundingSet',
     ]);
-    for (const [name, value] of Object.entries(SANDBOX_FILTERS))
+    for (const [name, value] of Object.entries(SANDBOX_FILTERS)) {
       expect(assignments).to.deep.include({ name, value });
+    }
   });
 
   it('does not let a file name become a setting', () => {

@@ -17,7 +17,7 @@ import {
 const CONFIG = '/etc/paxosd/notes.yaml';
 const RECORDS = ':8090/api/collections/notes/records';
 
-const RUN = 'run: ./pocketbase serve --http=127.0.0.1:8000 --dir=data --migrationsDir=migrations';
+const RUN = './pocketbase serve --http=127.0.0.1:8000 --dir=data --migrationsDir=migrations';
 
 /** The installation that the guide of 0.4.0 describes. */
 const INSTALL_0_4_0 = `cp -a /mnt/cache/node /opt/node
@@ -50,14 +50,30 @@ class Deployment {
     await Promise.all(this.systems.map((system) => system.run(script)));
   }
 
-  /** Follows the guide from the installation of the program to the first switchovers. */
-  async start(): Promise<void> {
-    const [first, ...others] = this.systems;
+  async #installProgram(): Promise<void> {
     await this.everywhere(`mkdir -p /srv/notes/migrations
       cp /mnt/cache/pocketbase/pocketbase /srv/notes`);
     for (const system of this.systems) await system.write('/srv/notes/migrations/1_notes.js', MIGRATION);
+  }
+
+  /** Follows the guide from the installation of the program to its check. */
+  async setUp(): Promise<void> {
+    const [first, ...others] = this.systems;
+    await this.#installProgram();
+    const create = guide('--front-mode http').replace(/python3[^']*/, RUN);
+    const join = guide('--import -').trim();
+    expect(await first.run(`${create.trim()} --yes`)).to.include(join);
+    for (const system of others) await system.run(`${join} --yes`);
+    expect(await first.run(guide('members --wait'))).to.include('the cluster tolerates 1 failure');
+  }
+
+  /** Follows "Installing by hand", with the settings that 0.4.0 has. */
+  async setUpByHand(): Promise<void> {
+    const [first, ...others] = this.systems;
+    await this.#installProgram();
     await this.everywhere(guide('useradd'));
-    await first.write(CONFIG, guide('join:', 'yaml').replace(/^run: .*$/m, RUN));
+    const config = guide('join:', 'yaml').replace(/^front-retry: .*\n/m, '');
+    await first.write(CONFIG, config.replace(/^run: .*$/m, `run: ${RUN}`));
     await first.run(guide('--bootstrap'));
     for (const system of others) await system.run(guide('scp'));
     await this.healthy();
@@ -98,20 +114,22 @@ describeSystems('the deployment guide under systemd', () => {
     }
   });
 
-  it('replicates the program, and switches over to each machine', async () => {
-    await deployment.start();
+  it('sets up each machine with one command, and loses no write in a reboot of each', async () => {
+    await deployment.setUp();
+    await deployment.notes.writeDuring(async () => {
+      for (const system of deployment.systems) {
+        await system.reboot();
+        await deployment.healthy();
+      }
+    });
+  });
+
+  it('switches over to each machine', async () => {
     await deployment.notes.writeDuring(async (more) => {
       for (const member of [2, 3, 1]) {
         await deployment.systems[0].until(guide('move-program 2').replace('2', `${member}`));
         await more();
       }
-    });
-  });
-
-  it('loses no write in a reboot of the primary', async () => {
-    await deployment.notes.writeDuring(async () => {
-      await (await deployment.primary()).reboot();
-      await deployment.healthy();
     });
   });
 
@@ -204,7 +222,7 @@ describeSystems('an installation of 0.4.0 from npm', () => {
     await prepare('node', 'release-0.4.0');
     const deployment = await Deployment.boot(site());
     await deployment.everywhere(INSTALL_0_4_0);
-    await deployment.start();
+    await deployment.setUpByHand();
     // The order is that of "Upgrading a replicated directory from 0.4.0" in docs/upgrade-notes.md.
     await deployment.notes.writeDuring(async () => {
       const primary = await deployment.primary();

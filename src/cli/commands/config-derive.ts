@@ -2,11 +2,10 @@ import type { Command } from 'commander';
 import { formatAddress, OptionError, type Address } from '../../index.js';
 import { targetsOf } from '../arguments/values.js';
 import { findDataDirectory } from '../derive/data-directory.js';
-import { environmentFile, variablesOf } from '../derive/environment.js';
-import { comment, createFiles, pathsFor, type DerivedFile } from '../derive/files.js';
+import { createFiles } from '../derive/files.js';
 import { nextSteps } from '../derive/next-steps.js';
 import { nodeConfig } from '../derive/node-config.js';
-import { overrideFile } from '../derive/override.js';
+import { unitFiles } from '../derive/override.js';
 import { findService, type Service } from '../derive/service.js';
 import { print } from '../terminal/print.js';
 import { ownAddress } from './own-address.js';
@@ -49,7 +48,9 @@ async function derive(target: string, flags: DeriveFlags): Promise<void> {
   );
   print(`Check the points at the top of ${config.path}.\n`);
   if (config.missing.length > 0) {
-    print(`Fill in these settings, which are unknown: ${config.missing.join(', ')}.\n`);
+    print(
+      `Fill in these settings, which are unknown: ${config.missing.map(({ name }) => name).join(', ')}.\n`,
+    );
   }
   if (keep === undefined) {
     print(
@@ -57,20 +58,6 @@ async function derive(target: string, flags: DeriveFlags): Promise<void> {
     );
   }
   print(steps);
-}
-
-function unitFiles(service: Service, keep: string | undefined): DerivedFile[] {
-  const paths = pathsFor(service.name);
-  const override = overrideFile(service, keep);
-  const variables = variablesOf(service);
-  if (variables.size === 0) return [override];
-  const names = comment(
-    `The values are not printed; --write stores them: ${[...variables.keys()].join(', ')}.`,
-  );
-  return [
-    override,
-    { path: paths.environment, mode: 0o600, text: environmentFile(variables), shown: `${names}\n` },
-  ];
 }
 
 /** Only the first node of the list may create the cluster, and it must be the one with the data. */

@@ -141,7 +141,7 @@ async function tryJoin(
 }
 
 /** Rejects with a ListenError if a node could not listen on `address` now. */
-async function requireBindable(address: Address): Promise<void> {
+export async function requireBindable(address: Address): Promise<void> {
   const server = createServer((socket) => socket.destroy()).listen(Number(address.port), address.address);
   await once(server, 'listening').catch((error: unknown) => {
     throw listenError(error as Error, 'TCP', address);

@@ -141,7 +141,7 @@ function futureDate(text: string): number {
 }
 
 /** Restricts a redirected standard output to its owner. Shells usually create the file world-readable. */
-function hideOutput(): void {
+export function hideOutput(): void {
   const output = fstatSync(1);
   if (!output.isFile() || (output.mode & 0o007) === 0) return;
   try {

@@ -5,7 +5,7 @@ import { readAddress } from '../../core/types/address.js';
 import { isWildcard } from '../../net/common/hosts.js';
 
 /** Flags that describe one node, and that a new member must not copy. */
-const OWN_FLAGS = new Set([
+export const OWN_FLAGS: ReadonlySet<string> = new Set([
   '--join',
   '--auto-init',
   '--listen',

@@ -59,6 +59,6 @@ function httpAddresses({ http, join = [] }: NodeSettings): Address[] {
   return [...new Set(join.map(({ address }) => address))].map((address) => ({ address, port: http.port }));
 }
 
-function connectable(listen: Address): Address {
+export function connectable(listen: Address): Address {
   return isWildcard(listen) ? { ...listen, address: '127.0.0.1' } : listen;
 }

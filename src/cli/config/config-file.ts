@@ -65,7 +65,7 @@ function faultOfLine(bytes: Buffer): string | undefined {
   return code && `the line contains the invisible character U+${code}; retype it`;
 }
 
-async function parseSettings(text: string, path: string): Promise<Setting[]> {
+export async function parseSettings(text: string, path: string): Promise<Setting[]> {
   // Loaded on demand, because most commands read no configuration file.
   const { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } = await import('yaml');
   const lineCounter = new LineCounter();

@@ -112,10 +112,11 @@ function launchCaveats(service: Service): string[] {
     );
   }
   const omitted = unit === undefined ? [] : omittedSettings(unit);
-  if (omitted.length > 0)
+  if (omitted.length > 0) {
     caveats.push(
       `Not copied from ${unit?.id}, because the program starts without them: ${omitted.join(', ')}.`,
     );
+  }
   if (preparationOf(service).before_node.length > 0) {
     caveats.push(
       'The privileged ExecStartPre commands now run only when the node starts, and their changes to the data are not ' +

@@ -61,7 +61,7 @@ export function findDataDirectory(service: Service): DataDirectory {
   const { name, main, unit } = service;
   const declared = usable(writablePaths(unit), 'the unit declares it as writable');
   const named = namedDirectories(service);
-  const data_files = main.written_files.filter((file) => !INCIDENTAL_FILE.test(file));
+  const data_files = main.written_files.filter((file) => !isIncidental(file));
   // An open file shows only a part of the data, so the enclosing directory of the service is preferred to its
   // own.
   const written = data_files.flatMap((file) => {
@@ -84,11 +84,21 @@ export function findDataDirectory(service: Service): DataDirectory {
   return { chosen: undefined, candidates: distinct([...proven, ...hints]) };
 }
 
+/** Whether a resolved path can be the data directory of one program. */
+export function isDedicated(directory: string): boolean {
+  return !SYSTEM_TREE.test(directory) && !SHARED.test(directory);
+}
+
+/** Whether a file is a log, a cache or runtime state. */
+export function isIncidental(file: string): boolean {
+  return INCIDENTAL_FILE.test(file);
+}
+
 function usable(paths: readonly string[], evidence: string): Candidate[] {
   return paths
     .filter(isDirectory)
     .map((path) => realpathSync(path))
-    .filter((path) => !SYSTEM_TREE.test(path) && !SHARED.test(path))
+    .filter(isDedicated)
     .map((path) => ({ path, evidence }));
 }
 

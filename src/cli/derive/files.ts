@@ -1,5 +1,5 @@
 /** The files that `config derive` generates: their paths, their comments and their creation. */
-import { chmod, mkdir, open, rm } from 'node:fs/promises';
+import { chmod, link, mkdir, open, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import { pathExists, writeFully } from '../../common/file-io.js';
@@ -51,6 +51,7 @@ export function section(evidence: string, ...settings: readonly string[]): strin
 
 /**
  * Creates the files durably and never replaces one. After a failure, it removes those that it has created.
+ * After a crash, each file is complete or absent.
  */
 export async function createFiles(files: readonly DerivedFile[]): Promise<void> {
   const existing = files.map(({ path }) => path).filter((path) => pathExists(path));
@@ -65,8 +66,10 @@ export async function createFiles(files: readonly DerivedFile[]): Promise<void> 
       // The modes are set explicitly, because root's umask could deny the node access.
       const new_directory = await mkdir(dirname(path), { recursive: true });
       if (new_directory !== undefined) await chmod(new_directory, 0o755);
-      const file = await open(path, 'wx', mode);
-      created.push(path);
+      const temporary = `${path}.paxosd-new`;
+      await rm(temporary, { force: true });
+      const file = await open(temporary, 'wx', mode);
+      created.push(temporary);
       try {
         await file.chmod(mode);
         await writeFully(file.fd, Buffer.from(text), 0);
@@ -74,10 +77,14 @@ export async function createFiles(files: readonly DerivedFile[]): Promise<void> 
       } finally {
         await file.close();
       }
+      // Unlike a rename, this fails if the file exists.
+      await link(temporary, path);
+      created.push(path);
+      await rm(temporary);
       await disk.syncDirectory(dirname(path));
     }
   } catch (error) {
-    const removals = await Promise.allSettled(created.map((path) => rm(path)));
+    const removals = await Promise.allSettled(created.map((path) => rm(path, { force: true })));
     const left = created.filter((_, i) => removals[i]?.status === 'rejected');
     const remedy = left.length > 0 ? `Remove the incomplete ${left.join(', ')}` : 'Fix the cause';
     throw new CommandFailure(

@@ -18,11 +18,11 @@ const DEFAULT_NODE_PORT = 7001;
 const HTTP_PORT_OFFSET = 1_000;
 
 export interface NodeConfig extends DerivedFile {
-  /** The names of the settings that the user must fill in. */
-  readonly missing: readonly string[];
+  /** The settings that the user must fill in. */
+  readonly missing: readonly Setting[];
 }
 
-interface Setting {
+export interface Setting {
   readonly name: string;
   readonly evidence: string;
   readonly value?: string | readonly string[];
@@ -30,33 +30,28 @@ interface Setting {
   readonly shown?: string;
 }
 
-/** `join` starts with this machine, or is empty. */
+/** `join` starts with this machine, or is empty. The settings in `typed` take the place of derived ones. */
 export async function nodeConfig(
   service: Service,
   data: DataDirectory,
   join: readonly Address[],
   probes: boolean,
+  typed: readonly Setting[] = [],
 ): Promise<NodeConfig> {
   const { name, main, unit } = service;
-  const paths = pathsFor(name);
-  const node_port = Number(join[0]?.port ?? DEFAULT_NODE_PORT);
-  const used = new Set([...main.used_ports, ...join.map(({ port }) => Number(port))]);
-  const http = `0.0.0.0:${allocatePort(node_port + HTTP_PORT_OFFSET, used)}`;
-  const settings: Setting[] = [
+  const used = takenPorts(main.used_ports, join, typed);
+  const cluster = clusterSettings(name, join, used);
+  const fronts = valuesOf(typed, 'front');
+  const isProxied = (port: number): boolean =>
+    fronts.length === 0 || fronts.some((one) => one.endsWith(`=${port}`));
+  const listeners = main.listeners.filter(({ port }) => isProxied(port));
+  const needs_probe = probes && valuesOf(typed, 'front-mode').length === 0;
+  const derived = [
     ...undecidedSettings(service, data.chosen?.path).map(decisionSetting),
     runSetting(service),
     ...preStartSettings(service),
     ...keepSettings(data, main.pid),
-    ...proxySettings(await proxiedPorts(main, used, probes)),
-    joinSetting(join),
-    {
-      name: 'http',
-      value: http,
-      evidence: 'The status page and health checks, on a port that is free here.',
-    },
-    { name: 'key', value: paths.key, evidence: '"paxosd init --bootstrap" creates the cluster key.' },
-    { name: 'data-dir', value: paths.data, evidence: `The StateDirectory of paxosd@${name}.` },
-    { name: 'log-format', value: 'pretty', evidence: 'Text for journalctl. A log collector may need json.' },
+    ...proxySettings(await proxiedPorts({ ...main, listeners }, used, needs_probe)),
   ];
   const header = [
     comment(
@@ -64,13 +59,84 @@ export async function nodeConfig(
     ),
     ...caveatsOf(service, data.chosen?.path).map((caveat) => comment(caveat, '- ')),
   ].join('\n');
+  // The command may have secret arguments. The override gives the file to the program's group.
+  return { ...configFile(name, header, withTyped(derived, typed), cluster), mode: 0o640 };
+}
+
+/** Returns the file for a program or an application whose settings were all typed. */
+export function newConfig(
+  name: string,
+  join: readonly Address[],
+  typed: readonly Setting[],
+  used_ports: readonly number[],
+): NodeConfig {
+  const header = comment(
+    `The settings of paxosd@${name}, which are the same on all machines. "paxosd config template" lists the others.`,
+  );
+  return configFile(name, header, typed, clusterSettings(name, join, takenPorts(used_ports, join, typed)));
+}
+
+function configFile(
+  name: string,
+  header: string,
+  program: readonly Setting[],
+  cluster: readonly Setting[],
+): NodeConfig {
+  const settings = [...program, ...retrySettings(program), ...cluster];
   return {
-    path: paths.config,
-    mode: 0o640,
+    path: pathsFor(name).config,
+    mode: 0o644,
     text: `${header}\n${settings.map((one) => format(one, one.value)).join('')}`,
     shown: `${header}\n${settings.map((one) => format(one, one.shown ?? one.value)).join('')}`,
-    missing: settings.filter(({ value }) => value === undefined).map((one) => one.name),
+    missing: settings.filter(({ value }) => value === undefined),
   };
+}
+
+function valuesOf(settings: readonly Setting[], name: string): string[] {
+  return settings.flatMap((one) => (one.name === name ? (one.value ?? []) : []));
+}
+
+function withTyped(derived: readonly Setting[], typed: readonly Setting[]): Setting[] {
+  const merged = derived.map((one) => {
+    const other = typed.find(({ name }) => name === one.name);
+    if (other?.name !== 'keep-ignore') return other ?? one;
+    const value = valuesOf([one, other], 'keep-ignore');
+    return { name: one.name, value, evidence: `${one.evidence} The others are from --keep-ignore.` };
+  });
+  return [...merged, ...typed.filter(({ name }) => !derived.some((one) => one.name === name))];
+}
+
+/** Returns the ports that the status page and a derived proxy must avoid. */
+function takenPorts(
+  used_ports: readonly number[],
+  join: readonly Address[],
+  typed: readonly Setting[],
+): Set<number> {
+  const front_ports = valuesOf(typed, 'front').flatMap((front) => /(\d+)=(\d+)$/.exec(front)?.slice(1) ?? []);
+  return new Set([...used_ports, ...[...join.map(({ port }) => port), ...front_ports].map(Number)]);
+}
+
+function clusterSettings(name: string, join: readonly Address[], used: Set<number>): Setting[] {
+  const paths = pathsFor(name);
+  const node_port = Number(join[0]?.port ?? DEFAULT_NODE_PORT);
+  return [
+    joinSetting(join),
+    {
+      name: 'http',
+      value: `0.0.0.0:${allocatePort(node_port + HTTP_PORT_OFFSET, used)}`,
+      evidence: 'The status page and health checks, on a port that is free here.',
+    },
+    { name: 'key', value: paths.key, evidence: '"paxosd init --bootstrap" creates the cluster key.' },
+    { name: 'data-dir', value: paths.data, evidence: `The StateDirectory of paxosd@${name}.` },
+    { name: 'log-format', value: 'pretty', evidence: 'Text for journalctl. A log collector may need json.' },
+  ];
+}
+
+/** The setting accompanies every `front-mode`, so that it applies if the user changes that to HTTP. */
+function retrySettings(settings: readonly Setting[]): Setting[] {
+  if (valuesOf(settings, 'front-mode').length === 0) return [];
+  const evidence = "In HTTP mode, a write that is repeated after a crash could undo another client's.";
+  return [{ name: 'front-retry', value: 'reads', evidence }];
 }
 
 function format({ name, evidence }: Setting, value: Setting['value']): string {
@@ -94,10 +160,13 @@ function runSetting({ main, launch }: Service): Setting {
   }
   const shown = redactCommand(command, main);
   const origin = `${is_from_unit ? 'ExecStart' : 'The command line'} of ${source}.`;
-  const note = shown.includes(HIDDEN)
-    ? ' Arguments that could be secrets are not printed; --write stores them.'
+  return { name: 'run', evidence: origin + redactionNote(shown), value: joinWords(command), shown };
+}
+
+function redactionNote(shown: string): string {
+  return shown.includes(HIDDEN)
+    ? ' Arguments that could be secrets are in the file, but are not printed.'
     : '';
-  return { name: 'run', evidence: origin + note, value: joinWords(command), shown };
 }
 
 /** The node has no such setting, so it refuses the file until the user has deleted the line. */
@@ -111,13 +180,10 @@ function decisionSetting({ name, reason }: Decision): Setting {
 function preStartSettings(service: Service): Setting[] {
   const commands = preparationOf(service).before_program;
   if (commands.length === 0) return [];
+  const shown = commands.map(({ words }) => redactCommand(words, service.main)).join(' && ');
+  const origin = `ExecStartPre of ${service.unit?.id}. It runs on the primary, before each start of the program.`;
   return [
-    {
-      name: 'pre-start',
-      evidence: `ExecStartPre of ${service.unit?.id}. It runs on the primary, before each start of the program.`,
-      value: preStartCommand(commands),
-      shown: commands.map(({ words }) => redactCommand(words, service.main)).join(' && '),
-    },
+    { name: 'pre-start', evidence: origin + redactionNote(shown), value: preStartCommand(commands), shown },
   ];
 }
 
@@ -160,18 +226,13 @@ function proxySettings(ports: readonly ProxiedPort[]): Setting[] {
       ? 'The protocol is unknown, and tcp suits all. --probe tests for HTTP, with which a switchover fails no request.'
       : `In the probe, ${results.join(', ')}.`,
   };
-  const retry = {
-    name: 'front-retry',
-    value: 'reads',
-    evidence: "In HTTP mode, a write that is repeated after a crash could undo another client's.",
-  };
-  return [front, mode, retry];
+  return [front, mode];
 }
 
 function joinSetting(join: readonly Address[]): Setting {
   if (join.length === 0) {
     return { name: 'join', evidence: 'The HOST:PORT of each node, with this machine first. Or pass --join.' };
   }
-  const evidence = 'From --join. This machine has the data, so it comes first and creates the cluster.';
+  const evidence = 'From --join. The first machine creates the cluster, with its data.';
   return { name: 'join', value: join.map(formatAddress), evidence };
 }

@@ -4,8 +4,8 @@
 import { isWithin } from '../../keep/fs/paths.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { stateDirectories, writablePaths } from './data-directory.js';
-import { variablesOf } from './environment.js';
-import { pathsFor, section, type DerivedFile } from './files.js';
+import { environmentFile, variablesOf } from './environment.js';
+import { comment, pathsFor, section, type DerivedFile } from './files.js';
 import { preparationOf, privilegedCommand } from './preparation.js';
 import { redactCommand } from './redaction.js';
 import type { Service } from './service.js';
@@ -14,6 +14,24 @@ import { declaredIn, environmentFilesOf, type Assignment, type Unit, type UnitCo
 
 /** `LimitNOFILE` in the template. */
 const TEMPLATE_OPEN_FILES = 65_536;
+
+/** Names the unit that the node replaces, for `paxosd setup`. systemd ignores settings that start with X-. */
+export const REPLACES = 'X-Replaces';
+
+/** Returns the override, and the file with the program's variables if it has any. */
+export function unitFiles(service: Service, keep: string | undefined): DerivedFile[] {
+  const paths = pathsFor(service.name);
+  const override = overrideFile(service, keep);
+  const variables = variablesOf(service);
+  if (variables.size === 0) return [override];
+  const names = comment(
+    `The values are in the file, but are not printed: ${[...variables.keys()].join(', ')}.`,
+  );
+  return [
+    override,
+    { path: paths.environment, mode: 0o600, text: environmentFile(variables), shown: `${names}\n` },
+  ];
+}
 
 export function overrideFile(service: Service, keep: string | undefined): DerivedFile {
   const redacted = ({ words }: UnitCommand): string => `+${redactCommand(words, service.main)}`;
@@ -37,6 +55,7 @@ function overrideText(
   const has_higher_limit = main.max_open_files > TEMPLATE_OPEN_FILES;
   return [
     '[Unit]\n',
+    section('The service that the node replaces.', ...(unit === undefined ? [] : [`${REPLACES}=${unit.id}`])),
     section('The replicated directory must be mounted first.', ...mounts),
     section(`Copied from ${unit?.id}.`, ...copied.unit.map(lineOf)),
     '\n[Service]\n',
@@ -134,7 +153,7 @@ function lineOf({ name, value }: Assignment): string {
 }
 
 /** The program chooses the names of its directories, and systemd executes this file as root. */
-function setting(name: string, value: string): string {
+export function setting(name: string, value: string): string {
   if (/[\p{Cc}\\]/u.test(value)) {
     throw new CommandFailure(
       `cannot derive ${name}: ${JSON.stringify(value)} has a control character, a backslash or a quote. Rename it`,
@@ -143,6 +162,6 @@ function setting(name: string, value: string): string {
   return `${name}=${value.replaceAll('%', '%%')}`;
 }
 
-function quoted(word: string): string {
+export function quoted(word: string): string {
   return /[\s"']/.test(word) ? JSON.stringify(word) : word;
 }

@@ -190,7 +190,6 @@ function socketsAmong(
   const isOwn = (inode: string | undefined): boolean => targets.has(`socket:[${inode}]`);
   const rowsOf = (table: string): string[][] =>
     [...linesOf(`/proc/self/net/${table}`)].map((line) => line.trim().split(/\s+/));
-  const tcp = ['tcp', 'tcp6'].flatMap((table) => Array.from(listeningIn(linesOf(`/proc/self/net/${table}`))));
   const udp = ['udp', 'udp6']
     .flatMap(rowsOf)
     .filter((row) => isOwn(row[INET.inode]) && row[INET.remote]?.endsWith(':0000'))
@@ -199,10 +198,21 @@ function socketsAmong(
     .filter((row) => isOwn(row[UNIX.inode]) && row[UNIX.flags] === UNIX_LISTENING)
     .map((row) => `the Unix socket ${row.slice(UNIX.path).join(' ')}`);
   return {
-    listeners: tcp.filter((row) => isOwn(row[INET.inode])).map(localAddress),
+    listeners: tcpListeners()
+      .filter((row) => isOwn(row[INET.inode]))
+      .map(localAddress),
     other_sockets: [...new Set([...udp, ...unix])],
-    used_ports: tcp.map((row) => localAddress(row).port),
+    used_ports: usedPorts(),
   };
+}
+
+function tcpListeners(): (readonly string[])[] {
+  return ['tcp', 'tcp6'].flatMap((table) => Array.from(listeningIn(linesOf(`/proc/self/net/${table}`))));
+}
+
+/** Returns the TCP ports on which any process of this machine listens. */
+export function usedPorts(): number[] {
+  return tcpListeners().map((row) => localAddress(row).port);
 }
 
 /** `/proc` prints an address as 32-bit words, which are little-endian on all supported machines. */

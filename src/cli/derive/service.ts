@@ -89,10 +89,16 @@ function alreadyReplicated(subject: string): CommandFailure {
 }
 
 export function serviceOf(main: RunningProcess, unit: Unit | undefined): Service {
-  const name = (unit?.id.replace(/\.service$/, '') ?? main.name)
+  return { name: instanceName(unit?.id ?? main.name), main, unit, launch: launchOf(main, unit) };
+}
+
+/** Converts the name of a unit or a process to one that needs no escaping in a unit or a path. */
+export function instanceName(text: string): string {
+  const name = text
+    .replace(/\.service$/, '')
     .replaceAll(/\W+/g, '-')
     .replaceAll(/^-|-$/g, '');
-  return { name: name || 'program', main, unit, launch: launchOf(main, unit) };
+  return name || 'program';
 }
 
 /**

@@ -74,13 +74,13 @@ export function listIn(properties: Properties | undefined, name: string): string
 }
 
 /** The units that systemd stops together with this one. Most of them cannot start while it is masked. */
-export function dependentsOf(unit: Unit | undefined): string[] {
+export function dependentsOf(unit: Pick<Unit, 'properties'> | undefined): string[] {
   const relations = ['RequiredBy', 'RequisiteOf', 'BoundBy', 'ConsistsOf'];
   return [...new Set(relations.flatMap((name) => listIn(unit?.properties, name)))];
 }
 
 /** The files of `EnvironmentFile`, as a unit file names them: an optional one starts with "-". */
-export function environmentFilesOf(unit: Unit | undefined): string[] {
+export function environmentFilesOf(unit: Pick<Unit, 'properties'> | undefined): string[] {
   const listed = unit?.properties['EnvironmentFiles'] ?? '';
   return [...listed.matchAll(/^(.+) \(ignore_errors=(yes|no)\)$/gm)].map(([, path = '', is_optional]) =>
     is_optional === 'yes' ? `-${path}` : path,

@@ -58,7 +58,7 @@ make_server_img() {
 }
 
 make_services_img() {
-  make_disk "$1" openssh-server radicale redis-server postgresql
+  make_disk "$1" openssh-server radicale redis-server postgresql mosquitto mosquitto-clients nftables
 }
 
 make_docker_img() {

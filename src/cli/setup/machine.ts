@@ -1,0 +1,187 @@
+/** Gathers the facts about this machine on which the plan depends. Nothing here changes it. */
+import { readdirSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { describeError } from '../../common/errors.js';
+import { pathExists, readWholeText } from '../../common/file-io.js';
+import { formatAddress, type Address } from '../../index.js';
+import { HARMLESS_NAMES } from '../../journal/identity.js';
+import { isWithin } from '../../keep/fs/paths.js';
+import { findProgram } from '../../process/app-command.js';
+import { splitWords } from '../../process/shell-words.js';
+import { hasIdentity, requireBindable, runningNodes } from '../commands/join.js';
+import { ownAddress } from '../commands/own-address.js';
+import type { StartFlags } from '../commands/start.js';
+import { pathsFor } from '../derive/files.js';
+import { nameOf } from '../derive/running-process.js';
+import { dependentsOf, outputOf, readProperties } from '../derive/unit.js';
+import { CommandFailure } from '../terminal/failure.js';
+import type { Installation } from './installation.js';
+import { keepDirectoryOf } from './transfer.js';
+
+/** The PATH that systemd gives a service. */
+export const SYSTEM_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+
+export interface Machine {
+  /** The contents of those files of the installation that exist. */
+  readonly files: ReadonlyMap<string, string>;
+  /** The owners of those directories of the installation that exist. */
+  readonly owners: ReadonlyMap<string, string>;
+  /** The users of the installation that exist. */
+  readonly users: ReadonlySet<string>;
+  readonly data_directory: 'empty' | 'initialized' | 'other-files';
+  readonly keep: string | undefined;
+  readonly is_enabled: boolean;
+  /** The unit that the node replaces. */
+  readonly original: OriginalUnit | undefined;
+  /** The other nodes of the `join` list, and those of them that respond. */
+  readonly peers: readonly Address[];
+  readonly running_peers: readonly Address[];
+  /** The missing programs and files, and the ports that are in use, each with a remedy. */
+  readonly obstacles: readonly string[];
+}
+
+export interface OriginalUnit {
+  readonly id: string;
+  readonly is_running: boolean;
+  /** A unit in /etc has the path that a mask would need, so it can only be disabled. */
+  readonly is_local: boolean;
+  /** It is masked, or local and disabled. */
+  readonly is_retired: boolean;
+  readonly dependents: readonly string[];
+}
+
+/** Throws unless this process can install a node that `paxosd@.service` runs. */
+export async function requireSystemd(name: string): Promise<void> {
+  if (process.getuid?.() !== 0) {
+    throw new CommandFailure('cannot set up a node: this needs root. Run the command as root, or with sudo');
+  }
+  if (!pathExists('/run/systemd/system')) {
+    throw new CommandFailure(
+      'cannot set up a node: systemd does not run on this machine. See "Installing by hand" in docs/deploy-reference.md',
+    );
+  }
+  const { LoadState } = await readProperties(`paxosd@${name}.service`);
+  if (LoadState === 'not-found' || (await whyMissing('paxosd', '/')) !== undefined) {
+    throw new CommandFailure(
+      'cannot set up a node: systemd finds no paxosd@.service or no paxosd command. Install the .deb or the .tar.gz, ' +
+        'as in "Packages" of docs/deploy-reference.md',
+    );
+  }
+}
+
+export async function inspectMachine(installation: Installation, flags: StartFlags): Promise<Machine> {
+  const { name, directories, replaces, working_directory } = installation;
+  const files = new Map<string, string>();
+  for (const { path } of installation.files) if (pathExists(path)) files.set(path, await readWholeText(path));
+  const owners = new Map<string, string>();
+  for (const { path } of directories) {
+    if (pathExists(path)) owners.set(path, await nameOf('passwd', `${statSync(path).uid}`));
+  }
+  const users = new Set<string>();
+  for (const user of new Set([installation.user, ...directories.map((directory) => directory.user)])) {
+    if (await isUser(user)) users.add(user);
+  }
+  const own = await ownAddress(flags);
+  if (typeof own === 'string') throw new CommandFailure(`cannot determine this node's address: ${own}`);
+  const data_directory = stateOf(pathsFor(name).data);
+  const original = replaces === undefined ? undefined : await originalUnit(replaces);
+  // The node's own ports are in use once it has started.
+  const is_new = data_directory !== 'initialized';
+  return {
+    files,
+    owners,
+    users,
+    data_directory,
+    keep: keepDirectoryOf(flags, working_directory),
+    is_enabled: (await readProperties(`paxosd@${name}.service`))['UnitFileState'] === 'enabled',
+    original,
+    peers: own.others,
+    running_peers: is_new ? await runningNodes(own.others) : [],
+    obstacles: [
+      ...(await missingFiles(installation, flags)),
+      ...(is_new ? await portsInUse(own.listen, flags, original?.is_running === true) : []),
+    ],
+  };
+}
+
+/** systemd also accepts a numeric id that has no name. */
+async function isUser(user: string): Promise<boolean> {
+  return /^\d+$/.test(user) || (await outputOf('getent', 'passwd', user).catch(() => '')) !== '';
+}
+
+function stateOf(directory: string): Machine['data_directory'] {
+  if (hasIdentity(directory)) return 'initialized';
+  const names = pathExists(directory) ? readdirSync(directory) : [];
+  return names.every((name) => HARMLESS_NAMES.includes(name)) ? 'empty' : 'other-files';
+}
+
+async function originalUnit(id: string): Promise<OriginalUnit> {
+  const properties = await readProperties(id);
+  const { ActiveState = '', FragmentPath, LoadState, UnitFileState } = properties;
+  const is_masked = LoadState === 'masked';
+  const is_local = !is_masked && FragmentPath === `/etc/systemd/system/${id}`;
+  return {
+    id,
+    is_running: !['inactive', 'failed'].includes(ActiveState),
+    is_local,
+    is_retired: is_masked || (is_local && UnitFileState !== 'enabled'),
+    dependents: dependentsOf({ properties }),
+  };
+}
+
+async function whyMissing(program: string, working_directory: string): Promise<string | undefined> {
+  const path = program.includes('/') ? resolve(working_directory, program) : program;
+  const found = await findProgram(path, { command: program, ownCommands: {}, env: { PATH: SYSTEM_PATH } });
+  return typeof found === 'string' ? found : undefined;
+}
+
+export async function missingFiles(installation: Installation, flags: StartFlags): Promise<string[]> {
+  const { required_files, working_directory } = installation;
+  const keep = keepDirectoryOf(flags, working_directory);
+  const programs = [flags.run, flags.app, flags.preStart]
+    .flatMap((command) => splitWords(command ?? '').slice(0, 1))
+    .filter((program) => {
+      const is_replicated = keep !== undefined && isWithin(resolve(working_directory, program), keep);
+      return !program.includes('/') || !is_replicated;
+    });
+  const obstacles: string[] = [];
+  for (const program of programs) {
+    const cause = await whyMissing(program, working_directory);
+    if (cause === undefined) continue;
+    obstacles.push(`The program is missing: ${cause}. It runs in ${working_directory} on every machine.`);
+  }
+  for (const path of required_files) {
+    if (pathExists(path) || programs.some((program) => resolve(working_directory, program) === path)) {
+      continue;
+    }
+    obstacles.push(
+      `${path} is missing, and the node or its program needs it. Copy it from the first machine.`,
+    );
+  }
+  return obstacles;
+}
+
+/** While the service that is replaced runs, it has the program's ports. */
+export async function portsInUse(
+  node: Address,
+  flags: StartFlags,
+  is_service_running: boolean,
+): Promise<string[]> {
+  const { http, front = [] } = flags;
+  const obstacles: string[] = [];
+  const probe = (address: Address, describe: (error: unknown) => string): Promise<unknown> =>
+    requireBindable(address).catch((error: unknown) => obstacles.push(describe(error)));
+  for (const address of [node, ...(http ? [http] : []), ...front.map(({ listen }) => listen)]) {
+    await probe(address, (error) => `The node ${describeError(error)}.`);
+  }
+  for (const { port } of is_service_running ? [] : front) {
+    const address = { address: '127.0.0.1', port: `${port}` };
+    await probe(
+      address,
+      () =>
+        `The program's port ${formatAddress(address)} is in use. If the program is running, stop it and disable ` +
+        'its start at boot: from now on the node starts it.',
+    );
+  }
+  return obstacles;
+}

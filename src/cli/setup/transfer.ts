@@ -1,0 +1,178 @@
+/**
+ * Reads the installation of a machine, and carries it to another as one JSON document.
+ *
+ * The document is produced from the current files, so it includes later edits and a rotated key. It contains
+ * the cluster key and unit files that root executes: it is as secret and as trusted as the machine's /etc.
+ */
+import { readdirSync, statSync } from 'node:fs';
+import { basename, dirname, resolve } from 'node:path';
+import { pathExists, readWholeText } from '../../common/file-io.js';
+import { isAccessible } from '../../common/path-errors.js';
+import { OptionError, VERSION } from '../../index.js';
+import { isWithin } from '../../keep/fs/paths.js';
+import { classifyKeepPaths, isDirectory } from '../../keep/program/keep-paths.js';
+import { splitWords } from '../../process/shell-words.js';
+import type { StartFlags } from '../commands/start.js';
+import { isIncidental } from '../derive/data-directory.js';
+import { pathsFor, type DerivedFile } from '../derive/files.js';
+import { REPLACES } from '../derive/override.js';
+import { nameOf } from '../derive/running-process.js';
+import { environmentFilesOf, listIn, readProperties, type Properties } from '../derive/unit.js';
+import { CommandFailure } from '../terminal/failure.js';
+import { newDirectory, pathsDownTo, type Directory, type Installation } from './installation.js';
+
+/** Raise it if an earlier release would install a document incompletely. */
+const FORMAT = 1;
+
+/** Reads the files of the instance `name`, whose configuration has the settings `flags`. */
+export async function readInstallation(name: string, flags: StartFlags): Promise<Installation> {
+  const { config, key, environment, override } = pathsFor(name);
+  const drop_ins = pathExists(dirname(override)) ? readdirSync(dirname(override)) : [];
+  const paths = [config, key, environment, ...drop_ins.map((file) => `${dirname(override)}/${file}`)];
+  const files = await Promise.all(
+    paths.filter((path) => belongsTo(name, path) && pathExists(path)).map(readFile),
+  );
+  const unit = await readProperties(`paxosd@${name}.service`);
+  const user = unit['User'] || 'root';
+  const working_directory = resolve('/', unit['WorkingDirectory']?.replace(/^!/, '') ?? '');
+  const keep = keepDirectoryOf(flags, working_directory);
+  const required_files = requiredFiles(flags, unit, working_directory).filter(
+    (path) => !paths.includes(path) && (keep === undefined || !isWithin(path, keep)),
+  );
+  const derived = files.find(({ path }) => path === override)?.text ?? '';
+  return {
+    name,
+    files,
+    user,
+    working_directory,
+    directories: await Promise.all(
+      directoriesOf(unit, working_directory, keep).map((path) => describeDirectory(path, user)),
+    ),
+    required_files,
+    replaces: new RegExp(`^${REPLACES}=(.+)$`, 'm').exec(derived)?.[1],
+  };
+}
+
+function belongsTo(name: string, path: string): boolean {
+  const { config, key, environment, override } = pathsFor(name);
+  const is_drop_in = path === `${dirname(override)}/${basename(path)}` && path.endsWith('.conf');
+  return is_drop_in || [config, key, environment].includes(path);
+}
+
+async function readFile(path: string): Promise<DerivedFile> {
+  return { path, mode: statSync(path).mode & 0o777, text: await readWholeText(path), shown: '' };
+}
+
+/** Returns the replicated directory, or that of the first replicated database. */
+export function keepDirectoryOf({ keep = [] }: StartFlags, working_directory: string): string | undefined {
+  const paths = keep.map((path) => resolve(working_directory, path) + (path.endsWith('/') ? '/' : ''));
+  const { directory, databases } = classifyKeepPaths(paths);
+  if (directory !== undefined && !databases.includes(directory)) return resolve(directory);
+  return paths[0] === undefined ? undefined : dirname(paths[0]);
+}
+
+/** systemd needs these before the node has replicated anything. */
+function directoriesOf(unit: Properties, working_directory: string, keep: string | undefined): string[] {
+  const writable = listIn(unit, 'ReadWritePaths').map((path) => resolve(path.replace(/^[-+]+/, '')));
+  // /run is emptied at every boot, so the unit must create those directories itself.
+  const lasting = writable.filter((path) => isDirectory(path) && !/^(\/var)?\/run\//.test(path));
+  const around_data =
+    keep === undefined
+      ? [working_directory]
+      : [...pathsDownTo(working_directory, keep), ...pathsDownTo(keep, working_directory)];
+  return [...new Set([...around_data, ...lasting])].sort();
+}
+
+async function describeDirectory(path: string, node_user: string): Promise<Directory> {
+  if (!pathExists(path)) return newDirectory(path, node_user);
+  const { uid, gid, mode } = statSync(path);
+  const user = await nameOf('passwd', `${uid}`);
+  return { path, user, group: await nameOf('group', `${gid}`), mode: mode & 0o7777 };
+}
+
+/**
+ * A replica never runs the program, so it would lack a script or a configuration file unnoticed until a
+ * failover. The files that the commands name on this machine reveal the usual cases.
+ */
+function requiredFiles(flags: StartFlags, unit: Properties, working_directory: string): string[] {
+  const { run, app, preStart, healthCommand, backupKey, tlsCert, tlsKey } = flags as StartFlags &
+    Partial<Record<'tlsCert' | 'tlsKey', string>>;
+  const words = [run, app, preStart, healthCommand].flatMap((command) => splitWords(command ?? ''));
+  const paths = [...words.map((word) => word.replace(/^[\w-]+=/, '')), backupKey, tlsCert, tlsKey]
+    .map((word) => resolve(working_directory, word ?? ''))
+    .filter((path) => isAccessible(path) && statSync(path).isFile() && !isIncidental(path));
+  const environment = environmentFilesOf({ properties: unit }).filter((path) => !path.startsWith('-'));
+  return [...new Set([...paths, ...environment])];
+}
+
+export function encodeInstallation(installation: Installation): string {
+  const files = installation.files.map(({ path, mode, text }) => ({ path, mode, text }));
+  return `${JSON.stringify({ paxosd_setup: FORMAT, release: VERSION, ...installation, files })}\n`;
+}
+
+/** Validates the output of `--export`. No message quotes it, because it contains secrets. */
+export function decodeInstallation(name: string, text: string): Installation {
+  if (text.trim() === '') {
+    throw new CommandFailure(
+      '--import: the input is empty. Check the error of the command with --export, and that of ssh',
+    );
+  }
+  const document = parseObject(text);
+  const format = document['paxosd_setup'];
+  if (typeof format === 'number' && format > FORMAT) {
+    throw new OptionError('--import: the input is from a later release of paxosd. Install that release here');
+  }
+  if (format === FORMAT && document['name'] !== name) {
+    throw new OptionError(
+      `--import: the input is not for ${name}. Use the same name with --export and --import`,
+    );
+  }
+  if (format !== FORMAT || !isInstallation(name, document)) {
+    throw new OptionError(
+      `--import: the input is not the complete output of "paxosd setup NAME --export". Export it again, and ` +
+        'check that the remote shell prints nothing else',
+    );
+  }
+  const { files, user, working_directory, directories, required_files, replaces } = document;
+  const hidden = files.map((file) => ({ ...file, shown: '' }));
+  return { name, files: hidden, user, working_directory, directories, required_files, replaces };
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+function parseObject(text: string): Fields {
+  try {
+    return Object(JSON.parse(text)) as Fields;
+  } catch {
+    return {};
+  }
+}
+
+const isPath = (value: unknown): value is string =>
+  typeof value === 'string' && resolve('/', value) === value;
+
+/** Such a name cannot be taken for an option of the command that receives it. */
+const isName = (value: unknown): boolean => typeof value === 'string' && /^\w[\w:.@$\\-]*$/.test(value);
+
+function isListOf(value: unknown, isItem: (item: Fields) => boolean): boolean {
+  return Array.isArray(value) && value.every((item) => isItem(Object(item) as Fields));
+}
+
+function isInstallation(name: string, document: Fields): document is Fields & Installation {
+  const { files, user, working_directory, directories, required_files, replaces } = document;
+  const isFile = ({ path, mode, text }: Fields): boolean =>
+    isPath(path) && belongsTo(name, path) && Number.isInteger(mode) && typeof text === 'string';
+  const isDirectoryEntry = ({ path, user: owner, group = owner, mode }: Fields): boolean =>
+    isPath(path) && isName(owner) && isName(group) && Number.isInteger(mode);
+  const { config, key } = pathsFor(name);
+  return (
+    isListOf(files, isFile) &&
+    [config, key].every((needed) => (files as DerivedFile[]).some(({ path }) => path === needed)) &&
+    isName(user) &&
+    isPath(working_directory) &&
+    isListOf(directories, isDirectoryEntry) &&
+    Array.isArray(required_files) &&
+    required_files.every(isPath) &&
+    (replaces === undefined || isName(replaces))
+  );
+}
