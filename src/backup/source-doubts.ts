@@ -8,10 +8,11 @@
 import { isSameJournal } from '../cluster/members/greeting-rules.js';
 import type { Address } from '../core/types/address.js';
 import { memberAt } from '../core/types/membership.js';
+import { MAX_SEGMENT_HEADER_BYTES } from '../journal/format.js';
 import { JournalError } from '../journal/journal-error.js';
 import { readMemberMetadata, type MemberMetadataMap } from '../journal/member-metadata.js';
 import type { ScanResult } from '../journal/scan.js';
-import { segmentPath, unfinishedPath } from '../journal/segment.js';
+import { MIN_SEGMENT_BYTES, segmentPath, unfinishedPath } from '../journal/segment.js';
 import type { AgentState } from '../core/state/state.js';
 import type { Identity } from '../journal/identity.js';
 import { pathExists } from '../common/file-io.js';
@@ -54,11 +55,22 @@ export async function readEvidence(
 }
 
 /** A node begins to preallocate the next segment at once, so one that is half full has a successor. */
-function isCutOff(directory: string, { torn, segment, end, size, prepared }: ScanResult): boolean {
-  if (torn?.is_truncated === true) return true;
+function isCutOff(directory: string, scan: ScanResult): boolean {
+  const { torn, segment, end, size, prepared } = scan;
+  if (torn?.is_truncated === true || isCutBetweenGroups(scan)) return true;
   const has_successor =
     prepared !== undefined || pathExists(unfinishedPath(segmentPath(directory, segment + 1)));
   return !has_successor && end > size / 2;
+}
+
+/**
+ * A copy that ends between two groups has no torn write, but lacks the preallocated space after them. An intact
+ * segment lacks that only if its first group has extended it, or if a group happens to fill it to the byte.
+ */
+function isCutBetweenGroups({ end, size, last_group }: ScanResult): boolean {
+  const may_be_first = last_group !== undefined && last_group.start <= MAX_SEGMENT_HEADER_BYTES;
+  const may_be_extended = may_be_first && size > MIN_SEGMENT_BYTES;
+  return end === size && !may_be_extended;
 }
 
 /** Returns why `source` may lack votes of its member, or undefined. */

@@ -295,6 +295,20 @@ describe('integration: recovery without a majority', function () {
     expect((await all.command('recover', directory, ...target)).stderr).to.include('incomplete copy');
   });
 
+  it('refuses a copy that ends exactly between two writes', async () => {
+    const all = await cluster({ nodes: 1 });
+    const { directory } = all.nodes[0]!;
+    const segment = segmentPath(directory, 1);
+    const client = all.client();
+    await client.request('earlier');
+    const length = (await readFile(segment)).findLastIndex((byte) => byte !== 0) + 1;
+    await client.request('acknowledged');
+    await all.nodes[0]!.kill();
+    await truncate(segment, length);
+    const target = ['--listen', all.nodes[0]!.name, '--data-dir', join(all.directory, 'new')];
+    expect((await all.command('recover', directory, ...target)).stderr).to.include('incomplete copy');
+  });
+
   it('refuses an incomplete copy, and a directory into which a later one was moved', async () => {
     const all = await cluster({ nodes: 1 });
     const { directory } = all.nodes[0]!;
