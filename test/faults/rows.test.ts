@@ -2,7 +2,8 @@ import { expect } from 'chai';
 import { existsSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { codeSpans, readText, section, tableRows } from '../docs/markdown.js';
-import { PROJECT, runToEnd } from '../support/process.js';
+import { declaredTests } from '../support/declared-tests.js';
+import { PROJECT } from '../support/process.js';
 
 /** The ranges of rows in test/faults/README.md that must be tested on real nodes. */
 const REAL: readonly (readonly [from: number, to: number])[] = [
@@ -40,16 +41,8 @@ function range(from: number, to: number): number[] {
 /** The files that have tests of each row, such as `faults/disks`. */
 async function filesByRow(): Promise<Map<number, Set<string>>> {
   const specs = DIRECTORIES.map((directory) => `dist/test/${directory}/**/*.test.js`);
-  const words = ['--no-config', '--dry-run', '--reporter', 'json', ...specs];
-  const mocha = `${PROJECT}node_modules/mocha/bin/mocha.js`;
-  const { code, stdout, stderr } = await runToEnd([process.execPath, mocha, ...words], {
-    timeout_ms: LISTING_TIMEOUT_MS,
-    env: { FAULTS: 'every' },
-  });
-  expect(code, stderr).to.equal(0);
   const found = new Map<number, Set<string>>();
-  const { tests } = JSON.parse(stdout) as { tests: { title: string; file: string }[] };
-  for (const { title, file } of tests) {
+  for (const { title, file } of await declaredTests(specs)) {
     const [, directory = ''] = /test\/(\w+)\//.exec(file) ?? [];
     for (const row of rowsIn(title)) {
       const files = found.get(row) ?? new Set();

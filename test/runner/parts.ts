@@ -27,6 +27,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   package: 'system',
   pages: 'system',
   platforms: 'system',
+  procedures: 'system',
   soak: 'system',
   'codebase/linters': 'system',
 

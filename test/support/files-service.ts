@@ -45,7 +45,7 @@ export class FilesMachine extends ProgramMachine {
 
 /** Uploads through each of `machines` until `during` has finished. Failed uploads are not acknowledged. */
 export async function underLoad(
-  machines: readonly FilesMachine[],
+  machines: readonly Pick<FilesMachine, 'upload'>[],
   acknowledged: Listing['uploads'],
   during: () => Promise<void>,
   pause_ms = UPLOAD_PAUSE_MS,
