@@ -57,6 +57,7 @@ import { Comparison } from '../app/runtime/divergence/comparison.js';
 import { Skips } from '../app/upgrade/skips.js';
 import { Versions } from '../app/upgrade/versions.js';
 import { NodeBackup } from './backup/node-backup.js';
+import { successorSearchOf } from './backup/successor-process.js';
 import { newClientPort } from './client-port.js';
 import { logSource } from '../app/log-source.js';
 import { clientServers, configuredAddress, peerAddress } from '../cluster/common/listening.js';
@@ -641,6 +642,7 @@ export class Node implements StatusSource {
       isRetained: (member) => this.replication.isRetained(member),
       backup: () => backupCopyText(this.#backup.status, this.#backup.is_sync),
       syncProblem: () => this.#backup.sync_problem,
+      findSuccessor: successorSearchOf(this.#recovered),
       command: this.#peers.command,
       randomHex,
       after: afterTimeout,

@@ -261,6 +261,10 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'stranger-*': 'An unauthenticated connection was closed, with the reason as the suffix.',
   'stray-entry': 'Ignored an entry from a cancelled catch-up stream.',
   'tiebreaker-claim': 'Two voters cannot commit together, so this node is claiming the tiebreaker.',
+  'tiebreaker-superseded':
+    'A restored cluster has taken over the backup, so this machine of the old pair makes no claim. Stop it, and keep its data directory.',
+  'tiebreaker-unchecked':
+    'This node continues alone, although it could not check the backup for a restored cluster. If there is one, stop this node.',
   'tiebreaker-unusable':
     "The tiebreaker's bucket cannot be used, so a failover would be impossible. Check the bucket and the credentials.",
   'tiebreaker-usable': "The tiebreaker's bucket can be used again.",

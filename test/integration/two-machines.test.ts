@@ -1,8 +1,10 @@
+import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { openStore } from '../../src/object-store/open-store.js';
 import { readIdentity } from '../../src/journal/identity.js';
 import type { MemberList, PairStatus } from '../../src/cluster/members/member-list.js';
+import { succeed } from '../backup/continuous/support.js';
 import { itSlow } from '../support/depth.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
@@ -109,6 +111,37 @@ describeWithMinio('two machines and a bucket', function () {
       );
     expect((await recover(b)).stderr).to.include('acknowledged requests may be lost');
     expect((await recover(a)).code).to.equal(0);
+  });
+
+  it('leave the service to a restored cluster that has taken over their backup', async () => {
+    const url = (await store()).url('restored');
+    const flags = ['--backup-to', url, '--tiebreaker'];
+    const { all, a, b } = await protectedPair(...flags);
+    for (const node of all.nodes) {
+      await node.until('a timeline', ({ backup }) => typeof backup?.timeline === 'string');
+    }
+    await Promise.all(all.nodes.map((node) => node.kill()));
+    await rename(b.directory, `${b.directory}.old`);
+    await succeed('restore', url, '--listen', b.name, '--data-dir', b.directory);
+    await b.start(...flags);
+    const { entry } = await all.client({ servers: [b.name] }).request('after the restore');
+    await b.until('the upload', ({ backup }) => (backup?.uploaded ?? 0) > entry);
+
+    await a.start(...flags);
+    const { advice, successor } = await untilPair(
+      a,
+      'waiting',
+      /restored cluster .* has taken over the backup/,
+    );
+    expect(successor?.addresses).to.deep.equal([b.name]);
+    expect(advice).to.include('Keep that directory');
+    expect(a.process.log('tiebreaker-superseded')).to.have.length(1);
+    expect((await a.get('/readyz')).body).to.include({ ready: false });
+    expect(JSON.stringify(a.process.log('member-refused'))).to.not.include('Start it from');
+    await eventually('a report without a replacement', async () => {
+      const troubles = JSON.stringify((await a.get('/cluster')).body['troubles']);
+      return (troubles.includes('taken over') && !troubles.includes('paxosd replace')) || undefined;
+    });
   });
 
   itSlow('replace an emptied bucket and move to another one', async () => {

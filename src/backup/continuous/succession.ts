@@ -2,6 +2,7 @@
  * Decides which history is the latest (docs/design/replication.md, "The latest state"). A timeline
  * records what it replaces, so no clock is needed.
  */
+import type { ClusterDescription } from '../../server/backup/protocol.js';
 import { DAY_MS } from '../../server/backup/status.js';
 import type { Archive } from './archive.js';
 import { DamagedObject } from './envelope.js';
@@ -169,13 +170,21 @@ async function compareTail(
 }
 
 /** The `origin` of the cluster that uploaded the last intact segment. */
-export async function writerOf(archive: Archive, { timeline, path }: History): Promise<string | undefined> {
+export async function writerOf(archive: Archive, history: History): Promise<string | undefined> {
+  return (await lastWriter(archive, history))?.origin;
+}
+
+/** The description of that cluster. */
+export async function lastWriter(
+  archive: Archive,
+  { timeline, path }: History,
+): Promise<ClusterDescription | undefined> {
   for (const segment of path.toReversed()) {
     try {
-      return ((await getSegment(archive, segment)).cluster ?? timeline.info)?.origin;
+      return (await getSegment(archive, segment)).cluster ?? timeline.info;
     } catch (error) {
       if (!(error instanceof DamagedObject)) throw error;
     }
   }
-  return timeline.info?.origin;
+  return timeline.info;
 }

@@ -32,6 +32,10 @@ function clusterIn(list: string): string | undefined {
   return list.split(',').find((name) => name.startsWith(REBUILT));
 }
 
+export function isRebuilt(list: string): boolean {
+  return clusterIn(list) !== undefined;
+}
+
 /**
  * Whether the lists belong to independent clusters, at least one of which was rebuilt. Lists that differ only
  * in their addresses indicate a configuration error instead.

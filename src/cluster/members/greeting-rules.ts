@@ -17,6 +17,7 @@ import type { CommandLine } from './commands.js';
 import {
   areSeparateClusters,
   differences,
+  isRebuilt,
   listOf,
   describeOtherCluster,
   type Origin,
@@ -57,12 +58,7 @@ export function journalsOf({ agents, self, journal, notes }: GreetingContext): s
 export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Greeting): string | undefined {
   const peer = nameOf(here, from);
   const ours = listOf(here);
-  if (areSeparateClusters(greeting.members, ours)) {
-    return (
-      `${peer} belongs to ${describeOtherCluster(greeting.members, ours)}. Start it from its ` +
-      `data directory for this cluster, or remove it: "${here.command(`remove ${from + 1}`)}"`
-    );
-  }
+  if (areSeparateClusters(greeting.members, ours)) return otherClusterRefusal(here, from, greeting);
   if (greeting.members !== ours) {
     return `${peer} was initialised with a different member list: ${differences(greeting.members, ours, peer)}`;
   }
@@ -98,6 +94,17 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
   return (
     `${peer} and this node have recorded different journals for ${nameOf(here, third.index)}: ` +
     'one of them has counted votes from a replaced disk. Preserve all data and determine which'
+  );
+}
+
+function otherClusterRefusal(here: GreetingContext, from: AgentIndex, { members }: Greeting): string {
+  // The peer may hold the restored data, and must then not return to its old directory.
+  const remedy = isRebuilt(members)
+    ? 'If that cluster has replaced this one, stop this node and keep its data directory. Otherwise start the peer'
+    : 'Start it';
+  return (
+    `${nameOf(here, from)} belongs to ${describeOtherCluster(members, listOf(here))}. ${remedy} from its ` +
+    `data directory for this cluster, or remove it: "${here.command(`remove ${from + 1}`)}"`
   );
 }
 

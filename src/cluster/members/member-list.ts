@@ -72,6 +72,16 @@ export interface PairStatus {
   readonly command?: string;
   /** While `alone`: the time of the demotion, in Unix milliseconds. */
   readonly since_ms?: number;
+  /** Present if this node has found that its cluster was replaced. */
+  readonly successor?: Successor;
+}
+
+/** A restored or recovered cluster that has taken over the backup. */
+export interface Successor {
+  /** The timeline to which it uploads. */
+  readonly timeline: string;
+  /** The addresses of its members at its last upload. */
+  readonly addresses: readonly string[];
 }
 
 /** The tiebreaker is usable, but a member that won it could not serve clients. */

@@ -5,7 +5,7 @@ import type { AgentState } from '../../core/state/state.js';
 import { indexOf, type Member } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { CommandLine } from '../members/commands.js';
-import type { PairStatus } from '../members/member-list.js';
+import type { PairStatus, Successor } from '../members/member-list.js';
 import type { PeerState } from '../members/peer-state.js';
 import type { ClaimOutcome } from './claim.js';
 
@@ -28,6 +28,7 @@ export interface PairInputs {
   readonly backup: string;
   /** Why `--backup-sync` would hold all responses of a node that runs alone. */
   readonly sync_problem?: string | undefined;
+  readonly successor?: Successor | undefined;
   readonly command: CommandLine;
 }
 
@@ -40,6 +41,39 @@ export function bucketDigest(url: string): string {
 
 /** Describes a cluster of two voters, or of one voter and a demoted member. */
 export function pairStatus(inputs: PairInputs): PairStatus {
+  const { successor } = inputs;
+  const status = ownStatus(inputs);
+  if (successor === undefined) return status;
+  // The usual remedies would replace a restored node, or restore the backup once more.
+  const { state, since_ms } = status;
+  const effect =
+    state === 'waiting'
+      ? 'This node has outdated data, and does not continue alone.'
+      : 'This node still serves outdated data, and accepts writes that the restored cluster lacks.';
+  return {
+    state: state === 'protected' ? 'unprotected' : state,
+    text: `${takeoverText(successor)} ${effect}`,
+    advice: SUCCESSOR_ADVICE,
+    ...(since_ms !== undefined && { since_ms }),
+    successor,
+  };
+}
+
+const SUCCESSOR_ADVICE =
+  'Stop this node, and move its data directory away. Keep that directory, because it may have writes that ' +
+  'the restored cluster lacks. With an empty one, this machine can join that cluster. If that cluster is ' +
+  'only a test copy, see "Returning machines of a pair" in docs/backup-reference.md.';
+
+function takeoverText({ timeline, addresses }: Successor): string {
+  return `A restored cluster at ${addresses.join(', ')} has taken over the backup, in timeline ${timeline}.`;
+}
+
+/** The cause and the remedy, for the log. */
+export function successorText(successor: Successor): string {
+  return `${takeoverText(successor)} This node will not claim the tiebreaker. ${SUCCESSOR_ADVICE}`;
+}
+
+function ownStatus(inputs: PairInputs): PairStatus {
   const { state, other, peer, has_failure } = inputs;
   const { members, voters } = state.learner.membership;
   if (voters.length === 1) {

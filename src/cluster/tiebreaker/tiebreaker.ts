@@ -21,6 +21,7 @@
  *   the generation or the marker changes, so a late response cannot apply to a later one.
  * - A claim is spent from its first request on, because a request that failed may still take effect. If both
  *   voters remain, the leader renews the claim with a brief demotion of its follower.
+ * - No claim is requested or used once the backup has shown a restored cluster (`successor-watch.ts`).
  */
 import type { Log } from '../../common/logging.js';
 import { isOutdated, isUsingClaim } from '../../core/liveness/election.js';
@@ -41,6 +42,7 @@ import { Bucket, type ClaimTarget } from './bucket.js';
 import type { ClaimOutcome } from './claim.js';
 import { bucketDigest, pairStatus, type TiebreakerReport } from './pair-status.js';
 import type { TiebreakerStore } from './store-probe.js';
+import { SuccessorWatch, type FindSuccessor } from './successor-watch.js';
 import {
   FailureDetector,
   isContested,
@@ -82,11 +84,13 @@ export interface TiebreakerOptions {
   readonly backup: () => string;
   /** See `PairInputs.sync_problem`. */
   readonly syncProblem?: () => string | undefined;
+  /** Undefined if the node has no continuous backup. */
+  readonly findSuccessor?: FindSuccessor | undefined;
   readonly command: CommandLine;
   readonly randomHex: (bytes: number) => string;
   readonly after: After;
   readonly now_ms: () => number;
-  /** The wall clock. It only dates a demotion for display. */
+  /** The wall clock. It dates a demotion for display, and reveals that the machine was suspended. */
   readonly time_ms: () => number;
   readonly log: Log;
 }
@@ -108,6 +112,7 @@ export class Tiebreaker {
   readonly #digest: string;
   readonly #detector: FailureDetector;
   readonly #readmission: ReadmissionDelay;
+  readonly #watch: SuccessorWatch;
   readonly #waiter: ConditionWaiter;
   #known: Findings = { generation: -1, marker: undefined, checked_ms: -Infinity };
   /** The last membership that was seen, and the commit index at that time. */
@@ -130,6 +135,7 @@ export class Tiebreaker {
     this.#detector = new FailureDetector(options.state);
     const { readmit_ms, state } = options;
     this.#readmission = new ReadmissionDelay(readmit_ms && readmit_ms / state.config.leader_timeout_ms);
+    this.#watch = new SuccessorWatch(options);
     this.#waiter = new ConditionWaiter(options.after);
   }
 
@@ -180,6 +186,7 @@ export class Tiebreaker {
     this.#phase = 'stopped';
     this.#cancel?.();
     this.#waiter.stop();
+    this.#watch.stop();
     this.#bucket.stop();
   }
 
@@ -193,14 +200,8 @@ export class Tiebreaker {
   /** Undefined unless this node is one of two voters, or one of a sole voter and a demoted member. */
   get status(): PairStatus | undefined {
     const { state, peers, backup, command } = this.#options;
-    const { members, voters } = this.#membership;
-    const pair = members.filter(
-      ({ role, demoted_ms }) => role === 'voter' || (voters.length === 1 && demoted_ms !== undefined),
-    );
-    const other = pair.find(({ id }) => id !== this.#self);
-    if (other === undefined || pair.length !== 2 || !pair.some(({ id }) => id === this.#self)) {
-      return undefined;
-    }
+    const other = this.#other_of_pair;
+    if (other === undefined) return undefined;
     const peer = peers.peerState(indexOf(other));
     return pairStatus({
       state,
@@ -214,6 +215,7 @@ export class Tiebreaker {
         this.#applied.no === this.#membership.no && (peer.committed ?? 0) >= this.#applied.committed,
       backup: backup(),
       sync_problem: this.#options.syncProblem?.(),
+      successor: this.#watch.successor,
       command,
     });
   }
@@ -285,6 +287,16 @@ export class Tiebreaker {
     return voters.length === 2 && others.length === 1 ? others[0] : undefined;
   }
 
+  /** The same, but one of the two may be demoted. */
+  get #other_of_pair(): Member | undefined {
+    const { members, voters } = this.#membership;
+    const pair = members.filter(
+      ({ role, demoted_ms }) => role === 'voter' || (voters.length === 1 && demoted_ms !== undefined),
+    );
+    const others = pair.filter(({ id }) => id !== this.#self);
+    return pair.length === 2 && others.length === 1 ? others[0] : undefined;
+  }
+
   get #peer(): PeerState | undefined {
     const other = this.#other;
     return other && this.#options.peers.peerState(indexOf(other));
@@ -308,6 +320,8 @@ export class Tiebreaker {
     const other = this.#other;
     const is_peer_retained = other !== undefined && isRetained?.(other.id) === true;
     this.#detector.tick(this.#peer, { flush_ms: sharedFlush_ms?.(), is_peer_retained });
+    const other_of_pair = this.#other_of_pair;
+    this.#watch.tick(other_of_pair !== undefined && !peers.peerState(indexOf(other_of_pair)).is_present);
     const demoted = this.#membership.members.find(({ demoted_ms }) => demoted_ms !== undefined);
     if (demoted !== undefined) this.#onDemotedTick(peers.peerState(indexOf(demoted)));
     else if (!isUsingClaim(state)) this.#readmission.onUndemotedTick();
@@ -425,13 +439,14 @@ export class Tiebreaker {
   #mayClaim({ peer }: ClaimTarget): boolean {
     const { state, isRetained } = this.#options;
     if (whyNoClaim(state) !== undefined || state.not_ready?.blocks_election === true) return false;
+    if (this.#watch.successor !== undefined) return false;
     // Once the claim is taken, the peer cannot continue alone, so waiting for it would only prolong the
     // outage.
     return !state.catchup.installs && (this.#findings.outcome === 'won' || isRetained?.(peer) !== true);
   }
 
   #claim(): void {
-    const { state, dispatch, isFit, isSlow, now_ms, log } = this.#options;
+    const { state, dispatch, isFit, isSlow } = this.#options;
     if (!this.#detector.has_failure || this.#phase !== 'running' || isUsingClaim(state)) return;
     const findings = this.#findings;
     const target = this.#target;
@@ -440,7 +455,12 @@ export class Tiebreaker {
       return;
     }
     if (!this.#mayClaim(target)) return;
-    if (findings.outcome === 'won') return dispatch({ type: 'claim', generation: target.generation });
+    if (findings.outcome !== 'won') this.#requestClaim(findings, target);
+    else if (this.#watch.mayUseClaim()) dispatch({ type: 'claim', generation: target.generation });
+  }
+
+  #requestClaim(findings: Findings, target: ClaimTarget): void {
+    const { state, now_ms, log } = this.#options;
     if (findings.outcome === 'lost' || this.#is_claiming || now_ms() < this.#claim_due_ms) return;
     if (findings.outcome === undefined) {
       log('warn', 'tiebreaker-claim', `cannot commit with member ${target.peer}; claiming the tiebreaker`);

@@ -2,6 +2,7 @@
 import type { RequestCounts } from '../../object-store/object-store.js';
 import type { Predecessor } from '../../journal/identity.js';
 import type { BackupOptions } from '../../cluster/common/backup-options.js';
+import type { Successor } from '../../cluster/members/member-list.js';
 import type { BackupNote } from './note.js';
 
 /** The uploader's temporary files, in the data directory. */
@@ -24,6 +25,9 @@ export interface ClusterDescription {
   /** In a segment, from release 0.6.0 on: a log hash that covers its entries. */
   readonly log_hash?: number | undefined;
 }
+
+/** The part of a description that orders a cluster among those that were restored from each other. */
+export type ClusterLineage = Pick<ClusterDescription, 'origin' | 'cluster' | 'before'>;
 
 export interface LogState extends BackupNote {
   /** The first entry that is not compacted. */
@@ -119,3 +123,14 @@ export type UploaderMessage =
       readonly name: keyof UploadSource;
       readonly args: unknown[];
     };
+
+/** The message that starts the search for a successor, and its only response. */
+export interface SuccessorRequest extends Pick<BackupOptions, 'url' | 'key_file'> {
+  readonly data_dir: string;
+  readonly own: ClusterLineage;
+}
+
+export interface SuccessorResponse {
+  readonly successor?: Successor | undefined;
+  readonly error?: string;
+}

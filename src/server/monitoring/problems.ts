@@ -230,6 +230,8 @@ function describeLink({ member, peer, fault }: BrokenLink): string {
 function absence(member: MemberStatus, inputs: ProblemInputs, command: CommandLine): Problem[] {
   const { list, refusalOf } = inputs;
   const { id, address, role, presence } = member;
+  // The machine at this address may now hold the restored data, which a replacement would discard.
+  if (list.pair?.successor !== undefined) return [];
   const refusal = refusalOf(id);
   if (refusal !== undefined) {
     return [
