@@ -75,7 +75,7 @@ describe('simulator: two machines', function () {
   it('lets one side of a partition continue, and renews a claim that was attempted', async () => {
     const partition = await simulate(PARTITION);
     expect(partition.failure?.message).to.equal(undefined);
-    expect(partition.counters.get('demoted: this node has won the tiebreaker')).to.equal(3);
+    expect(partition.counters.get('demoted: this node has won the tiebreaker')).to.equal(4);
     const outage = await simulate(OUTAGE);
     expect(outage.failure?.message).to.equal(undefined);
     expect(outage.counters.get('demoted: the claim must be renewed')).to.be.at.least(1);

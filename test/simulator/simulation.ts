@@ -35,6 +35,13 @@ const BUCKET_SETTLED_MS = LONGEST_DELAY_MS + 80_000;
 /** The survivor of a pair must be the only voter after this time, even with slow timers and disks. */
 const FAILOVER_LIMIT_MS = 5_000;
 
+/** The time for which a node of a pair loses the bucket together with its peer, and that for the peer. */
+const BUCKET_LOSS_MS = 2_200;
+const PEER_LOSS_MS = 4_300;
+
+/** The peer of that node must vote again within this time, which is half of the usual readmission delay. */
+const PROMPT_READMISSION_MS = 5_000;
+
 /** Polling interval for that condition. */
 const LIVENESS_POLL_MS = 50;
 
@@ -260,21 +267,20 @@ class Simulation {
 
   /**
    * Checks that a healed pair becomes protected, and then survives the loss of either voter: once while armed,
-   * and once more at the moment of the readmission.
+   * and once more at the moment of the readmission. Before that, its leader loses the network briefly.
    */
   async #failoverPhase(): Promise<void> {
     const { schedule, random, counters } = this.#world;
     await this.#advance(schedule.now_ms + BUCKET_SETTLED_MS);
     await this.#await(schedule.now_ms, () => this.#lacks(this.#nodes));
     await this.#expectQuiet(this.#nodes);
-    const votersOf = (node: Node): readonly number[] => node.state?.learner.membership.voters ?? [];
     const voters = this.#membersOf(this.#nodes).filter((node) => votersOf(node).includes(node.self));
     const [survivor, victim] = random.shuffle(voters);
     if (survivor === undefined || victim === undefined || voters.length > 2) return;
-    await this.#await(schedule.now_ms, () => {
-      const statuses = voters.map(({ incarnation }) => incarnation?.members?.tiebreaker?.status);
-      return statuses.every((status) => status?.state === 'protected') ? undefined : JSON.stringify(statuses);
-    });
+    await this.#awaitProtection(voters);
+    const leads = survivor.state?.proposer.term !== undefined;
+    await this.#interruptNetwork(leads ? survivor : victim, leads ? victim : survivor);
+    await this.#awaitProtection(voters);
     for (const when of ['while armed', 'at its readmission']) {
       victim.crash(true);
       await this.#advance(schedule.now_ms + FAILOVER_LIMIT_MS);
@@ -287,6 +293,37 @@ class Simulation {
       await this.#advance(schedule.now_ms + PAIR_LIVENESS_LIMIT_MS, () => votersOf(survivor).length > 1);
     }
     await this.#await(schedule.now_ms, () => this.#lacks(this.#nodes));
+  }
+
+  #awaitProtection(pair: readonly Node[]): Promise<void> {
+    return this.#await(this.#world.schedule.now_ms, () => {
+      const statuses = pair.map(({ incarnation }) => incarnation?.members?.tiebreaker?.status);
+      return statuses.every((status) => status?.state === 'protected') ? undefined : JSON.stringify(statuses);
+    });
+  }
+
+  /**
+   * Checks that a node that has lost both its peer and the bucket, and then wins the claim, readmits the peer
+   * without a delay. The peer's claim is held back, as it is during the grace period of a primary.
+   */
+  async #interruptNetwork(faulty: Node, healthy: Node): Promise<void> {
+    const { schedule, network, bucket } = this.#world;
+    bucket?.stall(faulty.index, BUCKET_LOSS_MS);
+    bucket?.stall(healthy.index, PEER_LOSS_MS);
+    network.cut(faulty.index, healthy.index);
+    network.cut(healthy.index, faulty.index);
+    await this.#advance(schedule.now_ms + PEER_LOSS_MS);
+    if (votersOf(faulty).length > 1) {
+      throw new SimulationFailure(
+        'liveness',
+        `node ${faulty.index} did not win after it regained the bucket`,
+      );
+    }
+    network.heal();
+    await this.#advance(schedule.now_ms + PROMPT_READMISSION_MS, () => votersOf(faulty).length > 1);
+    if (votersOf(faulty).length < 2) {
+      throw new SimulationFailure('liveness', `node ${faulty.index} was at fault, but excludes its peer`);
+    }
   }
 
   /**
@@ -390,6 +427,10 @@ class Simulation {
     }
     return undefined;
   }
+}
+
+function votersOf(node: Node): readonly number[] {
+  return node.state?.learner.membership.voters ?? [];
 }
 
 /** The highest configuration number among these nodes. */

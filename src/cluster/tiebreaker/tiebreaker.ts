@@ -45,6 +45,7 @@ import type { TiebreakerStore } from './store-probe.js';
 import { SuccessorWatch, type FindSuccessor } from './successor-watch.js';
 import {
   FailureDetector,
+  hasLostBucket,
   isContested,
   ReadmissionDelay,
   TICKS_PER_TIMEOUT,
@@ -101,6 +102,8 @@ interface Findings {
   readonly marker: string | undefined;
   /** `unknown` from the first request of a claim until it is decided. */
   outcome?: ClaimOutcome;
+  /** Whether this node has lost the bucket together with its peer, so that it was probably at fault itself. */
+  was_cut_off?: boolean;
   is_spent?: boolean;
   lacks_marker?: boolean;
   checked_ms: number;
@@ -122,6 +125,7 @@ export class Tiebreaker {
   /** A marker that is stored in the bucket but not logged yet. */
   #new_marker: string | undefined;
   #is_checking = false;
+  #fastest_check_ms = Infinity;
   #is_claiming = false;
   #claim_due_ms = 0;
   #logged_problem = '';
@@ -355,7 +359,10 @@ export class Tiebreaker {
   async #check(findings: Findings): Promise<void> {
     const { state, now_ms } = this.#options;
     this.#is_checking = true;
-    Object.assign(findings, await this.#bucket.check(this.#self, findings.marker, this.#target));
+    const start_ms = now_ms();
+    const checked = await this.#bucket.check(this.#self, findings.marker, this.#target);
+    if (checked !== undefined) this.#fastest_check_ms = Math.min(this.#fastest_check_ms, now_ms() - start_ms);
+    Object.assign(findings, checked);
     const needs_marker = findings.marker === undefined || findings.lacks_marker === true;
     if (needs_marker && this.#bucket.problem === undefined && state.proposer.term !== undefined) {
       const marker = this.#new_marker ?? (await this.#bucket.createMarker());
@@ -374,7 +381,8 @@ export class Tiebreaker {
     const peer = this.#peer;
     if (other === undefined || peer === undefined || tiebreaker === undefined) return this.#logNewMarker();
     if (term.electorate.is_claim === true) {
-      this.#readmission.onClaim();
+      // If this node fails next, a peer that is still excluded cannot take over.
+      if (this.#findings.was_cut_off !== true) this.#readmission.onClaim();
       return this.#demote(other, 'this node has won the tiebreaker');
     }
     if (this.#phase !== 'running' || !peer.is_present || peer.tiebreaker === undefined) return;
@@ -455,11 +463,11 @@ export class Tiebreaker {
       return;
     }
     if (!this.#mayClaim(target)) return;
-    if (findings.outcome !== 'won') this.#requestClaim(findings, target);
+    if (findings.outcome !== 'won') this.#requestClaim(findings, target, peer);
     else if (this.#watch.mayUseClaim()) dispatch({ type: 'claim', generation: target.generation });
   }
 
-  #requestClaim(findings: Findings, target: ClaimTarget): void {
+  #requestClaim(findings: Findings, target: ClaimTarget, peer: PeerState): void {
     const { state, now_ms, log } = this.#options;
     if (findings.outcome === 'lost' || this.#is_claiming || now_ms() < this.#claim_due_ms) return;
     if (findings.outcome === undefined) {
@@ -467,8 +475,12 @@ export class Tiebreaker {
     }
     findings.outcome ??= 'unknown';
     this.#is_claiming = true;
+    const start_ms = now_ms();
+    const has_lost_peer = this.#detector.isUnreachable(peer);
     void this.#bucket.claim(target).then((outcome) => {
       findings.outcome = outcome;
+      findings.was_cut_off ||=
+        has_lost_peer && hasLostBucket(outcome, now_ms() - start_ms, this.#fastest_check_ms);
       this.#is_claiming = false;
       // A marker may reappear, as when a wrong DNS entry is corrected.
       const retry_ms = outcome === 'no-marker' ? RECHECK_INTERVAL_MS : state.config.leader_timeout_ms;

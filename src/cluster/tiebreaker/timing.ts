@@ -2,11 +2,12 @@ import { isUsingClaim, knownLeader } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
 import { CAUGHT_UP_ENTRIES } from '../members/member-list.js';
 import type { PeerState } from '../members/peer-state.js';
+import type { ClaimOutcome } from './claim.js';
 
 /**
  * When to claim and when to readmit (spec.md, "Tiebreaker timing"). Safety does not depend on this file. Time
- * is counted in ticks, so a process that resumes after a pause does not blame its peer. Constants are in
- * leader timeouts.
+ * is counted in ticks, so a process that resumes after a pause does not blame its peer. Constants without a
+ * unit are in leader timeouts.
  */
 export const TICKS_PER_TIMEOUT = 4;
 
@@ -32,6 +33,17 @@ const FIRST_READMISSION = 25;
 const MAX_READMISSION_GROWTH = 32;
 /** A claim within this time after a readmission doubles the next delay. */
 const RELAPSE = 1_500;
+
+/**
+ * A claim has about as many requests as a check of the bucket. If it takes this much longer than the fastest
+ * check, its packets were probably lost: TCP hides a short outage, and repeats a lost SYN after a second.
+ */
+const BUCKET_STALL_MS = 500;
+
+/** Whether an attempt to claim shows that this node could not reach the bucket for some time. */
+export function hasLostBucket(outcome: ClaimOutcome, claim_ms: number, fastest_check_ms: number): boolean {
+  return outcome === 'unknown' || claim_ms > fastest_check_ms + BUCKET_STALL_MS;
+}
 
 /** Detects that two voters can no longer commit together. */
 export class FailureDetector {
@@ -62,7 +74,7 @@ export class FailureDetector {
     const is_stalled = this.#tickProgress();
     const has_failed =
       peer !== undefined &&
-      (this.#isUnreachable(peer) ||
+      (this.isUnreachable(peer) ||
         leader === undefined ||
         is_stalled ||
         this.#isImpaired(peer, is_peer_retained));
@@ -89,15 +101,15 @@ export class FailureDetector {
    */
   isDue(peer: PeerState, is_fit: boolean, is_slow = false): boolean {
     if (this.state.journal.durable < this.#appended) return false;
-    const [first, second] = this.#isUnreachable(peer) ? UNREACHABLE_PEER : STALLED_PEER;
+    const [first, second] = this.isUnreachable(peer) ? UNREACHABLE_PEER : STALLED_PEER;
     const usual = this.#led_last || peer.ineligible?.code === 'stopping' ? first : second;
-    const is_slower = is_slow && !this.#isUnreachable(peer) && peer.checks?.peer_pace === 'fast';
+    const is_slower = is_slow && !this.isUnreachable(peer) && peer.checks?.peer_pace === 'fast';
     const wait = is_fit && !is_slower ? (peer.idle_ms === undefined ? UNSEEN_PEER : usual) : INELIGIBLE;
-    const allowance = this.#isUnreachable(peer) ? 0 : ELECTION_FLUSHES * this.#flush_timeouts;
+    const allowance = this.isUnreachable(peer) ? 0 : ELECTION_FLUSHES * this.#flush_timeouts;
     return this.#failed_ticks > (wait + allowance) * TICKS_PER_TIMEOUT;
   }
 
-  #isUnreachable({ idle_ms = Infinity }: PeerState): boolean {
+  isUnreachable({ idle_ms = Infinity }: PeerState): boolean {
     return idle_ms > this.state.config.leader_timeout_ms;
   }
 
@@ -152,7 +164,7 @@ export class ReadmissionDelay {
     return this.#is_pending ? Math.max(0, this.#delay - this.#healthy_ticks / TICKS_PER_TIMEOUT) : 0;
   }
 
-  /** Call when a claim term demotes the peer. */
+  /** Call when a claim term demotes a peer that has probably caused the failure. */
   onClaim(): void {
     if (this.#is_pending) return;
     const is_relapse = this.#ticks_since_readmission < RELAPSE * TICKS_PER_TIMEOUT;

@@ -27,6 +27,8 @@ export class SimulatedBucket {
   readonly #objects = new Map<string, { readonly body: Buffer; readonly at_ms: number }>();
   /** The time until which each node cannot reach the store. */
   readonly #outages = new Map<number, number>();
+  /** The time until which the requests of each node are retransmitted, and so only delayed. */
+  readonly #stalls = new Map<number, number>();
   readonly #random: Random;
 
   constructor(
@@ -38,6 +40,11 @@ export class SimulatedBucket {
 
   disconnect(node: number, for_ms: number): void {
     this.#outages.set(node, this.world.schedule.now_ms + for_ms);
+  }
+
+  /** Unlike `disconnect`, this fails no request before its deadline, and also applies to a calm world. */
+  stall(node: number, for_ms: number): void {
+    this.#stalls.set(node, this.world.schedule.now_ms + for_ms);
   }
 
   storeFor(requester: Requester): TiebreakerStore {
@@ -90,7 +97,8 @@ export class SimulatedBucket {
       const timeout = schedule.after(TIMEOUT_MS, fail);
       const is_cut = !world.calm && schedule.now_ms < (this.#outages.get(index) ?? 0);
       if (is_cut || happens('request lost')) return void schedule.after(random.spread(1, 10_000), fail);
-      schedule.after(delay_ms(), () => {
+      const stall_ms = Math.max(0, (this.#stalls.get(index) ?? 0) - schedule.now_ms);
+      schedule.after(stall_ms + delay_ms(), () => {
         const result = execute();
         if (!is_probe) trace.note('bucket', index, key, String(result));
         if (happens('response lost')) return void schedule.after(random.spread(1, 10_000), fail);
