@@ -38,6 +38,11 @@ export class DamagedObject extends Error {
   }
 }
 
+/** Handles a rejection: a DamagedObject becomes undefined, and any other error is thrown again. */
+export function ifDamaged(error: unknown): undefined {
+  if (!(error instanceof DamagedObject)) throw error;
+}
+
 /** An object was written with another key, or only one of the object and the reader has a key. */
 export class WrongKey extends DamagedObject {}
 

@@ -4,10 +4,10 @@ import { utcText } from '../../server/backup/status.js';
 import type { Archive, Listed } from './archive.js';
 import { DamagedObject } from './envelope.js';
 import { historiesOf, restorableFrom, type History } from './history.js';
-import type { Segment, Timeline } from './layout.js';
-import { findCrossing } from './point-in-time.js';
+import type { Timeline } from './layout.js';
+import { findCrossing, mayHide, placeHistory, type LinesOf, type Placement } from './point-in-time.js';
 import { getSegment } from './segment.js';
-import { isComplete, latestAmong } from './succession.js';
+import { isComplete, latestAmong, replaces } from './succession.js';
 
 export interface RestorePoint {
   readonly history: History;
@@ -15,7 +15,7 @@ export interface RestorePoint {
   readonly end: number;
   /** The time of the last restored timestamp. */
   readonly last_ms: number;
-  /** Whether the timestamps pass the requested time more than once. */
+  /** Whether the clock may have shown the requested time more than once. */
   readonly is_ambiguous?: boolean;
   /** Whether neither a time nor a timeline was requested. */
   readonly is_latest?: boolean;
@@ -109,12 +109,23 @@ export async function chooseRestorePoint(
   if (at_ms === undefined) {
     return { history, end: history.end, last_ms: history.last_ms, is_latest: name === undefined };
   }
-  const linesOf = async (segment: Segment): Promise<readonly string[]> =>
-    (await getSegment(archive, segment)).lines;
-  const crossing = await findCrossing(history, at_ms, linesOf).catch((error: unknown) => {
+  const crossing = await findCrossing(history, at_ms, linesIn(archive)).catch((error: unknown) => {
     throw explainDamage(error, history);
   });
-  return { history, ...crossing };
+  if (crossing === undefined) throw refusal(`the backup does not reach back to ${utcText(at_ms)}`, named);
+  const is_ambiguous = crossing.is_ambiguous || complete.some((old) => mayHaveShown(old, history, at_ms));
+  return { history, ...crossing, is_ambiguous };
+}
+
+function linesIn(archive: Archive): LinesOf {
+  return async (segment) => (await getSegment(archive, segment)).lines;
+}
+
+/** Whether the clock may have shown `at_ms` in `old`, before it went back and `history` replaced that. */
+function mayHaveShown(old: History, { timeline }: History, at_ms: number): boolean {
+  if (!(old.timeline.id in (timeline.info?.replaces ?? {}))) return false;
+  const highest_ms = old.path.reduce((most, { time_ms }) => Math.max(most, time_ms), lastTime(old));
+  return mayHide(highest_ms, timeline.started_ms, at_ms);
 }
 
 async function latestOf(archive: Archive, histories: readonly History[]): Promise<History> {
@@ -124,6 +135,10 @@ async function latestOf(archive: Archive, histories: readonly History[]): Promis
   throw refusal(cause, latest === undefined ? histories : [latest, ...rivals]);
 }
 
+/**
+ * Chooses the history that was current at `at_ms`. Normally one has begun by then and not ended. Otherwise it is
+ * the last that has ended, or else one that seems to begin later only because its clock was ahead.
+ */
 async function historyAt(
   archive: Archive,
   catalog: Catalog,
@@ -131,71 +146,102 @@ async function historyAt(
   at_ms: number,
 ): Promise<History> {
   const time = utcText(at_ms);
-  const covering = histories.filter((one) => hasStarted(one, at_ms) && at_ms <= lastTime(one));
-  const possible: History[] = [];
-  for (const one of histories) {
-    let is_possible = covering.includes(one);
-    for (const old of covering) is_possible ||= await competesAt(archive, one, old, at_ms);
-    if (is_possible) possible.push(one);
+  const all: Placement[] = [];
+  for (const history of histories) all.push(await placeHistory(history, at_ms, linesIn(archive)));
+  const candidates = await candidatesAmong(archive, all, at_ms);
+  const [chosen, ...others] = candidates;
+  if (chosen === undefined) throw refusal(`the backup does not reach back to ${time}`, histories);
+  if (others.length > 0) {
+    const cause = candidates.some(({ has_returned }) => has_returned) ? ', because a clock went back' : '';
+    throw refusal(
+      `several timelines cover ${time}${cause}`,
+      candidates.map(({ history }) => history),
+    );
   }
-  if (possible.length > 1) throw refusal(`several timelines cover ${time}`, possible);
-  if (possible[0] !== undefined) return possible[0];
-  // After its last write, a history stays valid until entries are missing.
-  const before = histories.filter((one) => lastTime(one) < at_ms);
-  if (before.length === 0) throw refusal(`the backup does not reach back to ${time}`, histories);
-  const history = await latestOf(archive, before);
-  for (const one of histories.filter((other) => !before.includes(other))) {
-    const competes = await competesAt(archive, one, history, at_ms);
-    if (competes) throw refusal(`several timelines cover ${time}`, [history, one]);
-  }
-  const { timeline } = history;
-  const has_hole = catalog.histories.some((one) => one.timeline === timeline && one.first >= history.end);
-  const next = catalog.timelines.find(({ started_ms }) => started_ms > lastTime(history));
-  const reason = next && (next.info?.reason ?? 'damaged');
-  const has_expired = histories.some((one) => one.timeline.started_ms <= at_ms && lastTime(one) >= at_ms);
-  if (
-    has_hole ||
-    has_expired ||
-    hasDeletedSuccessor(catalog, timeline) ||
-    reason === 'gap' ||
-    reason === 'damaged'
-  ) {
+  const { history, has_begun, has_ended, has_returned } = chosen;
+  // The operator can select a history whose clock has passed the time before it went back.
+  if (!has_ended || (has_begun && has_returned && all.length === 1)) return history;
+  const has_expired = all.some(
+    (one) =>
+      one !== chosen &&
+      !one.has_begun &&
+      one.history.timeline.started_ms <= at_ms &&
+      lastTime(one.history) >= at_ms,
+  );
+  if (has_expired || isFollowedByGap(catalog, history)) {
     throw refusal(`the backup has a gap at ${time}`, catalog.histories);
   }
   return history;
 }
 
-function hasStarted(history: History, at_ms: number): boolean {
-  return (restorableFrom(history) ?? Infinity) <= at_ms;
-}
-
-/**
- * Whether a wrong clock makes `one` a candidate for a time that, by their periods, only `covering` includes.
- */
-async function competesAt(
+/** Returns the histories that may have been current at `at_ms`, in their given order. */
+async function candidatesAmong(
   archive: Archive,
-  one: History,
-  covering: History,
+  all: readonly Placement[],
   at_ms: number,
-): Promise<boolean> {
-  const has_returned = returnsTo(one, at_ms);
-  if (!has_returned && !hasStarted(one, at_ms)) return false;
-  const latest = await latestAmong(archive, [one, covering]);
-  // A timeline that has begun before the last write of the one it replaces shows that a clock was wrong.
-  return !latest.includes(covering) || (has_returned && latest.includes(one));
+): Promise<Placement[]> {
+  const covering = all.filter(({ has_begun, has_ended }) => has_begun && !has_ended);
+  if (covering.length > 0) return withCompetitors(archive, covering, all);
+  // A history without a base never begins, but must not let an earlier one appear to be the last.
+  const ended = all.filter(
+    ({ history, has_begun }) => has_begun || (history.bases.length === 0 && lastTime(history) < at_ms),
+  );
+  if (ended.length === 0) return all.filter(({ has_returned }) => has_returned);
+  const latest = await latestOf(
+    archive,
+    ended.map(({ history }) => history),
+  );
+  const remaining = all.filter((one) => one.history === latest || !ended.includes(one));
+  return withCompetitors(
+    archive,
+    ended.filter(({ history }) => history === latest),
+    remaining,
+  );
 }
 
-/** A write can be stamped shortly before a timeline's start, and still be committed after its barrier. */
-const START_SKEW_MS = 1_000;
+/** Returns `expected`, and those of `all` that a wrong clock makes candidates too. */
+async function withCompetitors(
+  archive: Archive,
+  expected: readonly Placement[],
+  all: readonly Placement[],
+): Promise<Placement[]> {
+  const candidates: Placement[] = [];
+  for (const one of all) {
+    let is_candidate = expected.includes(one);
+    for (const { history } of expected) is_candidate ||= await competes(archive, one, history);
+    if (is_candidate) candidates.push(one);
+  }
+  return candidates;
+}
 
-/** Whether the clock went back to `at_ms` or earlier after the timeline had started. */
-function returnsTo({ path, timeline }: History, at_ms: number): boolean {
-  return path.some(
-    ({ end, time_ms }, i) =>
-      end > (timeline.info?.barrier ?? 0) &&
-      time_ms <= at_ms &&
-      time_ms < Math.max(path[i - 1]?.time_ms ?? 0, timeline.started_ms - START_SKEW_MS),
+async function competes(
+  archive: Archive,
+  { history, has_begun, has_returned }: Placement,
+  expected: History,
+): Promise<boolean> {
+  if (!has_returned && !has_begun) return false;
+  const latest = await latestAmong(archive, [history, expected]);
+  // A timeline that has begun before the last write of the one it replaces shows that a clock was wrong.
+  return !latest.includes(expected) || (has_returned && latest.includes(history));
+}
+
+/** After its last write, a history stays valid unless the entries that followed it are missing. */
+function isFollowedByGap(catalog: Catalog, history: History): boolean {
+  const { timeline } = history;
+  const has_hole = catalog.histories.some((one) => one.timeline === timeline && one.first >= history.end);
+  const next = nextTimeline(catalog, history);
+  const reason = next && (next.info?.reason ?? 'damaged');
+  return has_hole || hasDeletedSuccessor(catalog, timeline) || reason === 'gap' || reason === 'damaged';
+}
+
+/** The first timeline after `history`. Clocks order only the timelines that record nothing about each other. */
+function nextTimeline({ timelines }: Catalog, history: History): Timeline | undefined {
+  const precedes = ({ id }: Timeline, { info }: Timeline): boolean => id in (info?.replaces ?? {});
+  const later = timelines.filter(
+    (one) =>
+      !precedes(one, history.timeline) && (replaces(one, history) || one.started_ms > lastTime(history)),
   );
+  return later.find((one) => !later.some((other) => precedes(other, one))) ?? later[0];
 }
 
 /** Whether a timeline that started after this one has expired, so that its writes are unknown. */

@@ -40,7 +40,7 @@ import type {
 } from '../../server/backup/protocol.js';
 import type { Archive } from './archive.js';
 import { attachmentsIn, checkAttachments } from './attachments.js';
-import { DamagedObject } from './envelope.js';
+import { ifDamaged } from './envelope.js';
 import { isFork, type History } from './history.js';
 import { attachmentKey, type Segment, type Timeline } from './layout.js';
 import { hasBackup, type Catalog } from './restore-point.js';
@@ -303,8 +303,4 @@ async function hasAttachments(
   const named = attachmentsIn({ first: segment.first, lines, cluster });
   const unlisted = named.filter((one) => !listed.has(attachmentKey(id, one)));
   return (await checkAttachments(archive, id, unlisted).then(() => true, ifDamaged)) ?? false;
-}
-
-function ifDamaged(error: unknown): undefined {
-  if (!(error instanceof DamagedObject)) throw error;
 }

@@ -11,6 +11,8 @@ export interface Point {
   readonly cluster: Cluster;
   readonly write: Write;
   readonly time_ms: number;
+  /** The timeline that received it. */
+  readonly timeline: string;
 }
 
 export const atFlags = ({ time_ms }: Point): string[] => ['--at', new Date(time_ms).toISOString()];
@@ -117,10 +119,22 @@ export class Checker {
 
   /** Restores the time of a write from a copy of the store. */
   async checkPoint(point: Point): Promise<void> {
-    this.requirePoint(point, await this.#restoreCopy(atFlags(point)));
+    const result = await this.#restoreCopy(atFlags(point));
+    this.requirePoint(point, result);
+    const is_retained = this.simulation.scheduler.now_ms - point.time_ms <= this.retain_ms;
+    if (!(result instanceof Error) || !is_retained || this.#rival_at !== undefined) return;
+    // A wrong clock can leave the choice of the timeline to the operator, but never prevents the restore.
+    const flags = [...atFlags(point), '--timeline', point.timeline];
+    const chosen = /several timelines|has a gap/.test(result.message)
+      ? await this.#restoreCopy(flags)
+      : result;
+    if (chosen instanceof Error) {
+      throw new Violation('point-in-time', `restore ${flags.join(' ')} fails: ${chosen.message}`);
+    }
+    this.requirePoint(point, chosen);
   }
 
-  /** After a wrong clock, `--at` may refuse or include later writes, but must not omit earlier ones. */
+  /** After a wrong clock, `--at` may need `--timeline` or include later writes, but must not omit earlier ones. */
   requirePoint(point: Point, result: Contents | Error): void {
     const { cluster, write, time_ms } = point;
     const command = `restore ${atFlags(point).join(' ')}`;

@@ -34,7 +34,7 @@ export class World extends Simulation implements NodeEnvironment {
   #machines = 0;
   #writes = 0;
   /** The writes that become points in time once their timeline has them. */
-  #unconfirmed: (Point & { readonly timeline: string })[] = [];
+  #unconfirmed: Point[] = [];
 
   constructor(
     subject: Subject,
