@@ -93,6 +93,12 @@ const summaryOf = (changes: Partial<ShownView>, nodes = [STATUS]): string =>
 const cellsOf = (text: string): string[][] => text.split('\n').map((line) => line.split(/ {2,}/));
 
 describe('the status summary', () => {
+  it("claims only a program's saved changes in the replicated path", () => {
+    expect(summaryOf({ kept: { ...KEPT, member: 1, unkept: [] } })).to.include(
+      'Yes. Every change that the program saves in notes/data.db is on at least 2 of 3 nodes.',
+    );
+  });
+
   it('shows the verdict, a row per member and the application', () => {
     expect(summaryOf({}).split('\n')).to.deep.equal([
       'Healthy',

@@ -69,11 +69,12 @@ function assessReplication(view: OverviewInputs): Assessment {
     };
   }
   const copies = `is on at least ${quorumSize(voters)} of ${voters} nodes.`;
-  if (!kept || kept.unkept.length === 0) {
-    return { severity: 'good', answer: 'Yes', detail: `Every acknowledged write ${copies}` };
-  }
+  if (!kept) return { severity: 'good', answer: 'Yes', detail: `Every acknowledged write ${copies}` };
+  // The node cannot know whether the program acknowledges data that it saves later, or somewhere else.
+  const detail = `Every change that the program saves in ${kept.file} ${copies}`;
+  if (kept.unkept.length === 0) return { severity: 'good', answer: 'Yes', detail };
   const answer = kept.unreplicated === undefined ? 'See the notes' : 'Except for the files in the notes';
-  return { severity: 'fair', answer, detail: `Every acknowledged write to ${kept.file} ${copies}` };
+  return { severity: 'fair', answer, detail };
 }
 
 function assessFailover(view: OverviewInputs): Assessment {
