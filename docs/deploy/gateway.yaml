@@ -29,6 +29,8 @@ configs:
           user haproxy
           group haproxy
           maxconn 4000
+          # By default, a second gateway on this host would bind the same ports, and get some of the clients.
+          noreuseport
 
       defaults
           mode http

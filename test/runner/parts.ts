@@ -38,6 +38,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
 
   // These pages are executed. The other tests of the documentation only read it.
   'docs/bank': 'system',
+  'docs/gateway': 'system',
   'docs/quick-starts': 'system',
   'docs/readme': 'system',
   'docs/recipes': 'system',
