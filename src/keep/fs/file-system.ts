@@ -75,7 +75,6 @@ export function ignoreLeaseBreaks(): void {
 /** Tests the file system of `directory`, which is private to the node. */
 export function testFileSystem(directory: string): Abilities {
   const path = join(directory, `self-test-${process.pid}`);
-  ignoreLeaseBreaks();
   writeFileSync(path, Buffer.alloc(PAGE_BYTES), { mode: 0o600 });
   try {
     return withFile(path, 'r', (reader) => {
@@ -199,6 +198,7 @@ export function hasNoWriter(fd: number): boolean {
 
 /** `failed` shows neither that the file has a writer, nor that leases can detect one. */
 export function tryLease(fd: number): 'granted' | 'writer' | 'failed' {
+  ignoreLeaseBreaks();
   const probe = (): void => {
     libc.fcntl(fd, F_SETLEASE, F_RDLCK);
     libc.fcntl(fd, F_SETLEASE, F_UNLCK);
