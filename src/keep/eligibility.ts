@@ -15,6 +15,8 @@ export interface EligibilityOptions {
   readonly ports: readonly number[];
   /** Returns the findings about the databases of `--keep FILE`, which are logged here. */
   readonly databases: () => Pick<KeptDatabases, 'ineligible' | 'conflict'> | undefined;
+  /** Returns why the program would not use the replicated files. It also selects the program's directory. */
+  readonly checkPaths: () => string | undefined;
   readonly program: Pick<Program, 'fault'>;
   readonly log: Log;
 }
@@ -41,9 +43,10 @@ export class Eligibility {
 
   /** Checks a node that is not the primary. `primary` is undefined unless another node runs the program. */
   async pollStandby(primary: PrimaryProgram | undefined): Promise<void> {
-    const { program, log } = this.#options;
+    const { checkPaths, program, log } = this.#options;
     try {
-      this.#ineligible = conditionIf('program-missing', await program.fault());
+      this.#ineligible =
+        conditionIf('keep-mismatch', checkPaths()) ?? conditionIf('program-missing', await program.fault());
       const port = await this.#usedPort(primary);
       if (port === undefined) this.#port_conflict = undefined;
       else {

@@ -31,6 +31,8 @@ import type { EpochState, Marker } from './program/marker.js';
 import { forStatus } from './program/for-status.js';
 import { LastRole } from './program/last-role.js';
 import { whyInsideOtherNode } from './program/nested-paths.js';
+import { ProgramPaths } from './program/program-paths.js';
+import type { PathAlias } from './fs/aliases.js';
 import type { Program } from './program/supervisor.js';
 import { VolumeMonitor, type Volume } from './program/volume-monitor.js';
 import { ControlClient, unlessUnavailable } from './replica/control.js';
@@ -91,6 +93,8 @@ export class ProgramData {
   readonly earlier_instance: EarlierInstance;
   readonly #last_role = new LastRole();
   readonly #directory_record: DirectoryRecord | undefined;
+  readonly #paths: ProgramPaths;
+  #aliases: readonly PathAlias[] = [];
 
   constructor(options: ProgramDataOptions) {
     const { replica_dir, files: paths, names, directory, is_shared, ports, program, peers, log } = options;
@@ -107,6 +111,7 @@ export class ProgramData {
     this.pauses = new PauseReporter(control, () => options.state().primary?.is_paused === true);
     this.#options = options;
     this.earlier_instance = new EarlierInstance(ports);
+    this.#paths = new ProgramPaths(directory ? [directory.path] : paths, options.run);
     this.names = new DatabaseNames(replica_dir, names);
     const common: KeptDatabasesOptions = {
       databases: paths,
@@ -117,6 +122,7 @@ export class ProgramData {
       isOwn,
       isAlone: () => peers()?.is_only_voter === true,
       epoch: () => this.#epochs.epoch,
+      aliases: () => this.#aliases,
       log,
     };
     this.#directory = directory && new KeptDirectory({ ...directory, ...common });
@@ -130,13 +136,27 @@ export class ProgramData {
       epochMode: () => this.#epoch_mode,
       log,
     });
-    this.#eligibility = new Eligibility({ ports, databases: () => this.#active_databases, program, log });
+    this.#eligibility = new Eligibility({
+      ports,
+      databases: () => this.#active_databases,
+      checkPaths: () => this.#choosePaths(),
+      program,
+      log,
+    });
     this.#volumes = new VolumeMonitor({
       volumes: () => this.#listVolumes(),
       timer: () => options.peers()?.flush_timer,
       isServing: () => this.#is_primary && options.hasClients(),
       log,
     });
+  }
+
+  /** Call only between epochs. Returns why the program would not use the replicated files, or undefined. */
+  #choosePaths(): string | undefined {
+    const { working_directory, aliases, fault } = this.#paths.choose();
+    this.#options.program.working_directory = working_directory;
+    this.#aliases = aliases;
+    return fault;
   }
 
   /** The databases of `--keep DIR` are on the volume of the directory. */
@@ -239,7 +259,8 @@ export class ProgramData {
   /** Gives the program's files the replica's state. Returns false if the replica is not in the epoch now. */
   async checkOut(epoch: number, legacy: MixedCluster): Promise<boolean> {
     const { mismatch, migration } = this;
-    if (mismatch !== undefined) throw new Error(mismatch.text);
+    const fault = mismatch?.text ?? this.#choosePaths();
+    if (fault !== undefined) throw new Error(fault);
     if (this.#epoch_mode === 'databases') legacy.requireConvertible(this.#epochs);
     if (this.#contents === 'empty' || this.#contents === 'directory') {
       removePlaceholders(this.#databases.paths);

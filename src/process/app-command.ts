@@ -22,6 +22,8 @@ export interface CommandOptions {
   readonly ownCommands: Readonly<Record<string, readonly string[]>>;
   /** The application versions of `ownCommands`. */
   readonly ownVersions?: Readonly<Record<string, string>>;
+  /** The directory to which relative paths refer, if it is not this process's working directory. */
+  readonly cwd?: string | undefined;
   /** The environment that the child inherits. */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
@@ -79,7 +81,7 @@ export async function findProgram(
   options: CommandOptions,
 ): Promise<readonly string[] | string> {
   if (program.includes('/')) {
-    const file = resolve(program);
+    const file = resolve(options.cwd ?? '', program);
     const fault = await faultOf(file);
     if (fault === undefined) return [file];
     const bundled = basename(file);
@@ -87,7 +89,7 @@ export async function findProgram(
       ? `${fault}; to run the bundled application, give only its name, ${bundled}`
       : fault;
   }
-  const found = await findOnPath(program, searchPath(options));
+  const found = await findOnPath(program, options);
   if (found !== undefined) return [found];
   const own = Object.hasOwn(options.ownCommands, program) ? options.ownCommands[program] : undefined;
   if (own !== undefined) return own;
@@ -149,9 +151,9 @@ function searchPath(options: CommandOptions): string {
   return options.env['PATH'] ?? '';
 }
 
-async function findOnPath(program: string, path: string): Promise<string | undefined> {
-  for (const directory of path.split(delimiter)) {
-    const file = resolve(join(directory, program));
+async function findOnPath(program: string, options: CommandOptions): Promise<string | undefined> {
+  for (const directory of searchPath(options).split(delimiter)) {
+    const file = resolve(options.cwd ?? '', join(directory, program));
     if ((await faultOf(file)) === undefined) return file;
   }
   return undefined;

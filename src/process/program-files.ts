@@ -1,6 +1,6 @@
 import { statSync, type BigIntStats } from 'node:fs';
 import { open, readdir, realpath, stat } from 'node:fs/promises';
-import { basename, dirname, extname, join, relative } from 'node:path';
+import { basename, dirname, extname, join, relative, resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { isAccessible } from '../common/path-errors.js';
 import { readFully } from '../common/file-io.js';
@@ -91,10 +91,13 @@ export function isInterpreter(name: string): boolean {
 }
 
 /** Returns the script that an interpreter command names, if it is known not to exist. */
-export function missingProgram([interpreter = '', file = '']: readonly string[]): string | undefined {
+export function missingProgram(
+  [interpreter = '', file = '']: readonly string[],
+  cwd?: string,
+): string | undefined {
   const language = LANGUAGES.find(({ run_by }) => run_by.test(basename(interpreter)));
   const is_program = language?.endings.includes(extname(file).slice(1)) === true;
-  return is_program && !isAccessible(file) ? file : undefined;
+  return is_program && !isAccessible(cwd === undefined ? file : resolve(cwd, file)) ? file : undefined;
 }
 
 /**

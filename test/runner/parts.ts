@@ -68,6 +68,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   'keep/pause-reporter': 'quick',
   'keep/poller': 'quick',
   'keep/primary-monitor': 'quick',
+  'keep/program-paths': 'quick',
   'keep/proxy': 'quick',
   'keep/proxy/peers': 'system',
   'keep/state-machine': 'quick',

@@ -72,6 +72,7 @@ import { FileReader } from './file-reader.js';
 import { InodeAllocator } from './inode-allocator.js';
 import { LargeFiles, PauseAdvised } from './large-files.js';
 import { JournalDatabases } from './journals/journal-databases.js';
+import type { PathAlias } from '../fs/aliases.js';
 import { Location } from './location.js';
 import { OpenFiles, PauseNeeded } from './open-files.js';
 import { OwnerRecorder } from './owner-recorder.js';
@@ -123,6 +124,7 @@ export interface CaptureOptions {
   readonly filter?: CaptureFilter | undefined;
   /** The byte path of the directory as the user named it. */
   readonly configured_path: string;
+  readonly aliases?: readonly PathAlias[] | undefined;
   readonly abilities: Abilities;
   /** Absent with `--keep FILE`. */
   readonly owners?: Owners | undefined;
@@ -256,6 +258,7 @@ export class Capture {
     this.is_replacing = options.is_replacing;
     this.#open = new OpenFiles(tree, abilities, databases, journals);
     this.#location = filter?.newLocation() ?? new Location(tree, options.configured_path);
+    this.#location.aliases = options.aliases ?? [];
     this.#access = new DirectoryAccess(tree);
     this.costs = new Costs(log, processes);
     this.#open.onManyOpened = (files, ms) => this.costs.noteOpened(files, ms);

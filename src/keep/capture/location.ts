@@ -9,6 +9,7 @@
  */
 import { statSync } from 'node:fs';
 import { KeepError, OR_IGNORE } from '../common/errors.js';
+import { hasDiverged, type PathAlias } from '../fs/aliases.js';
 import { isWithin, raw, shown, unlessGone } from '../fs/paths.js';
 import type { Tree } from '../fs/tree.js';
 import { hasOwnMounts, isExitError, MountTable } from './mount-table.js';
@@ -23,6 +24,7 @@ export class Location {
   #was_hidden = false;
   /** See `CutRequest.namespace_pid`. */
   namespace_pid: number | undefined;
+  aliases: readonly PathAlias[] = [];
 
   constructor(tree: Tree, configured_path: string) {
     this.#tree = tree;
@@ -37,6 +39,11 @@ export class Location {
     const path = this.findReplaced();
     if (path !== undefined) {
       throw new KeepError('replaced', `cannot replicate ${shown(path)}: it was moved, deleted or replaced`);
+    }
+    const alias = this.aliases.find(hasDiverged);
+    if (alias !== undefined) {
+      const text = `cannot replicate ${alias.path}: it no longer leads to ${alias.configured}`;
+      throw new KeepError('replaced', text);
     }
     this.#own_mounts.verify((mounts) => this.#checkMounts(mounts));
     try {

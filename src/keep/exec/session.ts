@@ -43,7 +43,7 @@ export type Admission =
   | NotPrimary;
 
 export interface ExecHost {
-  readonly program: Pick<Program, 'startCommand' | 'stop_timeout_ms'>;
+  readonly program: Pick<Program, 'startCommand' | 'stop_timeout_ms' | 'working_directory'>;
   readonly admission: () => Admission;
   /** See `PrimaryEpoch.beginCommand`. */
   readonly beginCommand: () => CommandEnd | undefined;
@@ -131,9 +131,11 @@ export class ExecSession {
     const [name = '', ...args] = (request.as ?? request).words;
     const user = request.as && permittedUser(request.as.user);
     const { program, admission, gate, log } = this.#host;
-    const found = await findProgram(name, commandOptions(name, 'exec'));
+    const found = await findProgram(name, commandOptions(name, 'exec', program.working_directory));
     if (typeof found === 'string') {
-      throw new Error(`${found}. Commands run with the node's PATH, in ${process.cwd()}`);
+      throw new Error(
+        `${found}. Commands run with the node's PATH, in ${program.working_directory ?? process.cwd()}`,
+      );
     }
     const pipes = await AppPipes.open(log, { take: (stream, type) => this.#forward(stream, type) });
     const until_ms = performance.now() + ADMISSION_TIMEOUT_MS;

@@ -31,7 +31,10 @@ const FIRST_ERROR_STATUS = 400;
 
 export interface HealthCheckOptions {
   readonly settings: HealthCheckSettings;
-  readonly program: Pick<Program, 'is_suspended' | 'is_ending' | 'suspensions' | 'startCommand'>;
+  readonly program: Pick<
+    Program,
+    'is_suspended' | 'is_ending' | 'suspensions' | 'startCommand' | 'working_directory'
+  >;
   /** The loopback address at which the program listens. */
   readonly host: string;
   readonly log: Log;
@@ -119,7 +122,9 @@ export class HealthCheck {
 
   async #run(command: string, signal: AbortSignal): Promise<string | undefined> {
     const { program, log } = this.#options;
-    const checked = await checkCommand(commandOptions(command, '--health-command'));
+    const checked = await checkCommand(
+      commandOptions(command, '--health-command', program.working_directory),
+    );
     if (!checked.ok) throw new Error(checked.text);
     let output = '';
     const pipes = await AppPipes.open(log, {

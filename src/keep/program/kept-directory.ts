@@ -27,6 +27,7 @@ import {
   type ReplicationReport,
 } from '../../cluster/members/program-status.js';
 import { contentsOf, type Epochs, type LogContents } from '../common/log-entries.js';
+import type { PathAlias } from '../fs/aliases.js';
 import { discardedDirectories, setAsideDirectories } from '../checkout/displaced.js';
 import { IgnoreRules, journalPatterns } from '../fs/ignore.js';
 import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../fs/paths.js';
@@ -103,6 +104,8 @@ export interface KeptDirectoryOptions {
   /** Whether the cluster has one voter. */
   readonly isAlone: () => boolean;
   readonly epoch: () => number;
+  /** The program's other paths to the files, as chosen for the next epoch. */
+  readonly aliases?: () => readonly PathAlias[];
   readonly log: Log;
 }
 
@@ -410,7 +413,8 @@ export class KeptDirectory implements KeptData {
     this.#recorded = undefined;
     const settings = this.#settings;
     this.#epoch_state_path = settings.state_path;
-    return unlessUnavailable(this.#options.control.request('promote', { ...settings, epoch }), false);
+    const { control, aliases } = this.#options;
+    return unlessUnavailable(control.request('promote', { ...settings, aliases: aliases?.(), epoch }), false);
   }
 
   /**

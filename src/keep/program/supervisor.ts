@@ -30,7 +30,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../../common/errors.js';
 import { replacedWorkingDirectory } from '../../process/working-directory.js';
 import type { Log } from '../../common/logging.js';
-import { checkCommand, inheritedEnvironment, type CommandOptions } from '../../process/app-command.js';
+import {
+  checkCommand,
+  inheritedEnvironment,
+  type CheckedCommand,
+  type CommandOptions,
+} from '../../process/app-command.js';
 import { logOutput } from '../../process/app-output.js';
 import { AppPipes, type PipeUse } from '../../process/app-pipes.js';
 import { LastOutput } from './last-output.js';
@@ -73,8 +78,8 @@ interface StartHooks {
  */
 const LAST_OUTPUT_MS = 100;
 
-export function commandOptions(command: string, flag: string): CommandOptions {
-  return { command, flag, ownCommands: {}, env: process.env };
+export function commandOptions(command: string, flag: string, cwd?: string): CommandOptions {
+  return { command, flag, cwd, ownCommands: {}, env: process.env };
 }
 
 export class Program {
@@ -97,6 +102,8 @@ export class Program {
   #abortTimer: NodeJS.Timeout | undefined;
   /** Counts the suspensions, so that a timeout can be attributed to one. */
   suspensions = 0;
+  /** Set if the program and the commands must not run in the node's working directory (program-paths.ts). */
+  working_directory: string | undefined;
 
   constructor(
     command: string,
@@ -124,9 +131,9 @@ export class Program {
     const target = this.supervision.health?.target;
     const check = target?.type === 'command' ? commandOptions(target.command, '--health-command') : undefined;
     for (const command of [this.#run, this.#pre_start, check].filter((one) => one !== undefined)) {
-      const checked = await checkCommand(command);
+      const checked = await this.#check(command);
       if (!checked.ok) return checked.text;
-      const missing = missingProgram([checked.file, ...checked.args]);
+      const missing = missingProgram([checked.file, ...checked.args], this.working_directory);
       if (missing !== undefined) {
         return `${command.flag}: ${missing} does not exist. Install the program on every machine`;
       }
@@ -134,6 +141,10 @@ export class Program {
       if (fault !== undefined) return fault;
     }
     return undefined;
+  }
+
+  #check(command: CommandOptions): Promise<CheckedCommand> {
+    return checkCommand({ ...command, cwd: this.working_directory });
   }
 
   #isInit(command: CommandOptions, file: string): boolean {
@@ -210,7 +221,7 @@ export class Program {
     this.#last_output = last_output;
     const take: PipeUse['take'] = (stream, name) =>
       logOutput(stream, name, this.#log, undefined, (text) => last_output.note(name, text));
-    const [checked, pipes] = await Promise.all([checkCommand(command), AppPipes.open(this.#log, { take })]);
+    const [checked, pipes] = await Promise.all([this.#check(command), AppPipes.open(this.#log, { take })]);
     if (checked.ok && !this.#is_ending) {
       const namespace = this.#isInit(command, checked.file) ? 'new' : undefined;
       this.#current = this.#launch({ ...checked, pipes, inherited, namespace });
@@ -234,7 +245,7 @@ export class Program {
   #launch(launch: Launch): SupervisedProcess {
     // PYTHONUNBUFFERED makes the output of Python programs appear in the log immediately.
     const env = { PYTHONUNBUFFERED: '1', ...inheritedEnvironment(this.#run), ...launch.user?.env };
-    const cwd = replacedWorkingDirectory();
+    const cwd = this.working_directory ?? replacedWorkingDirectory();
     const started = new SupervisedProcess({ ...launch, env, cwd, database: this.#database, log: this.#log });
     if (this.is_suspended) started.suspend();
     return started;

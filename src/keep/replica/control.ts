@@ -10,6 +10,7 @@ import type { CopyProgress } from '../../cluster/members/program-status.js';
 import { describeError } from '../../common/errors.js';
 import type { Log, LogLevel } from '../../common/logging.js';
 import type { Cut, CutRequest } from '../capture/capture.js';
+import type { PathAlias } from '../fs/aliases.js';
 import type { DatabaseState, FilterSettings } from '../databases/database-filter.js';
 import type { DatabaseFiles } from '../sqlite/committed-state.js';
 
@@ -19,6 +20,8 @@ export interface DirectorySettings {
   readonly state_path: string;
   /** The absolute path of the directory as the user named it. */
   readonly configured_path: string;
+  /** The program's other paths to the files. Only a promotion needs them. */
+  readonly aliases?: readonly PathAlias[] | undefined;
   readonly ignore: readonly string[];
   /** Relative paths that belong to the node, such as its data directory. */
   readonly private_paths: readonly string[];

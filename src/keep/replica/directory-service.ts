@@ -402,6 +402,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       store: replica.store,
       databases: databases.map(toBytePath),
       configured_path: toBytePath(settings.configured_path),
+      aliases: settings.aliases,
       abilities: this.#testFileSystem(settings),
       owners: filter === undefined ? session.owners : undefined,
       is_replacing: scheduler === undefined && replica.store.has_root,

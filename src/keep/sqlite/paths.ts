@@ -17,7 +17,7 @@ import { isPathError } from '../../common/path-errors.js';
 import { KeepError } from '../common/errors.js';
 
 /** The kernel's limit on symbolic links in one path. */
-const MAX_LINKS = 40;
+export const MAX_LINKS = 40;
 
 /**
  * Returns the path under which SQLite opens a database, and next to which it puts `-wal` and `-shm`. Unlike

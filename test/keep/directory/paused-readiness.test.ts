@@ -17,6 +17,7 @@ describe('keep, directory: a node without a complete checkout, while no primary 
       replica_dir: join(top, 'node', 'kept'),
       files: [],
       names: [],
+      run: 'true',
       directory: { path: join(top, 'files'), patterns: [], is_source: false },
       state: () => ({
         epochs,

@@ -43,6 +43,7 @@ export class Machine {
   databases: string[] = [];
   filter: DirectorySettings['filter'];
   configured_path: string | undefined;
+  aliases: DirectorySettings['aliases'];
   /** Whether the capture has requested a pause of the program ahead of a cut. */
   has_backlog = false;
   /** The node's end of the control socket. */
@@ -81,6 +82,7 @@ export class Machine {
       path,
       state_path,
       configured_path: this.configured_path ?? path,
+      aliases: this.aliases,
       ignore,
       private_paths: ['.paxosd', ...this.private_paths],
       databases,

@@ -203,6 +203,21 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     expect(await pair.cut().catch(String)).to.include(`${link}: it was moved, deleted or replaced`);
   });
 
+  it("ends the epoch if the program's own link is replaced by a directory, but not if it is removed", async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    const path = join(pair.top, 'link');
+    fs.symlinkSync(primary.path, path);
+    primary.aliases = [{ path, configured: primary.path }];
+    await pair.promote();
+    await pair.cut();
+    fs.rmSync(path);
+    await pair.cut();
+    fs.mkdirSync(path);
+    expect(await primary.service.isLatest()).to.equal(false);
+    expect(await pair.cut().catch(String)).to.include(`${path}: it no longer leads to`);
+  });
+
   itUnless(lacks('permission to mount', MAY_MOUNT) ?? lacksPrograms('mount', 'umount'))(
     'blocks cuts while a volume is mounted inside the directory, and ends the epoch when it is gone',
     async () => {

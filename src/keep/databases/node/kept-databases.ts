@@ -159,13 +159,14 @@ export class KeptDatabases implements KeptData {
   }
 
   #settings(upgrade: UpgradeSettings): DirectorySettings {
-    const { databases: configured_paths, cluster, isOwn } = this.#options;
+    const { databases: configured_paths, cluster, isOwn, aliases } = this.#options;
     const path = this.#state_path;
     const marker = readDirectoryMarker(path);
     return {
       path,
       state_path: path,
       configured_path: path,
+      aliases: aliases?.(),
       ignore: [],
       private_paths: [],
       databases: this.paths,

@@ -1,0 +1,40 @@
+/** Compares paths that links or bind mounts may have made equivalent. Paths here are ordinary strings. */
+import { statSync } from 'node:fs';
+import { basename, dirname } from 'node:path';
+import { isAccessible, unlessInaccessible } from '../../common/path-errors.js';
+import { tryResolveLinks } from '../sqlite/paths.js';
+
+/** Another path by which the program may reach the `--keep` path `configured` (program/program-paths.ts). */
+export interface PathAlias {
+  readonly path: string;
+  readonly configured: string;
+}
+
+/** Whether an alias leads to other files. The program cannot have written to one that leads nowhere. */
+export function hasDiverged({ path, configured }: PathAlias): boolean {
+  return isAccessible(path) && !isSamePlace(path, configured);
+}
+
+/**
+ * Whether two paths lead to the same directory or file, or will once it is created. Hard links do not count,
+ * because SQLite would give each its own WAL.
+ */
+export function isSamePlace(path: string, other: string): boolean {
+  if (isSameDirectory(path, other)) return true;
+  const one = tryResolveLinks(path);
+  const two = tryResolveLinks(other);
+  if (one === two) return true;
+  // Only one of them may have a file system mounted on it.
+  if ([one, two].some((each) => directoryKey(each) !== undefined)) return false;
+  return basename(one) === basename(two) && isSamePlace(dirname(one), dirname(two));
+}
+
+export function isSameDirectory(path: string, other: string): boolean {
+  const key = directoryKey(path);
+  return key !== undefined && key === directoryKey(other);
+}
+
+function directoryKey(path: string): string | undefined {
+  const stats = unlessInaccessible(() => statSync(path, { bigint: true }), undefined);
+  return stats?.isDirectory() === true ? `${stats.dev}/${stats.ino}` : undefined;
+}
