@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { unlessInaccessible } from '../common/path-errors.js';
 import { ProcessTree } from './process-tree.js';
-import { processInfo } from './processes.js';
+import { inspectProcess, processInfo } from './processes.js';
 
 /** Timers, heartbeats and these checks stay below both limits in an interval of a few seconds. */
 const MIN_BYTES = 1024 * 1024;
@@ -35,7 +35,8 @@ export function watchActivity(root: number): () => boolean {
 }
 
 function ioBytes(pid: number): number {
-  const text = unlessInaccessible(() => readFileSync(`/proc/${pid}/io`, 'latin1'), '');
+  const read = (): string => readFileSync(`/proc/${pid}/io`, 'latin1');
+  const text = unlessInaccessible(() => inspectProcess(pid, read), '');
   return [...text.matchAll(/^[rw]char: (\d+)/gm)].reduce((sum, [, bytes]) => sum + Number(bytes), 0);
 }
 

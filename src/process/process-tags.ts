@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { unlessInaccessible } from '../common/path-errors.js';
-import { allProcesses } from './processes.js';
+import { allProcesses, inspectProcess } from './processes.js';
 
 /** The program's descendants inherit this variable, even if they call setsid and close their files. */
 const NAME = 'PAXOSD_KEPT';
@@ -36,9 +36,10 @@ export function hasTag(pid: number, mark: string): boolean {
   return environmentOf(pid).includes(`\0${mark}\0`);
 }
 
-/** Returns the entries delimited by NULs; empty if the process has exited or belongs to another user. */
+/** Returns the entries delimited by NULs; empty if the process has exited or access is denied. */
 function environmentOf(pid: number): string {
-  return unlessInaccessible(() => `\0${readFileSync(`/proc/${pid}/environ`, 'utf8')}`, '');
+  const read = (): string => `\0${readFileSync(`/proc/${pid}/environ`, 'utf8')}`;
+  return unlessInaccessible(() => inspectProcess(pid, read), '');
 }
 
 /**

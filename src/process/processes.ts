@@ -1,4 +1,5 @@
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { asOwnerIfDenied } from '../common/as-owner.js';
 import { isPathError, unlessInaccessible } from '../common/path-errors.js';
 import { hasCode } from '../common/errors.js';
 
@@ -90,29 +91,55 @@ export function allProcesses(): number[] {
   return readdirSync('/proc').map(Number).filter(Number.isInteger);
 }
 
-/** Returns the target of a link in `/proc`, or an empty string if it is gone or access is denied. */
+/**
+ * Reads the private entries of `/proc/PID`, such as `fd`, `cwd` and `environ`, as the process's user if they
+ * are denied to root. That still fails for a process that is not dumpable, as after `setuid` without `exec`.
+ */
+export function inspectProcess<T>(pid: number | string, read: () => T): T {
+  return asOwnerIfDenied(() => statSync(`/proc/${pid}`), read);
+}
+
+/** Returns the target of a link below `/proc/PID`, or an empty string if it is gone or access is denied. */
 export function linkTarget(path: string): string {
-  return unlessInaccessible(() => readlinkSync(path), '');
+  const [, , pid = ''] = path.split('/');
+  return unlessInaccessible(() => inspectProcess(pid, () => readlinkSync(path)), '');
+}
+
+/**
+ * Applies `read` to the links of the first `limit` descriptors of a process, and omits those that are closed
+ * meanwhile. Returns undefined if access is denied.
+ */
+export function readDescriptors<T>(
+  pid: number,
+  read: (link: string) => T,
+  limit = Infinity,
+): T[] | undefined {
+  const directory = `/proc/${pid}/fd`;
+  const readOne = (name: string): T[] => {
+    try {
+      return [read(`${directory}/${name}`)];
+    } catch (error) {
+      // Without CAP_SYS_PTRACE, root can list another user's descriptors, but not read them.
+      if (isDenied(error) || !isPathError(error)) throw error;
+      return [];
+    }
+  };
+  try {
+    return inspectProcess(pid, () => readdirSync(directory).slice(0, limit).flatMap(readOne));
+  } catch (error) {
+    if (!isPathError(error)) throw error;
+    // The entries of a process that has begun to exit belong to root.
+    return isDenied(error) && processInfo(pid)?.is_exiting === false ? undefined : [];
+  }
+}
+
+function isDenied(error: unknown): boolean {
+  return hasCode(error, 'EACCES') || hasCode(error, 'EPERM');
 }
 
 /** Returns the paths and sockets that a process has open, or undefined if access is denied. */
 export function openFilesOf(pid: number): string[] | undefined {
-  const directory = `/proc/${pid}/fd`;
-  try {
-    return readdirSync(directory).flatMap((name) => {
-      try {
-        return readlinkSync(`${directory}/${name}`);
-      } catch (error) {
-        // Without CAP_SYS_PTRACE, as in a container, even root can only list another user's descriptors.
-        if (hasCode(error, 'EACCES') || !isPathError(error)) throw error;
-        return [];
-      }
-    });
-  } catch (error) {
-    if (hasCode(error, 'EACCES')) return undefined;
-    if (!isPathError(error)) throw error;
-    return [];
-  }
+  return readDescriptors(pid, (link) => readlinkSync(link));
 }
 
 /** Returns the other processes that have `target` open, as far as this user can see them. */

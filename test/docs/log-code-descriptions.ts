@@ -149,7 +149,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-lost':
     'Commits could not be captured, a file is damaged, or a database was overwritten. The program restarts from the replica.',
   'keep-not':
-    'The program wrote a file that is not replicated, or a `--keep` database is missing or very large.',
+    'The program wrote a file that is not replicated or hides its open files, or a `--keep` database is missing or very large.',
   'keep-room': 'A volume has free space again, or could not be checked.',
   'keep-stopped':
     "The node has stopped. The message states whether its copy of the program's files is current.",

@@ -6,10 +6,9 @@
  * never counts as having no mappings: the result is then incomplete, and any file with a writer may change
  * unseen.
  */
-import { constants, readdirSync, readFileSync, statSync } from 'node:fs';
+import { constants, readdirSync, readFileSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
-import { linkTarget } from '../../process/processes.js';
-import { asOwnerIfDenied } from '../fs/file-system.js';
+import { inspectProcess, linkTarget } from '../../process/processes.js';
 import { isGone } from '../fs/paths.js';
 
 export interface Mappings {
@@ -57,10 +56,7 @@ export function readMappings(pids: readonly number[]): Mappings {
   for (const pid of pids) {
     const directory = `/proc/${pid}`;
     try {
-      asOwnerIfDenied(
-        () => statSync(directory),
-        () => addMappings(mappings, directory),
-      );
+      inspectProcess(pid, () => addMappings(mappings, directory));
     } catch (error) {
       if (isGone(error)) continue;
       if (!hasCode(error, 'EACCES') && !hasCode(error, 'EPERM')) throw error;

@@ -10,11 +10,11 @@
  * - A new session searches `/proc` for descriptors of deleted files, which covers the processes that it can
  *   see.
  */
-import { closeSync, constants, fstatSync, openSync, readdirSync, statSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, readlinkSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { isDiskError } from '../../common/errors.js';
 import { unlessInaccessible } from '../../common/path-errors.js';
-import { allProcesses, linkTarget } from '../../process/processes.js';
+import { allProcesses, inspectProcess, readDescriptors } from '../../process/processes.js';
 import { identityOf, readAt, shown, toBytePath } from '../fs/paths.js';
 import type { Tree } from '../fs/tree.js';
 import { MAGIC } from '../sqlite/database-file.js';
@@ -55,7 +55,7 @@ export class VanishedDatabases {
   poll(onVanished: OnVanished): void {
     for (const [identity, { path, fd }] of this.#tracked) {
       if (this.#tree.byStats(fstatSync(fd, { bigint: true })) !== undefined) continue;
-      withReader(`/proc/self/fd/${fd}`, (reader) => onVanished(path, reader));
+      withReader(process.pid, `/proc/self/fd/${fd}`, (reader) => onVanished(path, reader));
       this.forget(identity);
     }
   }
@@ -71,12 +71,11 @@ export class VanishedDatabases {
  */
 export function findDeletedDatabases(isReplicated: (path: string) => boolean, onVanished: OnVanished): void {
   for (const pid of allProcesses().filter((one) => one !== process.pid)) {
-    for (const name of unlessInaccessible(() => readdirSync(`/proc/${pid}/fd`), [])) {
-      const handle = `/proc/${pid}/fd/${name}`;
-      const target = linkTarget(handle);
+    const descriptors = readDescriptors(pid, (handle) => ({ handle, target: readlinkSync(handle) }));
+    for (const { handle, target } of descriptors ?? []) {
       const path = toBytePath(target.slice(0, -DELETED.length));
       if (!target.endsWith(DELETED) || !isReplicated(path) || !hasSameParent(pid, shown(path))) continue;
-      withReader(handle, (fd) => {
+      withReader(pid, handle, (fd) => {
         if (isDatabase(fd)) onVanished(path, fd);
       });
     }
@@ -89,12 +88,13 @@ function hasSameParent(pid: number, path: string): boolean {
     const stats = statSync(directory, { bigint: true });
     return `${stats.dev}/${identityOf(stats)}`;
   };
-  return unlessInaccessible(() => keyOf(`/proc/${pid}/root${dirname(path)}`) === keyOf(dirname(path)), false);
+  const theirKey = (): string => keyOf(`/proc/${pid}/root${dirname(path)}`);
+  return unlessInaccessible(() => inspectProcess(pid, theirKey) === keyOf(dirname(path)), false);
 }
 
-function withReader(handle: string, act: (fd: number) => void): void {
+function withReader(pid: number, handle: string, act: (fd: number) => void): void {
   const open = (): number => openSync(handle, constants.O_RDONLY | constants.O_NONBLOCK);
-  const fd = unlessInaccessible<number | undefined>(open, undefined);
+  const fd = unlessInaccessible<number | undefined>(() => inspectProcess(pid, open), undefined);
   if (fd === undefined) return;
   try {
     act(fd);

@@ -8,6 +8,7 @@
  */
 import { closeSync, fdatasyncSync, fstatSync, futimesSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { asOwnerIfDenied } from '../../common/as-owner.js';
 import { hasCode } from '../../common/errors.js';
 import { writeFullySync } from '../../common/file-io.js';
 import { libc } from '../../common/linux.js';
@@ -208,23 +209,5 @@ export function tryLease(fd: number): 'granted' | 'writer' | 'failed' {
     return 'granted';
   } catch (error) {
     return hasCode(error, 'EAGAIN') ? 'writer' : 'failed';
-  }
-}
-
-/** In a container, root lacks CAP_LEASE and CAP_SYS_PTRACE, but may act as the owner, who needs neither. */
-export function asOwnerIfDenied<T>(ownerOf: () => { uid: number; gid: number }, act: () => T): T {
-  try {
-    return act();
-  } catch (error) {
-    if (!hasCode(error, 'EACCES') || process.geteuid?.() !== 0) throw error;
-  }
-  const { uid, gid } = ownerOf();
-  const own_gid = libc.setfsgid(gid);
-  const own_uid = libc.setfsuid(uid);
-  try {
-    return act();
-  } finally {
-    libc.setfsuid(own_uid);
-    libc.setfsgid(own_gid);
   }
 }

@@ -11,7 +11,8 @@ import { release } from 'node:os';
 import { join } from 'node:path';
 import { hasCode } from '../../common/errors.js';
 import { libc } from '../../common/linux.js';
-import { asOwnerIfDenied, F_SETLEASE, F_UNLCK, ignoreLeaseBreaks } from './file-system.js';
+import { asOwnerIfDenied } from '../../common/as-owner.js';
+import { F_SETLEASE, F_UNLCK, ignoreLeaseBreaks } from './file-system.js';
 
 const F_WRLCK = 1;
 

@@ -1,13 +1,13 @@
 /**
  * Helpers that find the files which the program writes outside the replicated paths, mostly through `/proc`.
  * They serve heuristics such as `UnreplicatedFiles` and `StrayDatabases`. Processes and descriptors can
- * vanish at any time, so an inaccessible file is treated like a missing one. Never use them to decide that a
- * replicated file is absent.
+ * vanish at any time, so an inaccessible file is treated like a missing one, but a process whose descriptors
+ * are hidden is reported. Never use them to decide that a replicated file is absent.
  */
-import { statSync, type Stats } from 'node:fs';
-import { lstat, readdir, readlink } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
-import { allProcesses, linkTarget, openFilesOf } from '../../process/processes.js';
+import { lstatSync, readlinkSync, statSync, type Stats } from 'node:fs';
+import { lstat } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
+import { allProcesses, linkTarget, openFilesOf, readDescriptors } from '../../process/processes.js';
 import { isDatabase } from '../fs/ignore.js';
 import { isWithin, toBytePath } from '../fs/paths.js';
 import { tryResolveLinks } from '../sqlite/paths.js';
@@ -41,21 +41,37 @@ export function isTransient(path: string): boolean {
 
 /**
  * Returns the files that the processes have open for writing, with each SQLite database in place of its
- * journal. Of temporary files, only databases count.
+ * journal. Of temporary files, only databases count. `hidden` are the processes that the node may not inspect.
  */
-export async function filesOpenForWriting(pids: readonly number[], kind: FileKind): Promise<Set<string>> {
+export async function filesOpenForWriting(
+  pids: readonly number[],
+  kind: FileKind,
+): Promise<{ files: Set<string>; hidden: number[] }> {
   const files = new Set<string>();
-  let count = 0;
+  const hidden: number[] = [];
+  let left = MAX_DESCRIPTORS;
   for (const pid of pids) {
-    for (const name of await readdir(`/proc/${pid}/fd`).catch((): string[] => [])) {
-      count++;
-      if (count > MAX_DESCRIPTORS) return files;
-      if (Number(name) < FIRST_OWN_DESCRIPTOR) continue;
-      const file = await writtenFile(`/proc/${pid}/fd/${name}`, kind);
+    const paths = readDescriptors(pid, writablePath, left);
+    if (paths === undefined) {
+      hidden.push(pid);
+      continue;
+    }
+    for (const path of paths.filter((one) => one !== undefined)) {
+      const file = await writtenFile(path, kind);
       if (file) files.add(file);
     }
+    left -= paths.length;
+    if (left === 0) break;
   }
-  return files;
+  return { files, hidden };
+}
+
+/**
+ * Returns the open files of the processes that the node may inspect. The others make a check of `--keep FILE`
+ * incomplete, which `UnreplicatedFiles` reports. Withholding responses instead would stop correct programs.
+ */
+export function visibleOpenFiles(pids: readonly number[]): string[] {
+  return pids.flatMap((pid) => openFilesOf(pid) ?? []);
 }
 
 /**
@@ -72,19 +88,24 @@ function outputsOf(pid: number): string[] {
   return [1, 2].map((fd) => linkTarget(`/proc/${pid}/fd/${fd}`));
 }
 
-async function writtenFile(descriptor: string, kind: FileKind): Promise<string | undefined> {
+/** Returns the path of a descriptor if it is open for writing, and may have the program's data. */
+function writablePath(descriptor: string): string | undefined {
+  // This comes first, so that a hidden process is noticed even if it has only the standard streams.
+  const path = readlinkSync(descriptor);
+  const is_own = Number(basename(descriptor)) >= FIRST_OWN_DESCRIPTOR;
+  if (!is_own || !path.startsWith('/') || isTransient(path)) return undefined;
+  // The mode of the link is the access mode of the descriptor.
+  return (lstatSync(descriptor).mode & 0o200) === 0 ? undefined : path;
+}
+
+async function writtenFile(path: string, kind: FileKind): Promise<string | undefined> {
   try {
-    const path = await readlink(descriptor);
-    // The mode of the link is the access mode of the descriptor.
-    if (!path.startsWith('/') || isTransient(path) || ((await lstat(descriptor)).mode & 0o200) === 0) {
-      return undefined;
-    }
     if (!(await lstat(path)).isFile()) return undefined;
     const database = path.replace(SQLITE_SUFFIX, '');
     if (isDatabase(toBytePath(database))) return database;
     return kind === 'databases' || TEMPORARY.test(path) ? undefined : path;
   } catch {
-    // The descriptor was closed.
+    // The file was deleted, or is inaccessible.
     return undefined;
   }
 }
@@ -95,11 +116,16 @@ async function writtenFile(descriptor: string, kind: FileKind): Promise<string |
  * component, so then the working directory counts wherever it is, and so does the parent of `directory`.
  */
 export function programDirectories(pid: number | undefined, directory: string, is_empty: boolean): string[] {
-  const cwd = pid === undefined ? '' : linkTarget(join('/proc', String(pid), 'cwd'));
-  if (!cwd) return [];
+  if (pid === undefined) return [];
+  const cwd = workingDirectoryOf(pid);
   const parent = dirname(directory);
   if (!isSharedDirectory(cwd) && isWithin(parent, cwd)) return [cwd];
   return is_empty ? [parent, cwd].filter((path) => !isSharedDirectory(path)) : [];
+}
+
+/** If the process hides it, assumes the node's, which the program normally inherits. */
+export function workingDirectoryOf(pid: number | undefined): string {
+  return (pid !== undefined && linkTarget(`/proc/${pid}/cwd`)) || process.cwd();
 }
 
 export function isSharedDirectory(path: string): boolean {

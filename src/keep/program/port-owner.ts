@@ -101,7 +101,7 @@ function ownerOf(sockets: readonly string[], pids: readonly number[]): number | 
     for (const file of files ?? []) if (left.delete(file)) owner ??= pid;
     if (left.size === 0) return owner;
   }
-  // A process that has switched users hides its descriptors. The port was free when the program started, so
+  // A process that is not dumpable hides its descriptors. The port was free when the program started, so
   // such a process of the program is assumed to be the listener.
   return hidden;
 }

@@ -14,6 +14,7 @@ import { IMPORT_GUIDE, type UnreplicatedPaths } from '../../cluster/members/prog
 import { describeError } from '../../common/errors.js';
 import { isAccessible } from '../../common/path-errors.js';
 import type { Log } from '../../common/logging.js';
+import { describeProcesses } from '../../process/processes.js';
 import { isWithin } from '../fs/paths.js';
 import { NODE_LOCK } from '../fs/state-directory.js';
 import { tryResolveLinks } from '../sqlite/paths.js';
@@ -106,6 +107,8 @@ export class UnreplicatedFiles {
   #scanned_responses: number | undefined;
   /** The files that were found to be redirected output, which a shell has opened and not the program. */
   readonly #outputs = new Set<string>();
+  /** The processes whose open files the last scan could not read. */
+  #hidden_pids: readonly number[] = [];
   #is_empty = false;
   #started_ms = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -213,10 +216,25 @@ export class UnreplicatedFiles {
 
   /** Searches the open files. With `--keep FILE`, only databases count. */
   async #scanOpen(pids: readonly number[]): Promise<void> {
-    for (const file of await filesOpenForWriting(pids, this.#directory === undefined ? 'databases' : 'all')) {
+    const kind = this.#directory === undefined ? 'databases' : 'all';
+    const { files, hidden } = await filesOpenForWriting(pids, kind);
+    this.#noteHidden(hidden);
+    for (const file of files) {
       if (this.#findings.has(file) || this.#isOwn(file)) continue;
       if (lastWriteOf(file) > this.#started_ms) this.#noteWritten(file, file);
     }
+  }
+
+  /** A process that switches users is hidden until its `exec`, so it counts only in its second scan. */
+  #noteHidden(pids: readonly number[]): void {
+    const lasting = pids.filter((pid) => this.#hidden_pids.includes(pid));
+    this.#hidden_pids = pids;
+    if (pids.length === 0) this.#warnings.delete('hidden');
+    if (lasting.length === 0) return;
+    const text =
+      `cannot check whether ${this.#options.run} writes unreplicated files: the node may not read the open ` +
+      `files of ${describeProcesses(lasting.slice(0, 1))} in /proc. Give the node CAP_SYS_PTRACE, or check the data after a switchover`;
+    this.#warn('hidden', text);
   }
 
   #forget(isObsolete: (finding: Finding) => boolean): void {

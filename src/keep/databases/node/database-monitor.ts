@@ -31,7 +31,7 @@
  * - A WAL that such a rename has left under the old name ends the epoch, once it is saved (orphaned-wals.ts).
  */
 import { describeError } from '../../../common/errors.js';
-import { openFilesOf } from '../../../process/processes.js';
+import { visibleOpenFiles } from '../../program/outside-files.js';
 import { KeepError } from '../../common/errors.js';
 import type { DatabaseState } from '../database-filter.js';
 import { QUIET_MS } from '../pinned-database.js';
@@ -224,7 +224,7 @@ export class DatabaseMonitor {
     });
     // A connection that stays open and only reads causes no file event, so the program's descriptors count
     // too.
-    const open = pids().flatMap((pid) => openFilesOf(pid) ?? []);
+    const open = visibleOpenFiles(pids());
     const awaited = this.#databases.filter(({ is_new, state }) => is_new && state === 'unpinned');
     const appeared = awaited.map(({ path }) => path).filter((path) => sizeOf(path) > 0);
     if (awaited.length > 0) this.#orphans.noteOpenFiles(open, appeared);

@@ -13,11 +13,16 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { describeError, hasCode } from '../../../common/errors.js';
 import { isPathError, unlessInaccessible } from '../../../common/path-errors.js';
 import { readFullySync } from '../../../common/file-io.js';
-import { linkTarget, openFilesOf } from '../../../process/processes.js';
 import { isWithin } from '../../fs/paths.js';
 import { MAGIC } from '../../sqlite/database-file.js';
 import { isUsedByOtherNode } from '../../program/marker.js';
-import { lastWriteOf, statOf, withoutParentsOf } from '../../program/outside-files.js';
+import {
+  lastWriteOf,
+  statOf,
+  visibleOpenFiles,
+  withoutParentsOf,
+  workingDirectoryOf,
+} from '../../program/outside-files.js';
 import { resolveLinks, tryResolveLinks } from '../../sqlite/paths.js';
 
 /** Bounds on the search, which blocks the event loop. */
@@ -157,7 +162,7 @@ export class StrayDatabases {
     const excluded = withoutParentsOf(files, ignored).map(tryResolveLinks);
     const processes = pids();
     const own = paths();
-    this.#open = processes.flatMap((pid) => openFilesOf(pid) ?? []).filter((path) => path.startsWith('/'));
+    this.#open = visibleOpenFiles(processes).filter((path) => path.startsWith('/'));
     const databases = [
       ...new Set([...this.#open, ...this.#seen, ...candidates(own, run, processes[0])]),
     ].filter(
@@ -190,7 +195,7 @@ function isDatabase(path: string, started_ms: number): boolean {
 }
 
 function candidates(databases: readonly string[], run: string, pid: number | undefined): string[] {
-  const cwd = (pid !== undefined && linkTarget(`/proc/${pid}/cwd`)) || process.cwd();
+  const cwd = workingDirectoryOf(pid);
   const named = run.split(/[\s='":?]+/).map((word) => resolve(cwd, word));
   const directories = new Set([
     cwd,
