@@ -26,10 +26,19 @@ function actionsFor({ value = '', later, time_ms = 0 }: Line): object {
   return { later: [{ value: `${value} again`, at_ms }] };
 }
 
+/** The mutants imitate a buffered file that is not closed, in runtimes that do and do not flush it at exit. */
+function write(file: string, text: string): void {
+  if (isMutant('flushes-at-exit')) {
+    writeFileSync(file, text.slice(0, -1));
+    process.on('exit', () => writeFileSync(file, text));
+  } else writeFileSync(file, isMutant('never-flushes') ? '' : text);
+}
+
 function saveOrLoad({ request, entry, save, load }: Line): void {
-  if (save !== undefined) writeFileSync(save, JSON.stringify(isMutant('saves-nothing') ? [] : [...counts]));
-  if (load !== undefined) {
-    for (const [value, count] of JSON.parse(readFileSync(load, 'utf8')) as [string, number][]) {
+  if (save !== undefined) write(save, JSON.stringify(isMutant('saves-nothing') ? [] : [...counts]));
+  if (load !== undefined && isMutant('load-fails')) return send({ type: 14, entry, load, value: 'bad file' });
+  if (load !== undefined && !isMutant('load-discards')) {
+    for (const [value, count] of JSON.parse(readFileSync(load, 'utf8') || '[]') as [string, number][]) {
       counts.set(value, count);
     }
   }

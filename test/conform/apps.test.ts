@@ -1,3 +1,6 @@
+import { expect } from 'chai';
+import { hasPassed } from '../../tools/conform/report.js';
+import { run } from '../../tools/conform/run.js';
 import { appSuite } from '../../tools/conform/apps/suite.js';
 import { describeLanguage } from '../clients/languages.js';
 import { EVERY, some } from '../support/depth.js';
@@ -22,14 +25,22 @@ const MUTANTS: readonly MutantCase[] = [
   ['chunk-is-message', 'pieces', 'Streams', 'closed the connection without a response for entry 3'],
   ['clock', 'deterministic', 'Determinism', 'in its next run'],
   ['gives-up', 'at-a-follower', 'Connecting an application', 'response for entry 0'],
-  ['read-changes', 'reads', 'Application protocol', 'after serving reads'],
   ['own-clock', 'deterministic', 'Determinism', 'in its next run'],
   ['time-without-response', 'own-values', 'Alarms', 'sent no response for entry 4'],
-  ['saves-nothing', 'saves', 'Application protocol', 'after loading its snapshot'],
 ];
 
+/** Faults in a declared feature, with the check that detects each and part of its reason. */
+const BROKEN_FEATURES = [
+  ['read-changes', 'reads', 'after serving reads'],
+  ['saves-nothing', 'saves', 'after loading its snapshot'],
+  ['load-discards', 'saves', 'after loading its snapshot'],
+  ['load-fails', 'saves', 'failed to load its state: bad file'],
+  ['flushes-at-exit', 'saves', 'the snapshot changed after the response'],
+  ['never-flushes', 'saves', 'the file is empty: close it'],
+] as const;
+
 /** Each value depends on the earlier ones, even for the application that only counts them. */
-const VALUES = ['put', 'get', 'put', 'get'].map((op, i) =>
+const VALUES = ['get', 'put', 'get', 'put', 'get'].map((op, i) =>
   JSON.stringify({ op, key: 'k', value: `${i >> 1}` }),
 );
 
@@ -52,6 +63,22 @@ describe('paxosd conform app', () => {
     const command = [process.execPath, `${PROJECT}examples/lock/app.js`];
     const only = EVERY ? [] : ['own-values'];
     return expectPasses(appSuite({ command, values, timeout_ms: LONG_TIMEOUT_MS }), { only });
+  });
+
+  for (const [mutant, check, reason] of BROKEN_FEATURES) {
+    it(`fails an application whose declared feature does not work: ${mutant}`, async () => {
+      const command = program('app', mutant);
+      const suite = appSuite({ command, values: ['a', 'b', 'a', 'b'], timeout_ms: LONG_TIMEOUT_MS });
+      const findings = await run(suite, { only: [check], jobs: 1 });
+      expect(findings[0]?.why).to.include(reason);
+      expect(hasPassed(findings, false)).to.equal(false);
+    });
+  }
+
+  it('does not pass snapshots if no response depends on the saved state', () => {
+    const command = program('app', 'load-discards');
+    const suite = appSuite({ command, values: ['a', 'b'], timeout_ms: LONG_TIMEOUT_MS });
+    return expectPasses(suite, { only: ['saves'], inconclusive: ['saves'] });
   });
 
   it('reports the clause that a faulty application violates', () =>

@@ -1,5 +1,5 @@
 import type { Harness, Suite } from './harness/suite.js';
-import { Violation, Inconclusive, type Check, type Finding } from './common/check.js';
+import { Violation, Inconclusive, Undeclared, type Check, type Finding } from './common/check.js';
 
 export interface RunOptions {
   /** Names or name prefixes of the checks to run. If empty, all checks run. */
@@ -97,7 +97,7 @@ async function runCheck<Of extends Harness, One extends Check<Of>>(
   return finding;
 }
 
-/** The outcome of a check. `clause` and `level` are overridden if the violation belongs to another rule. */
+/** The outcome of a check. `clause` and `level` are overridden if the failure belongs to another rule. */
 type Verdict = Pick<Finding, 'outcome' | 'why'> & Partial<Pick<Finding, 'clause' | 'level'>>;
 
 async function verdictOf<Of extends Harness>(harness: Of, check: Check<Of>): Promise<Verdict> {
@@ -110,6 +110,7 @@ async function verdictOf<Of extends Harness>(harness: Of, check: Check<Of>): Pro
       const other = error.clause === undefined ? {} : ({ clause: error.clause, level: 'must' } as const);
       return { outcome: 'broken', why: error.message, ...other };
     }
+    if (error instanceof Undeclared) return { outcome: 'broken', why: error.message, level: 'extension' };
     if (error instanceof Inconclusive) return { outcome: 'untold', why: error.message };
     await harness.close(true);
     throw error;

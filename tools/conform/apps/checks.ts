@@ -1,6 +1,6 @@
-import { stat } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
 import { pause } from '../harness/inbox.js';
-import { Violation, Inconclusive, type Check } from '../common/check.js';
+import { Violation, Inconclusive, Undeclared, type Check } from '../common/check.js';
 import type { AppRun } from './app-run.js';
 import type { AppHarness } from './harness.js';
 
@@ -208,11 +208,39 @@ const NON_LEADERS: readonly AppCheck[] = [
   },
 ];
 
-/** Optional features that the application declares in ClientApp. */
+/** Requests a snapshot, and returns the contents of the file at the moment of the response. */
+async function save(app: AppRun, file: string, entry: number): Promise<Buffer> {
+  const reply = await app.state('save', file, entry);
+  if (reply !== '') throw new Violation(`the application failed to save its state: ${reply}`);
+  return readSnapshot(file);
+}
+
+function readSnapshot(file: string): Buffer {
+  try {
+    return readFileSync(file);
+  } catch (error) {
+    throw new Violation(`the application left no readable snapshot in ${file}: ${String(error)}`);
+  }
+}
+
+/**
+ * Call after the application has exited. A node checksums the file as soon as the application responds, so
+ * the buffers that a runtime writes at exit come too late.
+ */
+function expectUnchanged(file: string, acknowledged: Buffer): void {
+  const final = readSnapshot(file);
+  if (final.equals(acknowledged)) return;
+  throw new Violation(
+    `the snapshot changed after the response to \`save\`: it had ${acknowledged.length} bytes then, and ` +
+      `${final.length} after the application exited. Close the file before responding`,
+  );
+}
+
+/** Optional features that the application declares in ClientApp. A declared feature must work. */
 const ABILITIES: readonly AppCheck[] = [
   {
     name: 'reads',
-    level: 'extension',
+    level: 'must',
     clause: 'Application protocol',
     rule: 'An application that declares `reads` serves a LogResponse with `read` from its state without changing it.',
     needs: 'deterministic',
@@ -222,7 +250,7 @@ const ABILITIES: readonly AppCheck[] = [
       const expected = await runThrough(await harness.start(), values);
       const app = await harness.start();
       if (app.features?.reads !== true) {
-        throw new Violation('the application did not declare `reads` in ClientApp');
+        throw new Undeclared('the application did not declare `reads` in ClientApp');
       }
       const found: string[] = [];
       for (const entry of entries) {
@@ -238,31 +266,40 @@ const ABILITIES: readonly AppCheck[] = [
   },
   {
     name: 'saves',
-    level: 'extension',
+    level: 'must',
     clause: 'Application protocol',
-    rule: 'An application that declares `saves` writes its state to the given file and resumes from it in another run.',
+    rule: 'An application that declares `saves` writes its whole state to the given file before it responds, and resumes from that file in another run.',
     needs: 'deterministic',
     run: async (harness) => {
       const { values } = harness;
       const half = Math.floor(values.length / 2);
+      const rest = values.slice(half);
+      const entries = entriesFrom(half, rest.length);
       const first = await harness.start();
       if (first.features?.saves !== true) {
-        throw new Violation('the application did not declare `saves` in ClientApp');
+        throw new Undeclared('the application did not declare `saves` in ClientApp');
       }
-      const expected = await runThrough(first, values.slice(0, half));
+      await runThrough(first, values.slice(0, half));
       const file = harness.newFile();
-      const reply = await first.state('save', file, half);
-      if (reply !== '') throw new Violation(`the application failed to save its state: ${reply}`);
-      if ((await stat(file).catch(() => undefined)) === undefined) {
-        throw new Violation(`the application did not create ${file}`);
-      }
-      const rest = entriesFrom(half, values.length - half);
-      expected.push(...(await first.deliver(values.slice(half), rest)));
+      const acknowledged = await save(first, file, half);
+      const expected = await first.deliver(rest, entries);
+      await first.end();
+      expectUnchanged(file, acknowledged);
+
       const second = await harness.start();
+      const hint =
+        acknowledged.length === 0 ? ' (the file is empty: close it before responding to `save`)' : '';
       const error = await second.state('load', file, half);
-      if (error !== '') throw new Violation(`the application failed to load its state: ${error}`);
-      const found = await second.deliver(values.slice(half), rest);
-      compare(values.slice(half), expected.slice(half), found, 'after loading its snapshot');
+      if (error !== '') throw new Violation(`the application failed to load its state: ${error}${hint}`);
+      compare(rest, expected, await second.deliver(rest, entries), `after loading its snapshot${hint}`);
+      await second.end();
+
+      const without_state = await (await harness.start()).deliver(rest, entries);
+      if (without_state.every((response, i) => response === expected[i])) {
+        throw new Inconclusive(
+          'the responses are the same without the snapshot; pass requests with --value, so that those in the second half depend on those in the first',
+        );
+      }
     },
   },
   {

@@ -24,6 +24,7 @@ export class AppHarness {
   readonly #listeners: Listener[] = [];
   readonly #runs: AppRun[] = [];
   #directory: string | undefined;
+  #files = 0;
 
   constructor(options: AppOptions) {
     this.#options = options;
@@ -67,7 +68,7 @@ export class AppHarness {
   /** Returns the path of a file that does not exist yet. */
   newFile(): string {
     this.#directory ??= makeDirectory();
-    return join(this.#directory, 'state');
+    return join(this.#directory, `state-${++this.#files}`);
   }
 
   async close(): Promise<void> {

@@ -40,6 +40,14 @@ export class Violation extends Error {
   }
 }
 
+/**
+ * The program does not declare the optional feature that the check tests. That counts as a missing extension,
+ * whereas a declared feature must work, because its peers rely on it.
+ */
+export class Undeclared extends Error {
+  override readonly name = 'Undeclared';
+}
+
 /** The check could not determine whether the rule holds. The message gives the reason. */
 export class Inconclusive extends Error {
   override readonly name = 'Inconclusive';
