@@ -489,8 +489,9 @@ export class Node implements StatusSource {
   }
 
   #newMonitor(): Monitor {
-    const { options, state, security, clock } = this.#recovered;
+    const { options, state, security, clock, application } = this.#recovered;
     return new Monitor({
+      application,
       data_dir: options.data_dir,
       settings: options,
       now_ms: clock.now_ms,

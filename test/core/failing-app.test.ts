@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { TICKS_PER_TIMEOUT } from '../../src/core/clients/connections.js';
 import { entry } from '../../src/core/types/ids.js';
 import { ask, hello } from '../support/make.js';
 import { OneAgent } from '../support/one-agent.js';
@@ -45,5 +46,54 @@ describe('core, application failure', () => {
     const saving = new OneAgent(0, 3, everywhere).step(attached).step({ type: 'app-busy', busy: true });
     expect(electionDelay(saving), 'while the application saves its state').to.deep.equal([201, 400]);
     expect(electionDelay(saving.step({ type: 'app-busy', busy: false }))).to.deep.equal([1, 200]);
+  });
+});
+
+describe('core, invalid responses of the application', () => {
+  const NAMED = 'the application sent an invalid response to entry 0 (value must be a string)';
+
+  /** A leader with two committed requests, whose application has sent an invalid response to the first. */
+  function afterInvalidResponse(): OneAgent {
+    return new OneAgent(0, 3, { has_app: true })
+      .lead()
+      .step({ type: 'app-attached', first: entry(0) })
+      .client(1, hello())
+      .log('x', 1)
+      .log('y', 2)
+      .step({ type: 'app-invalid', entry: entry(0), reason: 'value must be a string' });
+  }
+
+  const errors = (one: OneAgent): string[] =>
+    one.replies().flatMap((reply) => ('error' in reply ? reply.error : []));
+
+  function timeouts(one: OneAgent): string[] {
+    return Array.from({ length: TICKS_PER_TIMEOUT + 1 }, () => errors(one.timer('requests'))).flat();
+  }
+
+  it('names it in the timeout of its request and of those that wait behind it', () => {
+    const texts = timeouts(afterInvalidResponse());
+    expect(texts).to.have.length(2);
+    for (const text of texts)
+      expect(text)
+        .to.match(/^timeout: /)
+        .and.include(NAMED);
+  });
+
+  it('names it in the timeout and to a retry after a later request has succeeded', () => {
+    const one = afterInvalidResponse().step({ type: 'app-response', entry: entry(1), value: 'fine' });
+    expect(timeouts(one).join()).to.include(NAMED);
+    expect(errors(one.client(1, ask(1, 'x'))).join()).to.include(NAMED);
+  });
+
+  it('does not call it too large if the node discards the response at once', () => {
+    const one = afterInvalidResponse().step({ type: 'app-response', entry: entry(0), value: undefined });
+    expect(errors(one).join()).to.include(NAMED).and.not.include('too large');
+  });
+
+  it('does not blame stray output that was followed by the response', () => {
+    const one = afterInvalidResponse().step({ type: 'app-response', entry: entry(0), value: 'fine' });
+    expect(timeouts(one).join())
+      .to.match(/^timeout: /)
+      .and.not.include('invalid');
   });
 });

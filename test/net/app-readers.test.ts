@@ -357,6 +357,20 @@ describe('log readers on a port (spec.md, "Applications")', () => {
     readers.stop();
   });
 
+  it('remembers an invalid response beyond later ones, but not stray output before a valid one', async () => {
+    const { readers } = fixture();
+    const app = new Connection(1);
+    readers.handle(app, clientApp());
+    await settle();
+    readers.refused(app.id, 'malformed', 'a debug line');
+    readers.handle(app, answer(0));
+    expect(readers.app?.invalid).to.equal(undefined);
+    readers.refused(app.id, 'malformed', 'value must be a string, got 42');
+    readers.handle(app, answer(2));
+    expect(readers.app?.invalid).to.deep.equal({ entry: 1, reason: 'value must be a string, got 42' });
+    readers.stop();
+  });
+
   it('demotes an application that half-closes its connection to a follower', async () => {
     const { log, readers, events } = fixture();
     const app = new Connection(1);

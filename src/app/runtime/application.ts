@@ -24,6 +24,7 @@
 import type { LearnerState } from '../../core/state/learner-state.js';
 import type { AppRead } from '../../core/types/effect.js';
 import { entry, type Entry } from '../../core/types/ids.js';
+import type { InvalidResponse } from '../../core/types/invalid-response.js';
 import type { AppResponse, ClientApp, Greeting } from '../../core/types/message.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
 import type { CommandOptions } from '../../process/app-command.js';
@@ -67,7 +68,7 @@ export type AppRunner = Pick<
   AppProcess,
   'status' | 'start' | 'stop' | 'skipRestartDelay' | 'restart' | 'save' | 'wake' | 'read'
 > &
-  Partial<Pick<AppProcess, 'pending_actions'>>;
+  Partial<Pick<AppProcess, 'pending_actions' | 'invalid_response'>>;
 
 export interface ApplicationOptions extends AppProgramOptions {
   /** Which nodes run the application. */
@@ -397,6 +398,7 @@ export class Application {
           driver.dispatchSoon({ type: 'app-response', entry, value: undefined });
         }
       },
+      onInvalidResponse: (invalid) => driver.dispatchSoon({ type: 'app-invalid', ...invalid }),
       onReadAnswered: (ticket, value) => {
         if (!this.answers.may_answer || role.is_standby) return;
         this.#reads.onResponse(ticket, value);
@@ -531,6 +533,11 @@ export class Application {
     if (app === undefined) return undefined;
     const { done, hanging: hanging_entry } = app;
     return no_time ?? progressCondition({ state: 'connected', done, hanging_entry, ...common });
+  }
+
+  /** The last invalid response of the connected application, if any. */
+  get invalid_response(): InvalidResponse | undefined {
+    return this.#process === undefined ? this.#readers?.app?.invalid : this.#process.invalid_response;
   }
 
   /**

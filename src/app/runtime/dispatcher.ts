@@ -55,6 +55,7 @@ export function readerCallbacks(driver: Dispatcher, log: Log): Omit<ReaderCallba
     onAnswer: (entry, value, actions_digest) =>
       driver.dispatchSoon(answerEvent(entry, value, actions_digest)),
     onAnswerTooLarge: (entry) => driver.dispatchSoon({ type: 'app-response', entry, value: undefined }),
+    onInvalidResponse: (invalid) => driver.dispatchSoon({ type: 'app-invalid', ...invalid }),
     onReadAnswered: (ticket, value) => driver.dispatchSoon({ type: 'read-answered', ticket, value }),
     onProblem: ({ kind, text, entry }) => {
       limited('warn', `app-${kind}`, text, entry === undefined ? {} : { entry });

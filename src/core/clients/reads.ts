@@ -8,6 +8,7 @@ import {
   type Entry,
   type ReadTicket,
 } from '../types/ids.js';
+import { describeInvalidResponse } from '../types/invalid-response.js';
 import { MAX_OPEN_READS, MAX_READS_SUBMITTED, FIRST_CHECK_ENTRY } from '../types/limits.js';
 import type { Value } from '../types/value.js';
 import {
@@ -410,9 +411,10 @@ export function expireReads(agent: ReadContext, out: Outbox): boolean {
   const isUnexpired = (read: Read): boolean => {
     read.ticks++;
     if (read.ticks <= TICKS_PER_TIMEOUT) return true;
-    const missing =
-      reads.submitted.has(read.ticket) && answers.app === 'attached' ? 'the application' : 'a majority';
-    const text = `no response from ${missing} within ${agent.config.request_timeout_ms} ms; the read had no effect: retry`;
+    const is_submitted = reads.submitted.has(read.ticket) && answers.app === 'attached';
+    const missing = is_submitted ? 'the application' : 'a majority';
+    const cause = is_submitted && answers.invalid ? `; it ${describeInvalidResponse(answers.invalid)}` : '';
+    const text = `no response from ${missing} within ${agent.config.request_timeout_ms} ms${cause}; the read had no effect: retry`;
     fail(agent, out, read.connection, read.request, 'timeout', text);
     return false;
   };

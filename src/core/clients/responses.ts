@@ -1,6 +1,7 @@
 import { requestOf, sameDecree, sameRequest, type Decree, type Request } from '../types/decree.js';
 import { entry as entryOf, type ConnectionId, type Entry } from '../types/ids.js';
 import type { Event } from '../types/event.js';
+import { describeInvalidResponse } from '../types/invalid-response.js';
 import { assertInvariant } from '../state/invariants.js';
 import {
   chosenDecree,
@@ -163,6 +164,20 @@ function respondFromCache(
   failEvicted(agent, out, connection, request, entry);
 }
 
+/** Describes the invalid response that the application sent for `entry`, if it was the last such response. */
+function invalidResponseTo(agent: ResponseContext, entry: Entry): string | undefined {
+  const { invalid } = agent.clients.answers;
+  return invalid?.entry === entry ? `the application ${describeInvalidResponse(invalid)}` : undefined;
+}
+
+/** Like `invalidResponseTo`, but includes an earlier entry after which no valid response has arrived. */
+function invalidResponseDelaying(agent: ResponseContext, entry: Entry): string | undefined {
+  const { invalid, answered } = agent.clients.answers;
+  const from = invalid?.entry;
+  const is_blocked = from !== undefined && from >= answered && isCommitted(agent, entry);
+  return invalidResponseTo(agent, is_blocked ? from : entry);
+}
+
 function failEvicted(
   agent: ResponseContext,
   out: Outbox,
@@ -170,7 +185,8 @@ function failEvicted(
   request: Request,
   entry: Entry,
 ): void {
-  const text = `request ${request.no} was executed at entry ${entry}; its response is no longer cached`;
+  const cause = invalidResponseTo(agent, entry) ?? 'its response is no longer cached';
+  const text = `request ${request.no} was executed at entry ${entry}; ${cause}`;
   fail(agent, out, connection, request, 'answer-forgotten', text, entry);
 }
 
@@ -226,7 +242,8 @@ function sendResponse(
   value: Value | undefined,
 ): void {
   if (value !== undefined) return respond(agent, out, connection, request, entry, value);
-  const text = `the request was executed at entry ${entry}; the application's response is too large to send`;
+  const cause = invalidResponseTo(agent, entry) ?? "the application's response is too large to send";
+  const text = `the request was executed at entry ${entry}; ${cause}`;
   fail(agent, out, connection, request, 'answer-too-large', text, entry);
 }
 
@@ -294,6 +311,8 @@ export function onAppResponse(
   const { answers } = agent.clients;
   if (answers.app !== 'attached') return;
   answers.answered = entryOf(Math.max(answers.answered, entry + 1));
+  // The invalid message was stray output, and not this response.
+  if (answers.invalid?.entry === entry && value !== undefined) answers.invalid = undefined;
   if (answers.cache.has(entry)) return; // the first response is final, and all waiters have it
   answers.cache.keep(entry, value, actions_digest);
   const waiters = answers.waiters.get(entry) ?? [];
@@ -329,6 +348,7 @@ export function onAppDetached(agent: ResponseContext, out: Outbox, expected: boo
   const { answers } = agent.clients;
   answers.app = expected ? 'expected' : 'none';
   answers.busy = false;
+  if (answers.invalid !== undefined) answers.invalid = undefined;
   if (expected) {
     // The next run executes the log again. The cached responses follow from the log and stay valid.
     answers.answered = entryOf(0);
@@ -372,7 +392,10 @@ export function expireWaiters(agent: ResponseContext, out: Outbox): boolean {
     if (unexpired.length > 0) waiters.set(entry, unexpired);
     else waiters.delete(entry);
     for (const { connection, requested } of old) {
-      const text = `no response within ${agent.config.request_timeout_ms} ms; retry with the same "id" and "no"`;
+      const cause = invalidResponseDelaying(agent, entry);
+      const advice =
+        cause === undefined ? 'retry with the same "id" and "no"' : `${cause}. Fix the application`;
+      const text = `no response within ${agent.config.request_timeout_ms} ms; ${advice}`;
       fail(agent, out, connection, requestOf(requested), 'timeout', text);
     }
   }

@@ -2,6 +2,7 @@ import type { Decree } from '../types/decree.js';
 import { EntryMap } from '../collections/entry-map.js';
 import { ResponseCache } from '../collections/response-cache.js';
 import { entry as entryOf, type ConnectionId, type Entry } from '../types/ids.js';
+import type { InvalidResponse } from '../types/invalid-response.js';
 
 /** Pending and cached responses (spec.md, "Clients" and "Applications"). Lost when the node restarts. */
 export interface ResponsesState {
@@ -16,6 +17,8 @@ export interface ResponsesState {
   answered: Entry;
   /** Whether the application is loading or saving its state, and may not respond meanwhile. */
   busy: boolean;
+  /** The last invalid response of the attached application. It only explains errors to clients. */
+  invalid?: InvalidResponse | undefined;
   /** Version of the local application; undefined if it has no version or there is no application. */
   version: string | undefined;
   /**

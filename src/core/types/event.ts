@@ -4,6 +4,7 @@ import type { AgentIndex, ConnectionId, Entry, Position, ReadTicket } from './id
 import type { ClientConnectRequest, ClientRequest, PeerMessage } from './message.js';
 import type { StoredEntry } from './record.js';
 import type { Value } from './value.js';
+import type { InvalidResponse } from './invalid-response.js';
 import type { Snapshot } from './snapshot.js';
 
 /**
@@ -111,6 +112,8 @@ export type Event =
     }
   /** The application has started or finished loading or saving its state. It may not respond while busy. */
   | { readonly type: 'app-busy'; readonly busy: boolean }
+  /** The application sent an invalid message in place of a response. */
+  | ({ readonly type: 'app-invalid' } & InvalidResponse)
   /** Cached responses from the snapshot that the next run of the application starts from. */
   | { readonly type: 'recalled'; readonly answers: Snapshot['answers'] }
   /** The application has detached. With `expected`, it is being restarted and responses will still arrive. */

@@ -1,6 +1,8 @@
 import type { ConnectionId, Entry, ReadTicket } from '../../core/types/ids.js';
+import type { InvalidResponse } from '../../core/types/invalid-response.js';
 import type { AppResponse, ClientApp } from '../../core/types/message.js';
 import { fitsLog, textOf, type Value } from '../../core/types/value.js';
+import { printable } from '../../common/logging.js';
 import type { ClientRefusal } from '../clients/client-connection.js';
 import { AppFiles, type LoadFile } from './app-files.js';
 import { AppReads, passOn, whyNoRead, type SentRead } from './app-reads.js';
@@ -31,6 +33,8 @@ export interface ReaderCallbacks {
   onAnswer(entry: Entry, answer: Value, actions_digest: number): void;
   /** The entry was executed, but its response cannot be delivered (spec.md, "Limits"). */
   onAnswerTooLarge(entry: Entry): void;
+  /** The application sent an invalid message while a response was due. */
+  onInvalidResponse?(invalid: InvalidResponse): void;
   /** A snapshot save or load started or completed. Not called if the application detaches during one. */
   onBusy?(busy: boolean): void;
   /** The application detached while loading a snapshot. */
@@ -50,6 +54,8 @@ export interface AppState {
   /** Present if the application supports snapshots. */
   readonly saves?: { readonly busy: AppFiles['busy'] };
   readonly hanging?: Entry;
+  /** Its last invalid response. */
+  readonly invalid?: InvalidResponse;
 }
 
 export interface RegisteredAppOptions {
@@ -70,6 +76,9 @@ export interface RegisteredAppOptions {
 /** Hint for a common mistake: a JSON encoder that capitalizes field names. */
 const WITHOUT_TYPE = 'an object without "type" is ignored (field names are lowercase: type, entry, value)';
 
+/** The reason for a rejection may quote the message, and is sent to clients and peers. */
+const MAX_REASON_LENGTH = 200;
+
 /** The registered application: tracks the messages sent to it and validates its responses. */
 export class RegisteredApp {
   readonly #options: RegisteredAppOptions;
@@ -85,6 +94,8 @@ export class RegisteredApp {
   #hanging: Entry | undefined;
   /** The error in the first invalid message sent in place of the expected response. */
   #fault: string | undefined;
+  /** Unlike `#fault`, this outlasts the responses to other requests. */
+  #invalid: InvalidResponse | undefined;
 
   constructor(options: RegisteredAppOptions) {
     const { message, state, source, callbacks, suspects } = options;
@@ -121,7 +132,14 @@ export class RegisteredApp {
   get state(): AppState {
     const { next, first_unanswered: done = next, unanswered } = this.#bookkeeping;
     const saves = this.#options.message.saves === true && { saves: { busy: this.files.busy } };
-    const state = { id: this.id, next, done, unanswered, ...saves };
+    const state = {
+      id: this.id,
+      next,
+      done,
+      unanswered,
+      ...saves,
+      ...(this.#invalid && { invalid: this.#invalid }),
+    };
     return this.#hanging === undefined ? state : { ...state, hanging: this.#hanging };
   }
 
@@ -137,7 +155,8 @@ export class RegisteredApp {
 
   /** Handles rejected input from the application. */
   refused(code: ClientRefusal, why: string): void {
-    if (this.#owes) this.#fault ??= why;
+    // An overlong line may be a valid response, and has its own error.
+    if (code !== 'line-too-long') this.#noteFault(why);
     this.#options.callbacks.onProblem(refusal(code, why));
     // With alarms or calls, later entries may be blocked until this response is accounted for.
     if (code === 'line-too-long' || this.pending_actions.is_enabled) this.#spendAnswer(code);
@@ -145,7 +164,25 @@ export class RegisteredApp {
 
   /** Handles an object without a type, which the application may have intended as a response. */
   empty(): void {
-    if (this.#owes) this.#fault ??= WITHOUT_TYPE;
+    this.#noteFault(WITHOUT_TYPE);
+  }
+
+  /** Attributes an invalid message to the response that is due, since responses arrive in order. */
+  #noteFault(why: string): void {
+    if (!this.#owes || this.#fault !== undefined) return;
+    this.#fault = why;
+    const { first_unanswered } = this.#bookkeeping;
+    const is_read = (this.#reads.due?.next ?? Infinity) <= (first_unanswered ?? Infinity);
+    this.#invalid = {
+      entry: is_read ? undefined : first_unanswered,
+      reason: printable(why, MAX_REASON_LENGTH),
+    };
+    this.#options.callbacks.onInvalidResponse?.(this.#invalid);
+  }
+
+  /** Call with a valid response. If it is the one that was due, the invalid message was only stray output. */
+  #forgetInvalid(entry: Entry | undefined): void {
+    if (this.#fault !== undefined && this.#invalid?.entry === entry) this.#invalid = undefined;
   }
 
   /**
@@ -214,6 +251,7 @@ export class RegisteredApp {
     const { callbacks } = this.#options;
     const { entry, value } = message;
     this.files.noteResponse(entry);
+    this.#forgetInvalid(entry);
     const actions_digest = this.#actionsDigest(message);
     if (fitsLog(value)) callbacks.onAnswer(entry, value, actions_digest);
     else this.#answerTooLarge(entry);
@@ -243,11 +281,13 @@ export class RegisteredApp {
   }
 
   #answerRead(message: AppResponse): void {
+    const { due } = this.#reads;
     const read = this.#reads.match(message);
     if (read === undefined) {
       const problem = { kind: 'never-sent', text: whyNoRead(message), entry: message.entry } as const;
       return this.#options.callbacks.onProblem(problem);
     }
+    if (read === due) this.#forgetInvalid(undefined);
     if (countActions(message) > 0) this.#reportIgnoredActions(message, 'a read cannot have side effects');
     this.#passOn(read, fitsLog(message.value) ? message.value : undefined);
     this.#onProgress();

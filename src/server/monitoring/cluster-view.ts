@@ -132,6 +132,8 @@ export interface SelfReport {
   readonly flush_ms: number;
   /** The first entry at which its application diverged; null if none is known. */
   readonly differs_at: number | null;
+  /** Its application's last invalid response, completing "the application …"; absent up to 0.7.0. */
+  readonly invalid_response?: string | undefined;
   /** Whether the node is reachable from other machines without a key and without `--insecure`. */
   readonly is_open: boolean;
   /** The managed program; null if there is none. */

@@ -1,6 +1,7 @@
 import { statfs } from 'node:fs/promises';
 import { isBehind } from '../../core/liveness/catchup.js';
 import type { AgentIndex } from '../../core/types/ids.js';
+import { describeInvalidResponse } from '../../core/types/invalid-response.js';
 import type { AgentState } from '../../core/state/state.js';
 import { queryReport } from '../../net/agents/queries.js';
 import type { Durations } from '../../common/durations.js';
@@ -8,6 +9,7 @@ import type { LocalEndpoint } from '../../net/common/hosts.js';
 import type { ProgramReport, ProgramMoved } from '../../cluster/members/program-status.js';
 import type { MemberList } from '../../cluster/members/member-list.js';
 import type { Peers } from '../../cluster/members/peers.js';
+import type { Application } from '../../app/runtime/application.js';
 import { NO_ALARMS } from '../../app/time/format.js';
 import type { AgentStatus } from './status.js';
 import { EventLog, SLOW_FLUSH_SHARE } from './event-log.js';
@@ -38,6 +40,7 @@ export interface MonitorOptions {
   readonly here: LocalEndpoint;
   readonly peers: Pick<Peers, 'peerState' | 'routes' | 'majority_round_trip_ms' | 'wrong_sources'>;
   readonly list: () => MemberList;
+  readonly application: Pick<Application, 'invalid_response'>;
   /** The managed program's statistics; undefined if there is none. */
   readonly kept: () => ProgramReport | undefined;
   /** Latency from an alarm's due time to its delivery to the local application. */
@@ -144,6 +147,7 @@ export class Monitor {
     const { code, suggestion } = this.#options.whyNotReady() ?? {};
     const program = this.#options.kept();
     const { majority_round_trip_ms, wrong_sources } = this.#options.peers;
+    const { invalid_response } = this.#options.application;
     return {
       member: this.#options.state.config.self + 1,
       ready,
@@ -157,6 +161,7 @@ export class Monitor {
       disk: this.#disk,
       flush_ms: this.#history.slowestFlush_ms(FLUSH_S),
       differs_at: ('differs_at' in app ? app.differs_at : undefined) ?? null,
+      invalid_response: invalid_response && describeInvalidResponse(invalid_response),
       is_open: security?.is_open ?? false,
       kept: kept ?? null,
       alarms: alarms ?? NO_ALARMS,

@@ -71,6 +71,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'member-absent': forEachMember(absence),
   'member-behind': forEachMember(lag),
   'app-diverged': forEachMember(divergence),
+  'app-invalid-response': forEachMember(invalidResponse),
   'write-missed': forEachMember(missedWrite),
   'member-not-ready': forEachMember(notReady),
   alarms: (inputs) => alarmProblems(leaderReport(inputs)?.alarms ?? NO_ALARMS),
@@ -274,6 +275,14 @@ function divergence({ id }: MemberStatus, { reports }: ProblemInputs): Problem[]
   const advice =
     'It is a different version or is nondeterministic. Start that node with the previous program.';
   return [{ text, advice }];
+}
+
+function invalidResponse({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {
+  const invalid_response = reports.get(id)?.invalid_response;
+  if (invalid_response === undefined) return [];
+  const advice = 'Fix the application, and test it. Restarting it clears this problem.';
+  const text = `The application on node ${id} ${invalid_response}.`;
+  return [{ text, advice, command: 'paxosd conform app --help' }];
 }
 
 function missedWrite({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {

@@ -40,6 +40,11 @@ function isEvent(value: unknown): value is SelfReport['events'][number] {
   return KINDS[kind as NodeEvent['kind']](event);
 }
 
+function optionalText(fields: Fields, name: string): Record<string, string> {
+  const text = fields[name];
+  return typeof text === 'string' ? { [name]: text } : {};
+}
+
 function reasonIn(report: Fields): Pick<SelfReport, 'reason' | 'reason_code' | 'suggestion'> {
   const condition = readCondition(textOrNull(report['reason']) ?? '', report['reason_code']);
   const { text, command } = fieldsOf(report['suggestion']);
@@ -226,6 +231,7 @@ export function readReport(text: string): SelfReport | undefined {
       : null,
     flush_ms: numberIn(fields, 'flush_ms'),
     differs_at: numberOrNull(fields['differs_at']),
+    ...optionalText(fields, 'invalid_response'),
     is_open: fields['is_open'] === true,
     kept: keptIn(fields['kept']),
     ...(isNumber(round_trip_ms) && { majority_round_trip_ms: round_trip_ms }),

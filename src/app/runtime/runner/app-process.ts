@@ -17,6 +17,7 @@
  */
 import type { AppRead } from '../../../core/types/effect.js';
 import type { Entry, ReadTicket } from '../../../core/types/ids.js';
+import type { InvalidResponse } from '../../../core/types/invalid-response.js';
 import type { PendingAction } from '../../../core/types/pending-action.js';
 import { STOP_GRACE_MS } from '../../../process/supervised-process.js';
 import type { CommandOptions } from '../../../process/app-command.js';
@@ -90,6 +91,8 @@ export interface AppProcessCallbacks extends AppClientCallbacks {
   onAnswer(entry: Entry, answer: Value, actions_digest: number): void;
   /** The entry was executed, but its response is too large to forward. */
   onAnswerTooLarge(entry: Entry): void;
+  /** The application sent an invalid message while a response was due. */
+  onInvalidResponse?(invalid: InvalidResponse): void;
   /** The application failed to load this snapshot. */
   onLoadFailed?(state: LoadFile): void;
   /** The application has exited because its state is damaged. */
@@ -208,6 +211,11 @@ export class AppProcess {
     return this.#run?.pending_actions;
   }
 
+  /** The last invalid response of the current run, if any. */
+  get invalid_response(): InvalidResponse | undefined {
+    return this.#run?.app?.invalid;
+  }
+
   /** Starts the application, after any previous run has ended, and keeps it running until `stop`. */
   start(): void {
     if (this.#wanted) return;
@@ -304,6 +312,7 @@ export class AppProcess {
           this.#onExecuted(entry);
           callbacks.onAnswerTooLarge(entry);
         },
+        onInvalidResponse: (invalid) => callbacks.onInvalidResponse?.(invalid),
         onLoadFailed: (state) => callbacks.onLoadFailed?.(state),
         onBusy: (busy) => callbacks.onBusy?.(busy),
         onReadAnswered: (ticket, answer) => callbacks.onReadAnswered(ticket, answer),
