@@ -239,6 +239,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   snapshot: 'A snapshot was created.',
   'snapshot-coming': 'A snapshot transfer from another node started.',
   'snapshot-damaged': 'A snapshot is corrupt and was moved aside. Check the disk.',
+  'snapshot-doubtful':
+    'A snapshot of the application was accepted, but is empty or was still open, and may be incomplete.',
   'snapshot-failed':
     'A snapshot could not be saved or fetched. The node retries, and the log grows until then.',
   'snapshot-incomplete': 'A snapshot lacks objects that no peer could provide, and is not used.',
@@ -247,6 +249,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'snapshot-received': 'A snapshot was received from another node.',
   'snapshot-repaired': 'The missing objects of a snapshot were fetched from a peer.',
   'snapshot-resumed': 'An interrupted snapshot transfer was resumed.',
+  'snapshot-test':
+    'The application is restarted once, to test whether a snapshot file that it may have left open is complete.',
   'snapshot-unreadable': 'A snapshot could not be opened or read. It is left unchanged.',
   'snapshot-wait': 'A stopping node waits for its final snapshot, which is making progress.',
   'stale-accepted': 'Ignored an Accepted for an inactive round.',

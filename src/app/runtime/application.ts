@@ -44,6 +44,7 @@ import type { After } from '../../driver/ports.js';
 import type { ApplicationMetadata } from '../../journal/application-metadata.js';
 import type { AppPlace } from '../../cluster/common/options.js';
 import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
+import type { SavedFile } from '../../cluster/snapshots/snapshot-scheduler.js';
 import type { AppExchange } from './runner/app-exchange.js';
 import { versionName } from './version-name.js';
 import { AppRole } from './app-role.js';
@@ -59,6 +60,7 @@ import {
 } from './app-summary.js';
 import { ApplyBatcher, REPLICA_BATCH_INTERVALS } from './apply-batcher.js';
 import { ReadCache } from './read-cache.js';
+import { SnapshotCheck, type SnapshotFault } from './snapshot-check.js';
 import { Latch } from '../../cluster/common/latch.js';
 import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
 import type { Condition } from '../../cluster/common/condition.js';
@@ -105,6 +107,9 @@ const REPLICA_CONNECT_MS = 600_000;
 /** An application that lags by more entries counts as replaying the log. */
 const MAX_LACKING_ENTRIES = 4096;
 
+/** Time for an application to exit by itself after its connection is closed. */
+const EXIT_MS = 2000;
+
 export class Application {
   readonly #options: ApplicationOptions;
   /** Checks the application's responses against those that clients received. */
@@ -135,8 +140,11 @@ export class Application {
   #lacks_state = false;
   /** Whether its next run must load a snapshot even if it has a state of its own. */
   #is_damaged = false;
+  /** The entry of a snapshot that its next run loads only if there is no other way to start. */
+  #doubted: Entry | undefined;
   #leads = false;
-  #is_held = false;
+  /** The application does not run while this has an element; see `hold`. */
+  readonly #holds = new Set<object>();
   #wants_time: boolean | undefined;
   #time: TimeSource | undefined;
   #logged: LoggedAppState = { active_version: undefined, skips: [] };
@@ -151,6 +159,7 @@ export class Application {
   /** The application receives no entry from this one on; see `stopBefore`. */
   #limit: Entry | undefined;
   readonly #batcher: ApplyBatcher;
+  readonly #snapshot_check: SnapshotCheck | undefined;
   readonly #failures = new AppFailures();
   /** The primary of a managed program repeats one read, its epoch check, for nearly every response. */
   readonly #reads = new ReadCache();
@@ -171,6 +180,9 @@ export class Application {
       if (this.#updateVersion()) this.#run();
     });
     this.#version = options.version;
+    // The replica process is paxosd's own, and a simulated application has neither a process nor files.
+    const is_checked = !this.is_replica && options.run === undefined;
+    this.#snapshot_check = is_checked ? new SnapshotCheck(this, options.log) : undefined;
   }
 
   /** Rejects with an OptionError if the command cannot be run. Call before the node joins the cluster. */
@@ -345,9 +357,9 @@ export class Application {
 
   /** Chooses the snapshot for an application that has requested the log. */
   async #chooseState(driver: Dispatcher, role: AppRole): Promise<LoadFile | undefined> {
-    const { states, note } = this.#options;
+    const { note } = this.#options;
     await this.#latch?.passed();
-    const state = await states?.choose(role.mayBeginWith, role.is_active);
+    const state = await this.#selectSnapshot(role);
     // A standby's own files will reflect an inactive version. Loading a snapshot as the active version
     // rebuilds them.
     if (!role.is_active) await note?.keep({ is_foreign: true });
@@ -359,6 +371,17 @@ export class Application {
     return state;
   }
 
+  async #selectSnapshot(role: AppRole): ReturnType<SnapshotSelector['choose']> {
+    const { states } = this.#options;
+    const doubted = this.#doubted;
+    if (doubted !== undefined) {
+      const other = await states?.choose((at) => at !== doubted && role.mayBeginWith(at), role.is_active);
+      const can_replay = this.#source?.first() === 0 && role.mayBeginWith(entry(0));
+      if (other !== undefined || can_replay) return other;
+    }
+    return states?.choose(role.mayBeginWith, role.is_active);
+  }
+
   #processCallbacks(driver: Dispatcher, begin: (first: Entry) => void, role: AppRole): AppProcessCallbacks {
     const { states, exchange } = this.#options;
     return {
@@ -367,6 +390,7 @@ export class Application {
         this.#wants_time = later;
         this.#lacks_state = false;
         this.#is_damaged = false;
+        this.#doubted = undefined;
         const saves = this.#process?.status.saves === true;
         this.features = { ...(!saves && { lacks_save: true }), ...(reads && { serves_reads: true }) };
         begin(first);
@@ -573,18 +597,34 @@ export class Application {
    */
   #run(): void {
     const is_wanted = this.is_everywhere || this.#leads || this.#role?.is_active === false;
-    if (is_wanted && !this.#is_held) this.#process?.start();
+    if (is_wanted && this.#holds.size === 0) this.#process?.start();
     else void this.#process?.stop();
   }
 
   /** Stops the application until the returned function is called. */
   hold(): () => void {
-    this.#is_held = true;
+    const hold = {};
+    this.#holds.add(hold);
     this.#run();
     return () => {
-      this.#is_held = false;
-      this.#run();
+      if (this.#holds.delete(hold)) this.#run();
     };
+  }
+
+  /**
+   * Closes the application's connection and lets it exit by itself, because a signal would discard its
+   * buffered output. Resolves when it has exited. The next run avoids the snapshot of the entry `doubted`.
+   */
+  async restartWithoutSignal(doubted: Entry): Promise<void> {
+    this.#doubted = doubted;
+    const exited = this.#process?.stop(EXIT_MS);
+    this.#run();
+    await exited;
+  }
+
+  /** The first process of the current run; undefined if there is none. */
+  get pid(): number | undefined {
+    return this.#process?.status.pid;
   }
 
   /** Call when this node becomes leader. Clients now wait for the application's responses. */
@@ -646,15 +686,28 @@ export class Application {
 
   /**
    * Saves the state after all entries below `entry`, which must be the commit index or the limit of
-   * `stopBefore`. Resolves to the alarms and calls that are pending at that point.
+   * `stopBefore`. Resolves to the alarms and calls that are pending at that point. `has_writes`: those
+   * entries include a client's request.
    */
-  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
-    const saves = (path: string): Promise<readonly PendingAction[]> =>
+  save(entry: Entry, file: string, has_writes = true): Promise<readonly PendingAction[]> {
+    const request = (path: string): Promise<readonly PendingAction[]> =>
       this.#process?.save(entry, path) ?? Promise.reject(new Error('this node runs no application'));
+    const saves = (path: string): Promise<readonly PendingAction[]> =>
+      this.#snapshot_check?.save({ entry, file: path, has_writes }, () => request(path)) ?? request(path);
     const { exchange } = this.#options;
     const saved = exchange === undefined ? saves(file) : exchange.receive(file, saves);
     this.#batcher.now();
     return saved;
+  }
+
+  /** Call when the snapshot of the last `save` is complete. */
+  onSaved(saved: SavedFile): void {
+    this.#snapshot_check?.onSaved(saved);
+  }
+
+  /** Why the last snapshot was rejected or may be incomplete; undefined if nothing suggests that. */
+  get snapshot_fault(): SnapshotFault | undefined {
+    return this.#snapshot_check?.fault;
   }
 
   /**
@@ -753,6 +806,8 @@ export class Application {
 
   /** Closes all streams. Resolves when the process has exited. */
   async end(): Promise<void> {
+    // This hold is never released, so that the release of another cannot start the process again.
+    this.#holds.add({});
     this.#batcher.stop();
     this.#readers?.stop();
     await this.#process?.stop();

@@ -89,6 +89,9 @@ export function overheadBytes(
   return app_bytes + Math.min(new_bytes, Math.max(new_bytes - added_bytes, count * LISTED_OBJECT_BYTES));
 }
 
+/** The application's part of a completed snapshot. */
+export type SavedFile = Pick<StoredSnapshot, 'app_file' | 'app_bytes'>;
+
 export interface SavingApp {
   /** Whether the application is connected, supports snapshots and can save one now. */
   readonly can_save: boolean;
@@ -99,9 +102,12 @@ export interface SavingApp {
   discardState?(): void;
   /**
    * Saves the state after all entries below `entry` to a file. `entry` must be the commit index. Resolves to
-   * the alarms and calls pending at that point; rejects on failure.
+   * the alarms and calls pending at that point; rejects on failure. `has_writes`: those entries include a
+   * client's request.
    */
-  save(entry: Entry, file: string): Promise<readonly PendingAction[]>;
+  save(entry: Entry, file: string, has_writes: boolean): Promise<readonly PendingAction[]>;
+  /** Called when the snapshot of the last `save` is complete. */
+  onSaved?(saved: SavedFile): void;
 }
 
 export interface SnapshotSchedulerOptions extends LogCompactorOptions {
@@ -387,9 +393,10 @@ export class SnapshotScheduler {
     const known = journal.appended;
     const draft = snapshots.begin(entry);
     try {
-      const open = await app.save(entry, draft.app_file);
+      const open = await app.save(entry, draft.app_file, learner.sessions.sessions.size > 0);
       await durable(known);
       const saved = await snapshots.finish(draft, { ...snapshot, open });
+      app.onSaved?.(saved);
       const ms = Math.round(now_ms() - began_ms);
       log('info', 'snapshot', 'snapshot saved', { entry, bytes: stateBytes(saved), ms });
       return entry;

@@ -134,6 +134,8 @@ export interface SelfReport {
   readonly differs_at: number | null;
   /** Its application's last invalid response, completing "the application …"; absent up to 0.7.0. */
   readonly invalid_response?: string | undefined;
+  /** A key of `SNAPSHOT_FAULTS`, if its application's last snapshot had a fault; absent up to 0.7.0. */
+  readonly snapshot_fault?: string | undefined;
   /** Whether the node is reachable from other machines without a key and without `--insecure`. */
   readonly is_open: boolean;
   /** The managed program; null if there is none. */

@@ -40,7 +40,7 @@ export interface MonitorOptions {
   readonly here: LocalEndpoint;
   readonly peers: Pick<Peers, 'peerState' | 'routes' | 'majority_round_trip_ms' | 'wrong_sources'>;
   readonly list: () => MemberList;
-  readonly application: Pick<Application, 'invalid_response'>;
+  readonly application: Pick<Application, 'invalid_response' | 'snapshot_fault'>;
   /** The managed program's statistics; undefined if there is none. */
   readonly kept: () => ProgramReport | undefined;
   /** Latency from an alarm's due time to its delivery to the local application. */
@@ -147,7 +147,7 @@ export class Monitor {
     const { code, suggestion } = this.#options.whyNotReady() ?? {};
     const program = this.#options.kept();
     const { majority_round_trip_ms, wrong_sources } = this.#options.peers;
-    const { invalid_response } = this.#options.application;
+    const { invalid_response, snapshot_fault } = this.#options.application;
     return {
       member: this.#options.state.config.self + 1,
       ready,
@@ -162,6 +162,7 @@ export class Monitor {
       flush_ms: this.#history.slowestFlush_ms(FLUSH_S),
       differs_at: ('differs_at' in app ? app.differs_at : undefined) ?? null,
       invalid_response: invalid_response && describeInvalidResponse(invalid_response),
+      snapshot_fault,
       is_open: security?.is_open ?? false,
       kept: kept ?? null,
       alarms: alarms ?? NO_ALARMS,

@@ -16,6 +16,7 @@ import { commandsVia, type CommandLine } from '../../cluster/members/commands.js
 import { alarmProblems, NO_ALARMS } from '../../app/time/format.js';
 import { AGREEMENT_MS } from '../../app/time/cluster-clock.js';
 import { callProblems } from '../../app/calls/format.js';
+import { isSnapshotFault, SNAPSHOT_FAULTS, snapshotRemedy } from '../../app/runtime/snapshot-check.js';
 import { list as listed } from '../../cluster/members/plan.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { DiskSpace, SelfReport, Problem } from './cluster-view.js';
@@ -72,6 +73,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'member-behind': forEachMember(lag),
   'app-diverged': forEachMember(divergence),
   'app-invalid-response': forEachMember(invalidResponse),
+  'app-snapshot': forEachMember(snapshotFault),
   'write-missed': forEachMember(missedWrite),
   'member-not-ready': forEachMember(notReady),
   alarms: (inputs) => alarmProblems(leaderReport(inputs)?.alarms ?? NO_ALARMS),
@@ -283,6 +285,17 @@ function invalidResponse({ id }: MemberStatus, { reports }: ProblemInputs): Prob
   const advice = 'Fix the application, and test it. Restarting it clears this problem.';
   const text = `The application on node ${id} ${invalid_response}.`;
   return [{ text, advice, command: 'paxosd conform app --help' }];
+}
+
+function snapshotFault({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {
+  const fault = reports.get(id)?.snapshot_fault;
+  if (fault === undefined || !isSnapshotFault(fault)) return [];
+  const { text, is_rejected } = SNAPSHOT_FAULTS[fault];
+  const effect = is_rejected
+    ? 'so the node retains its growing log'
+    : 'so the snapshots that replace the log may be incomplete';
+  const advice = `${snapshotRemedy(fault)}. Before you restart a node, read "Unfinished snapshots" in the application reference.`;
+  return [{ text: `The application on node ${id} ${text}, ${effect}.`, advice }];
 }
 
 function missedWrite({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {

@@ -234,14 +234,15 @@ export class AppProcess {
 
   /**
    * Detaches the application immediately, asks it to exit and kills it after a grace period. Resolves when
-   * the process has exited, even if `start` was called again in the meantime.
+   * the process has exited, even if `start` was called again in the meantime. With `exit_ms`, it first has
+   * that time to exit by itself.
    */
-  stop(): Promise<void> {
+  stop(exit_ms = 0): Promise<void> {
     this.#wanted = false;
     clearTimeout(this.#restartTimer);
     if (this.#run === undefined) return Promise.resolve();
     const stopped = new Promise<void>((resolve) => this.#stopListeners.push(resolve));
-    this.#run.end();
+    this.#run.end(exit_ms);
     return stopped;
   }
 

@@ -159,6 +159,7 @@ export class AppRun {
   #child: SupervisedProcess | undefined;
   #connectTimer: NodeJS.Timeout | undefined;
   #drainTimer: NodeJS.Timeout | undefined;
+  #exitTimer: NodeJS.Timeout | undefined;
   #attached_ms: number | undefined;
   #connected_ms: number | undefined;
   #suspects: Suspects | undefined;
@@ -237,14 +238,17 @@ export class AppRun {
   }
 
   /**
-   * Detaches the application immediately, closes its connection and terminates the process. `onOver` follows.
+   * Detaches the application immediately, closes its connection and terminates the process, unless it exits
+   * by itself within `exit_ms`. `onOver` follows.
    */
-  end(): void {
+  end(exit_ms = 0): void {
     if (this.#ending) return;
     this.#ending = true;
     clearTimeout(this.#connectTimer);
     this.#readers.stop();
-    this.#child?.terminate(this.#options.timing.grace_ms);
+    const terminate = (): void => this.#child?.terminate(this.#options.timing.grace_ms);
+    if (exit_ms === 0) terminate();
+    else this.#exitTimer = setTimeout(terminate, exit_ms);
   }
 
   /** Never rejects. */
@@ -381,6 +385,7 @@ export class AppRun {
 
   #onGone(reason: string): void {
     this.#gone = reason;
+    clearTimeout(this.#exitTimer);
     clearTimeout(this.#connectTimer);
     if (this.#readers.app === undefined) {
       void this.#close();

@@ -1,0 +1,221 @@
+/**
+ * Keeps an unfinished snapshot of the application from replacing the log (spec.md, "Unfinished snapshots").
+ *
+ * Normally the application has closed the file when it acknowledges `save`, and the snapshot is accepted. If
+ * it has not, the end of its state may still be in a buffer. From outside, such a file looks like one that
+ * was flushed and left open: C's stdio and Perl write whole blocks, but Python writes any number of bytes.
+ * All three write their buffers at a normal exit, though not on SIGTERM. So the node tests the application
+ * once: it closes the connection, lets the process exit, and looks at the file again.
+ *
+ *     the file changes at that exit, or the previous snapshot has changed     reject this and all later ones
+ *     the file is open and empty, although clients have written               reject this one
+ *     the file is open, or it is empty although clients have written          accept it, and report the doubt
+ *
+ * Doubt remains because Go and Java discard their buffers at exit, and because an empty state is legal.
+ *
+ * Invariants:
+ *
+ * - A file counts as closed only if `/proc` shows that. Otherwise the application is tested as if it were
+ *   open.
+ * - The log is compacted up to a snapshot when the next one is complete, so the previous snapshot is checked
+ *   before the next is accepted.
+ * - The test never replaces a correct state in memory by one from the file in question.
+ * - What is known about an application applies to its version, and ends when the node exits.
+ */
+import type { BigIntStats } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { setTimeout } from 'node:timers/promises';
+import type { SavedFile } from '../../cluster/snapshots/snapshot-scheduler.js';
+import { hasCode } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
+import type { Entry } from '../../core/types/ids.js';
+import { fileId, openFilesOfTree } from '../../process/open-files.js';
+
+/** Time for an application that closes the file just after its response, as with a deferred `close`. */
+const CLOSE_MS = 200;
+
+/** The faults of snapshots. Nodes exchange the names in their reports. A text follows "the application". */
+export const SNAPSHOT_FAULTS = {
+  changed: { is_rejected: true, text: 'changed a snapshot file after it had acknowledged the save' },
+  'open-empty': { is_rejected: true, text: 'acknowledged a save while the file was still open and empty' },
+  open: { is_rejected: false, text: 'acknowledged a save while the file was still open' },
+  empty: { is_rejected: false, text: 'saved an empty snapshot although it had received requests' },
+} as const;
+
+export type SnapshotFault = keyof typeof SNAPSHOT_FAULTS;
+
+export function isSnapshotFault(name: string): name is SnapshotFault {
+  return Object.hasOwn(SNAPSHOT_FAULTS, name);
+}
+
+export function snapshotRemedy(fault: SnapshotFault): string {
+  const remedy = 'It must flush and close the file before it responds to "save"';
+  return fault === 'empty' ? `${remedy}. If it has no state, let it write a single byte` : remedy;
+}
+
+/** Whether a process of the application has a file open for writing. */
+export type FileAccess = 'open' | 'closed' | 'unknown';
+
+/** Looks for `file` among the descriptors of the process `pid` and its descendants. */
+export async function accessTo(file: string, pid: number): Promise<FileAccess> {
+  const id = fileId(await stat(file, { bigint: true }));
+  const found = await openFilesOfTree(pid);
+  if (found?.files.some((open) => open.id === id) === true) return 'open';
+  // Without the application's connection, only a wrapper is visible, as with the mount option `hidepid`.
+  return found?.has_socket === true ? 'closed' : 'unknown';
+}
+
+/** The application whose snapshots are checked. */
+export interface CheckedApp {
+  readonly version: string | undefined;
+  /** The first process of the current run; undefined if there is none. */
+  readonly pid: number | undefined;
+  /** Resolves when the process has exited. The next one rebuilds its state without the snapshot `doubted`. */
+  restartWithoutSignal(doubted: Entry): Promise<void>;
+}
+
+export interface SaveRequest {
+  readonly entry: Entry;
+  readonly file: string;
+  /** Whether the entries below `entry` include a client's request. */
+  readonly has_writes: boolean;
+}
+
+/** What is known about one version of the application. */
+interface Findings {
+  readonly version: string | undefined;
+  /** Whether a file has remained the same when the application exited. */
+  is_tested: boolean;
+  /** The fault of the last snapshot. */
+  fault: SnapshotFault | undefined;
+  /** The last inspected file, if it was open. */
+  open_file: BigIntStats | undefined;
+  /** The last completed snapshot. */
+  previous: CompletedFile | undefined;
+}
+
+interface CompletedFile extends SavedFile {
+  /** The file at its inspection, if it was open. */
+  readonly open_file: BigIntStats | undefined;
+}
+
+export class SnapshotCheck {
+  #known: Findings | undefined;
+
+  constructor(
+    private readonly app: CheckedApp,
+    private readonly log: Log,
+    private readonly findAccess: typeof accessTo = accessTo,
+  ) {}
+
+  get #findings(): Findings {
+    const { version } = this.app;
+    if (this.#known === undefined || this.#known.version !== version) {
+      this.#known = {
+        version,
+        is_tested: false,
+        fault: undefined,
+        open_file: undefined,
+        previous: undefined,
+      };
+    }
+    return this.#known;
+  }
+
+  get fault(): SnapshotFault | undefined {
+    return this.#findings.fault;
+  }
+
+  /**
+   * Calls `saves` at once, which lets the application write the file, and rejects if there is evidence that
+   * the result is unfinished.
+   */
+  async save<Result>(request: SaveRequest, saves: () => Promise<Result>): Promise<Result> {
+    const findings = this.#findings;
+    const { pid } = this.app;
+    if (findings.fault === 'changed') throw rejection(findings.fault);
+    const result = await saves();
+    const fault = await this.#inspect(findings, request, pid);
+    const is_new = fault !== findings.fault;
+    findings.fault = fault;
+    if (fault === undefined) return result;
+    const { is_rejected, text } = SNAPSHOT_FAULTS[fault];
+    if (is_rejected) throw rejection(fault);
+    const warning = `the application ${text}, so its state may be incomplete. ${snapshotRemedy(fault)}`;
+    if (is_new) this.log('warn', 'snapshot-doubtful', warning);
+    return result;
+  }
+
+  /** Call when the snapshot of the last `save` is complete, with its final path and size. */
+  onSaved(saved: SavedFile): void {
+    const findings = this.#findings;
+    findings.previous = { ...saved, open_file: findings.open_file };
+  }
+
+  async #inspect(
+    findings: Findings,
+    request: SaveRequest,
+    pid: number | undefined,
+  ): Promise<SnapshotFault | undefined> {
+    const { file, has_writes } = request;
+    if (findings.previous !== undefined && (await hasChanged(findings.previous))) return 'changed';
+    const access = await this.#access(file, pid, findings.is_tested);
+    const before = await stat(file, { bigint: true });
+    findings.open_file = access === 'open' ? before : undefined;
+    const is_empty = before.size === 0n;
+    if (access !== 'closed' && this.app.pid !== pid) {
+      throw new Error('the application exited, and may not have closed the file');
+    }
+    if (access === 'open' && is_empty && has_writes) return 'open-empty';
+    if (access !== 'closed' && !findings.is_tested) {
+      if (await this.#changesAtExit(request, before, access)) return 'changed';
+      // An application that has not written anything yet has passed no test.
+      findings.is_tested = has_writes || !is_empty;
+    }
+    if (access === 'open') return 'open';
+    return is_empty && has_writes ? 'empty' : undefined;
+  }
+
+  async #access(file: string, pid: number | undefined, is_tested: boolean): Promise<FileAccess> {
+    if (pid === undefined) return 'unknown';
+    const access = await this.findAccess(file, pid);
+    if (access === 'closed' || (access === 'unknown' && is_tested)) return access;
+    await setTimeout(CLOSE_MS);
+    const later = await this.findAccess(file, pid);
+    return later === 'unknown' ? access : later;
+  }
+
+  async #changesAtExit(
+    { entry, file }: SaveRequest,
+    before: BigIntStats,
+    access: FileAccess,
+  ): Promise<boolean> {
+    const cause = access === 'open' ? 'has not closed' : 'may not have closed';
+    const text = `the application ${cause} its snapshot file; restarting it once to test whether the file is complete`;
+    this.log('info', 'snapshot-test', text);
+    await this.app.restartWithoutSignal(entry);
+    const after = await stat(file, { bigint: true });
+    return after.size !== before.size || after.mtimeNs !== before.mtimeNs;
+  }
+}
+
+function rejection(fault: SnapshotFault): Error {
+  return new Error(
+    `the application ${SNAPSHOT_FAULTS[fault].text}, so the log is retained. ${snapshotRemedy(fault)}`,
+  );
+}
+
+/**
+ * Whether the application has written to a completed snapshot. If a closed file is overwritten without
+ * growing, that is damage from another source, which its checksums detect.
+ */
+async function hasChanged({ app_file, app_bytes, open_file }: CompletedFile): Promise<boolean> {
+  const now = await stat(app_file, { bigint: true }).catch((error: unknown) => {
+    if (hasCode(error, 'ENOENT')) return undefined;
+    throw error;
+  });
+  // A snapshot that has been removed or quarantined no longer replaces any entry.
+  if (now === undefined) return false;
+  if (now.size > app_bytes) return true;
+  return open_file !== undefined && fileId(open_file) === fileId(now) && open_file.mtimeNs !== now.mtimeNs;
+}

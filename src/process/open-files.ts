@@ -1,0 +1,81 @@
+/**
+ * Finds the regular files that processes have open for writing. The result is undefined whenever `/proc` does
+ * not show all of them: on a system without it, for another user's process, or after a failed read.
+ */
+import { constants, type BigIntStats } from 'node:fs';
+import { lstat, readdir, stat } from 'node:fs/promises';
+import { hasCode } from '../common/errors.js';
+import { ProcessTree } from './process-tree.js';
+
+const LAST_STANDARD_STREAM = 2;
+
+export interface WritableFile {
+  /** See `fileId`. */
+  readonly id: string;
+  /** The link to the file in `/proc`. */
+  readonly link: string;
+  /** Whether it is open for reading too. */
+  readonly is_readable: boolean;
+  readonly modified_ms: number;
+}
+
+export interface OpenFiles {
+  readonly pids: readonly number[];
+  readonly files: readonly WritableFile[];
+  /** Whether a process has a socket besides its standard streams. */
+  readonly has_socket: boolean;
+}
+
+interface Descriptor {
+  readonly fd: number;
+  readonly link: string;
+  /** The permissions of the link, which show the access mode. */
+  readonly mode: number;
+  readonly target: BigIntStats;
+}
+
+/** Identifies a file, whichever name or mount a process has used to open it. */
+export function fileId({ dev, ino }: BigIntStats): string {
+  return `${dev}:${ino}`;
+}
+
+/** Returns the files of a running process and its descendants. */
+export async function openFilesOfTree(root: number): Promise<OpenFiles | undefined> {
+  const tree = new ProcessTree({ roots: [root] });
+  const pids = tree.scan().map(({ pid }) => pid);
+  return tree.is_outdated || !pids.includes(root) ? undefined : openFilesOfAll(pids);
+}
+
+export async function openFilesOfAll(pids: readonly number[]): Promise<OpenFiles | undefined> {
+  const lists = await Promise.all(pids.map(writableDescriptors)).catch(() => undefined);
+  if (lists === undefined) return undefined;
+  const descriptors = lists.flat();
+  const files = descriptors
+    .filter(({ target }) => target.isFile())
+    .map(({ link, mode, target }) => ({
+      id: fileId(target),
+      link,
+      is_readable: (mode & constants.S_IRUSR) !== 0,
+      modified_ms: Number(target.mtimeMs),
+    }));
+  const has_socket = descriptors.some(({ fd, target }) => fd > LAST_STANDARD_STREAM && target.isSocket());
+  return { pids, files, has_socket };
+}
+
+async function writableDescriptors(pid: number): Promise<Descriptor[]> {
+  const directory = `/proc/${pid}/fd`;
+  const read = async (name: string): Promise<Descriptor[]> => {
+    const link = `${directory}/${name}`;
+    const { mode } = await lstat(link);
+    if ((mode & constants.S_IWUSR) === 0) return [];
+    return [{ fd: Number(name), link, mode, target: await stat(link, { bigint: true }) }];
+  };
+  const names = await readdir(directory).catch(noneIfGone);
+  return (await Promise.all(names.map((name) => read(name).catch(noneIfGone)))).flat();
+}
+
+/** A process may exit or close a descriptor at any point. Any other error shows nothing about its files. */
+function noneIfGone(error: unknown): [] {
+  if (hasCode(error, 'ENOENT') || hasCode(error, 'ESRCH')) return [];
+  throw error;
+}

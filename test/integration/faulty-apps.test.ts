@@ -1,0 +1,120 @@
+import { expect } from 'chai';
+import type { Client } from '../../clients/typescript/index.js';
+import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
+import type { Cluster, TestNode } from '../support/cluster.js';
+import { eventually, PROJECT } from '../support/process.js';
+import { needsPython } from '../support/python.js';
+
+const SNAPSHOT_LOG_BYTES = 64 * 1024;
+
+/** A snapshot is due after 16 requests or more, when the state exceeds Python's buffer of 8 KiB. */
+const SMALL_REQUEST = 'x'.repeat(4000);
+
+/** A snapshot is due after 4 requests at most, when the whole state fits into that buffer. */
+const LARGE_REQUEST = 'x'.repeat(30_000);
+
+/** One node that runs `buffering_app.py`, and a client that counts its requests. */
+class Service {
+  #count = 0;
+  readonly node: TestNode;
+  readonly #client: Client;
+
+  constructor(private readonly all: Cluster) {
+    this.node = all.nodes[0]!;
+    this.#client = all.client();
+  }
+
+  /** Sends a request, and checks that the application has counted all earlier ones. */
+  async write(value = SMALL_REQUEST): Promise<void> {
+    this.#count++;
+    expect((await this.#client.request(value)).value).to.equal(String(this.#count));
+  }
+
+  /** Writes until the node has logged `code` this many times. */
+  async writeUntil(code: string, times = 1, value = SMALL_REQUEST): Promise<void> {
+    await eventually(`${code}, ${times} times`, async () => {
+      await this.write(value);
+      return this.logged(code) >= times || undefined;
+    });
+  }
+
+  logged(code: string): number {
+    return this.node.process.log(code).length;
+  }
+
+  async restart(): Promise<void> {
+    await this.node.process.end('SIGTERM');
+    await this.node.start();
+  }
+
+  async status(): Promise<string> {
+    return (await this.all.command('status', this.node.http_port)).stdout.replaceAll(/\s+/g, ' ');
+  }
+}
+
+describe('integration: mistakes of an application', function () {
+  needsPython();
+  this.timeout(TEST_TIMEOUT_MS);
+  const cluster = useClusters();
+
+  const start = (mode: string, ...flags: readonly string[]): Promise<Cluster> =>
+    cluster({
+      nodes: 1,
+      app: `python3 -S '${PROJECT}test/integration/buffering_app.py' ${mode}`,
+      segment_bytes: 32 * 1024,
+      flags: ['--snapshot-log-bytes', String(SNAPSHOT_LOG_BYTES), ...flags],
+    });
+
+  for (const [lacking, value, evidence] of [
+    ['its last buffer', SMALL_REQUEST, 'changed a snapshot file after'],
+    ['all its data', LARGE_REQUEST, 'still open and empty'],
+  ] as const) {
+    it(`retains the log if an unclosed snapshot lacks ${lacking}`, async () => {
+      const service = new Service(await start('buffers'));
+      await service.writeUntil('snapshot-failed', 1, value);
+      expect(await service.status())
+        .to.include(evidence)
+        .and.include('retains its growing log');
+      await service.writeUntil('snapshot-failed', 2);
+      expect(service.logged('snapshot')).to.equal(0);
+      // Each stop takes a snapshot too.
+      for (let stops = 0; stops < 2; stops++) {
+        await service.restart();
+        await service.write();
+      }
+      expect((await service.node.status())?.snapshots).to.deep.include({ log_from: 0, kept: [] });
+    });
+  }
+
+  it('compacts the log for an application that flushes the file and leaves it open', async () => {
+    const service = new Service(await start('flushes'));
+    await service.writeUntil('journal-compacted', 2);
+    expect(service.logged('snapshot-test')).to.equal(1);
+    expect(await service.status()).to.include('while the file was still open, so the snapshots');
+    await service.restart();
+    await service.write();
+  });
+
+  it('compacts the log for a stateless application, and reports its empty snapshots', async () => {
+    const service = new Service(await start('stateless'));
+    await service.writeUntil('journal-compacted');
+    expect([service.logged('snapshot-test'), service.logged('snapshot-doubtful')]).to.deep.equal([0, 1]);
+    expect(await service.status()).to.include('saved an empty snapshot');
+  });
+
+  it('neither restarts nor reports an application that closes the file', async () => {
+    const service = new Service(await start('closes'));
+    await service.writeUntil('journal-compacted');
+    expect([service.logged('app-started'), service.logged('snapshot-doubtful')]).to.deep.equal([1, 0]);
+    expect(await service.status()).to.not.include('The application on node');
+  });
+
+  it('names an invalid response to the client and in the status', async () => {
+    const all = await start('invalid', '--request-timeout-ms', '1000');
+    const { raw, id } = await all.session();
+    raw.send({ type: 7, request: { id, no: 1, value: 'x' } });
+    const named = /sent an invalid response to entry \d+ \(value must be a string, got 1\)/;
+    expect((await raw.next()).error).to.match(named);
+    expect(await new Service(all).status()).to.match(named);
+  });
+});
