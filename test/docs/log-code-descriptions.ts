@@ -30,6 +30,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'app-refused':
     'The application sent invalid output, or alarms or calls that the node ignores. If a response exceeds a limit, its client gets `answer-too-large`. After other invalid output, it may get `timeout`.',
   'app-response': 'The application responded to an entry.',
+  'app-shared-files':
+    'A standby version runs on the machine of the active one. They must not write the same files.',
   'app-sockets': 'Pipes could not be created, so the application cannot open `/dev/stdout` by name.',
   'app-started': 'The application was started.',
   'app-state-file':

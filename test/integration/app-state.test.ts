@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import { writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Client } from '../../clients/typescript/index.js';
 import { PYTHON } from '../clients/languages.js';
 import { codeBlocks, readText } from '../docs/markdown.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
-import { PROJECT } from '../support/process.js';
+import { eventually, PROJECT } from '../support/process.js';
 import { itUnless } from '../support/skipping.js';
 
 /** Returns the program in docs/applications.md that contains `text`. */
@@ -53,6 +53,46 @@ describe('integration: the applications of docs/applications.md', function () {
       process.kill(app.pid, 'SIGKILL');
       await leader.process.logged('app-exited');
       expect(await deposit('ann 100')).to.equal('ann has 300');
+    },
+  );
+
+  withPython(
+    'a standby of the bank example cannot overwrite the database of the active version',
+    async () => {
+      const program = programWith('bank.db');
+      const all = await cluster({ nodes: 3, starting: [], env: { PYTHONPATH: `${PROJECT}clients/python` } });
+      const own = join(all.directory, 'own');
+      await mkdir(own);
+      await writeFile(join(all.directory, 'bank.py'), program);
+      // This version charges a fee, which shows whether it has touched the database.
+      const next = program.replace('(int(amount), name)', '(int(amount) - 1, name)');
+      expect(next).to.not.equal(program);
+      for (const directory of [all.directory, own]) await writeFile(join(directory, 'next.py'), next);
+      await Promise.all(all.nodes.map((node) => node.start('--app', 'python3 -B bank.py')));
+      const client = all.client();
+      const deposit = async (): Promise<string> => (await client.request('ann 100')).value;
+      expect(await deposit()).to.equal('ann has 100');
+      const { leader, follower } = await all.roles();
+      await follower.until('an active version', ({ deciding }) => typeof deciding === 'string');
+      // The leader saves a snapshot as it stops, from which the standby would start.
+      await leader.process.end('SIGTERM');
+      expect(await deposit()).to.equal('ann has 200');
+
+      await leader.start('--app', 'python3 -B next.py');
+      const { reason } = await leader.until('a blocked rollout', (status) =>
+        /blocked/.test(status.reason ?? ''),
+      );
+      expect(reason).to.match(/shares a file with another node's application.*bank\.db/);
+      expect(leader.process.log('app-attached')).to.deep.equal([]);
+      expect(await deposit()).to.equal('ann has 300');
+
+      await leader.process.end('SIGTERM');
+      await leader.start('--app', 'env -C own python3 -B next.py');
+      await eventually(
+        'a ready standby',
+        async () => (await leader.get('/readyz')).status === 200 || undefined,
+      );
+      expect(await deposit()).to.equal('ann has 400');
     },
   );
 

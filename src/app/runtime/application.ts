@@ -60,6 +60,7 @@ import {
 } from './app-summary.js';
 import { ApplyBatcher, REPLICA_BATCH_INTERVALS } from './apply-batcher.js';
 import { ReadCache } from './read-cache.js';
+import { SharedFileGuard, type SharedFileGuardOptions } from './shared-files.js';
 import { SnapshotCheck, type SnapshotFault } from './snapshot-check.js';
 import { Latch } from '../../cluster/common/latch.js';
 import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
@@ -91,6 +92,8 @@ export interface ApplicationOptions extends AppProgramOptions {
   readonly note?: Pick<ApplicationMetadata, 'is_foreign' | 'dependencies' | 'keep'>;
   /** Exchanges snapshot files with an application that runs as another user. */
   readonly exchange?: Pick<AppExchange, 'receive' | 'removeCopy' | 'close'> | undefined;
+  /** Set if the application may share files with that of another node, which runs only while it leads. */
+  readonly findSharedFile?: SharedFileGuardOptions['find'] | undefined;
   /** Replacements for the process runner and the timers, for the simulator. */
   readonly run?: (options: AppProcessOptions) => AppRunner;
   readonly after?: After;
@@ -117,6 +120,8 @@ export class Application {
   readonly #program: AppProgram;
   /** Compares its responses while another version is active. */
   readonly standby: Standby;
+  /** Stops a standby that would overwrite the files of the active version. */
+  readonly shared_files: SharedFileGuard | undefined;
   #divergence: DivergenceHandler | undefined;
   #role: AppRole | undefined;
   #process: AppRunner | undefined;
@@ -183,6 +188,15 @@ export class Application {
     // The replica process is paxosd's own, and a simulated application has neither a process nor files.
     const is_checked = !this.is_replica && options.run === undefined;
     this.#snapshot_check = is_checked ? new SnapshotCheck(this, options.log) : undefined;
+    this.shared_files =
+      options.findSharedFile &&
+      new SharedFileGuard({
+        standbyPid: () => (this.#role?.is_active === false ? this.pid : undefined),
+        find: options.findSharedFile,
+        hold: () => this.hold(),
+        now_ms: () => performance.now(),
+        log: options.log,
+      });
   }
 
   /** Rejects with an OptionError if the command cannot be run. Call before the node joins the cluster. */
@@ -347,6 +361,7 @@ export class Application {
       },
       callbacks: this.#processCallbacks(driver, begin, role),
       watch: this.#program.versions,
+      admit: () => this.shared_files?.admit(),
       isStandby: () => !role.is_active,
       crash_advice: this.is_replica ? REPLICA_CRASH_ADVICE : undefined,
       log,

@@ -1,3 +1,4 @@
+import { stat } from 'node:fs/promises';
 import { ResponseDigests } from '../../journal/response-digests.js';
 import type { ApplicationMetadata } from '../../journal/application-metadata.js';
 import type { Identity } from '../../journal/identity.js';
@@ -6,7 +7,14 @@ import type { Log } from '../../common/logging.js';
 import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
 import { AppExchange } from './runner/app-exchange.js';
 import { Application } from './application.js';
-import { appPlace, parseAppVersion, timesFrom, type AgentOptions } from '../../cluster/common/options.js';
+import { findSharedFile } from './shared-files.js';
+import {
+  appPlace,
+  appPlaceOf,
+  parseAppVersion,
+  timesFrom,
+  type AgentOptions,
+} from '../../cluster/common/options.js';
 
 /**
  * Creates a node's application without starting it, and opens the response digest file. Throws an OptionError
@@ -24,12 +32,18 @@ export async function openApplication(
   const { data_dir, app: command, app_version: version, key, app_user: user } = options;
   const record = await ResponseDigests.open(disk, data_dir, log);
   const exchange = await AppExchange.for(data_dir, user);
+  const place = appPlace(identity, options);
+  const may_share_files = place === 'leader' && appPlaceOf(identity.self, identity.agents) === 'leader';
+  // The data directory is older than any state that the log has produced. The time is 0 if it is not recorded.
+  const findShared = async (pid: number): Promise<string | undefined> =>
+    findSharedFile(pid, (await stat(data_dir)).birthtimeMs);
   const application = new Application({
     command,
     version: version === undefined ? undefined : parseAppVersion(version),
     is_guarded: key !== undefined,
     user,
-    place: appPlace(identity, options),
+    place,
+    findSharedFile: may_share_files ? findShared : undefined,
     hang_ms: timesFrom(options).request_timeout_ms,
     states: exchange?.withCopies(states) ?? states,
     exchange,

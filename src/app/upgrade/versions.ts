@@ -37,6 +37,7 @@ import type { Handover } from '../../cluster/members/handover.js';
 import type { Peers } from '../../cluster/members/peers.js';
 import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
 import type { Application } from '../runtime/application.js';
+import type { ActiveVersionView } from '../runtime/shared-files.js';
 import { StandbyReloader, wantedStates, type SavedState, type SnapshotFilter } from './standby-reloader.js';
 import { unansweredFrom, type UnansweredIndex } from './unanswered-index.js';
 import { describe, type Divergence } from '../runtime/divergence/standby.js';
@@ -98,7 +99,8 @@ export interface VersionsOptions extends Pick<FinalSnapshotOptions, 'watchProgre
     | 'unsaved_crash'
     | 'stopBefore'
     | 'is_stopped'
-  >;
+  > &
+    Partial<Pick<Application, 'shared_files'>>;
   readonly snapshots: Pick<
     NodeSnapshots,
     'kept' | 'newest' | 'state_bytes' | 'copy' | 'can_save' | 'saveNow' | 'saveBefore'
@@ -304,7 +306,7 @@ export class Versions {
       leader: is_current ? knownLeader(state) : undefined,
       voters: this.#voters,
       run: this.#run,
-      failure: failureOf(application),
+      failure: application.shared_files?.conflict ?? failureOf(application),
       startup: startup ?? (this.#reloader.is_due ? 'fetching the newest snapshot' : undefined),
       crashed_at: standby.crashed_at,
       is_announced: is_fresh || this.#next?.version === version,
@@ -396,12 +398,25 @@ export class Versions {
     // The leader may be waiting for this report.
     if (is_ready && !this.#was_ready) peers.greetAll();
     this.#was_ready = is_ready;
+    application.shared_files?.poll(this.#active_version_view);
     this.#cutover.poll();
     this.#prepare();
     this.#reloader.poll();
     this.#crash_snapshot.poll();
     this.#waiter.poll();
     this.#report();
+  }
+
+  get #active_version_view(): ActiveVersionView {
+    const { state } = this.#options;
+    const voters = this.#voters;
+    const active = state.learner.active_version?.version;
+    return {
+      is_local: runsActiveVersion(state),
+      is_running: voters.some(({ is_here, version }) => is_here && version === active),
+      has_leader: knownLeader(state) !== undefined,
+      are_all_reachable: voters.every(({ is_here }) => is_here),
+    };
   }
 
   /** Fetches the details of the first divergence, for display. */

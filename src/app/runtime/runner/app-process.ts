@@ -116,6 +116,8 @@ export interface AppProcessOptions {
   readonly mustLoad?: AppRunOptions['mustLoad'];
   /** Detects changes of the program files during startup. */
   readonly watch?: AppRunOptions['watch'];
+  /** Delays the start of an application that has requested the log. */
+  readonly admit?: AppRunOptions['admit'];
   /** Whether another version is active, so that a crash affects no client. */
   readonly isStandby?: () => boolean;
   /** Replaces the advice to skip an entry at which the application crashes repeatedly. */
@@ -297,6 +299,7 @@ export class AppProcess {
       mustLoad,
       suspects: this.#suspects,
       watch,
+      admit: this.#options.admit,
       timing: this.#timing,
       log,
       callbacks: {

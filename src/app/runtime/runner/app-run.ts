@@ -75,6 +75,9 @@ const MAX_REJECTED = 8;
  */
 const MAX_APP_LINE_BYTES = DEFAULT_LISTENER_LIMITS.max_line_bytes;
 
+/** An entry in the environment of every application that a node has started. */
+export const APP_MARK = `PAXOS_MAX_LINE_BYTES=${MAX_APP_LINE_BYTES}`;
+
 /** A private loopback listener for one process, implemented by `ClientListener`. */
 export interface AppListener {
   readonly address: Address;
@@ -145,6 +148,8 @@ export interface AppRunOptions {
   readonly suspects?: Suspects | undefined;
   /** Detects changes of the program files. */
   readonly watch?: Pick<VersionWatch, 'scan' | 'scanning' | 'wasCopied'> | undefined;
+  /** Called when the application requests the log. If there is a result, it waits for that and asks again. */
+  readonly admit?: (() => Promise<void> | undefined) | undefined;
   readonly timing: AppTiming;
   readonly log: Log;
   readonly callbacks: ReaderCallbacks & AppClientCallbacks;
@@ -199,7 +204,7 @@ export class AppRun {
       hang_ms: options.timing.hang_ms,
       state: chooseState && (() => this.#choose(chooseState)),
       // Wait for the version scan, because this may not be the active version.
-      until: () => options.watch?.scanning,
+      until: () => options.watch?.scanning ?? options.admit?.(),
       mustLoad: options.mustLoad,
       suspects: options.suspects,
     });

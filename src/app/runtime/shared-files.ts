@@ -1,0 +1,124 @@
+/**
+ * Keeps a standby version away from the files of the active version on another node of the same machine
+ * (spec.md, "Application versions").
+ *
+ * With leader-only placement, nodes may share the application's files, because only one process uses them at
+ * a time. A standby breaks that premise: it would load a snapshot into the active version's database, and
+ * execute each entry there a second time. Most applications have no such files, and a standby must run beside
+ * them, so it is stopped only on evidence: it and another node's application have the same data file open.
+ *
+ * Invariants:
+ *
+ * - A standby is checked before it receives a snapshot or an entry, and again while it runs, because it may
+ *   open its files late.
+ * - A stopped standby resumes once no voter runs the active version. Otherwise no version could serve.
+ * - Files that are not held open, or that `/proc` does not show, are not detected. So the node also logs a
+ *   warning for every standby.
+ */
+import { readlink } from 'node:fs/promises';
+import type { Log } from '../../common/logging.js';
+import { openFilesOfAll, openFilesOfTree } from '../../process/open-files.js';
+import { hasTag } from '../../process/process-tags.js';
+import { allProcesses } from '../../process/processes.js';
+import { APP_MARK } from './runner/app-run.js';
+
+/** A check reads the descriptors of the standby and, if it has data files, the environment of all processes. */
+const CHECK_INTERVAL_MS = 2000;
+
+const REMEDY = 'Give the application of each node its own files';
+
+/**
+ * Returns the path of a data file that the application `pid` shares with another node's; undefined if none is
+ * visible. A log file is open only for writing, and reference data has not been modified after `since_ms`.
+ */
+export async function findSharedFile(pid: number, since_ms: number): Promise<string | undefined> {
+  const { pids = [], files = [] } = (await openFilesOfTree(pid)) ?? {};
+  const data_files = files.filter(({ is_readable, modified_ms }) => is_readable && modified_ms >= since_ms);
+  if (data_files.length === 0) return undefined;
+  for (const other of allProcesses().filter((one) => !pids.includes(one) && hasTag(one, APP_MARK))) {
+    const theirs = (await openFilesOfAll([other]))?.files ?? [];
+    const shared = data_files.find(({ id }) => theirs.some((file) => file.id === id));
+    if (shared !== undefined) return readlink(shared.link);
+  }
+  return undefined;
+}
+
+export interface SharedFileGuardOptions {
+  /** The first process of the standby; undefined if it is not running, or the local version is active. */
+  readonly standbyPid: () => number | undefined;
+  /** See `findSharedFile`. */
+  readonly find: (pid: number) => Promise<string | undefined>;
+  /** Stops the application until the returned function is called. */
+  readonly hold: () => () => void;
+  readonly now_ms: () => number;
+  readonly log: Log;
+}
+
+/** What a node knows about the version that the log names as active. */
+export interface ActiveVersionView {
+  /** Whether the local version is that version. */
+  readonly is_local: boolean;
+  /** Whether a reachable voter runs it. */
+  readonly is_running: boolean;
+  readonly has_leader: boolean;
+  readonly are_all_reachable: boolean;
+}
+
+export class SharedFileGuard {
+  /** Set while the standby is stopped. */
+  #stopped: { readonly file: string; readonly release: () => void } | undefined;
+  /** Whether the active version has run on another node since the local version became a standby. */
+  #has_seen_active = false;
+  /** Whether the standby may run regardless of its files, because no other version can serve. */
+  #is_needed = false;
+  #checked: { readonly pid: number; readonly at_ms: number } | undefined;
+  #has_warned = false;
+
+  constructor(private readonly options: SharedFileGuardOptions) {}
+
+  /** Why the standby is stopped; undefined if it is not, or may only be waiting for the other members. */
+  get conflict(): string | undefined {
+    if (this.#stopped === undefined || !this.#has_seen_active) return undefined;
+    return `it shares a file with another node's application. ${REMEDY}: ${this.#stopped.file}`;
+  }
+
+  /** Call when an application requests the log. It must wait for the result, if there is one. */
+  admit(): Promise<void> | undefined {
+    const pid = this.options.standbyPid();
+    if (pid === undefined || pid === this.#checked?.pid) return undefined;
+    if (!this.#has_warned) {
+      const text =
+        'a standby version runs beside the active one on this machine, and can overwrite the files that they ' +
+        `share. ${REMEDY}, if it has any`;
+      this.options.log('warn', 'app-shared-files', text);
+    }
+    this.#has_warned = true;
+    return this.#check(pid);
+  }
+
+  /** Call periodically. */
+  poll({ is_local, is_running, has_leader, are_all_reachable }: ActiveVersionView): void {
+    const { standbyPid, now_ms } = this.options;
+    this.#has_seen_active = !is_local && (this.#has_seen_active || is_running);
+    // A node that ran the active version may only be restarting with it.
+    const is_gone = !is_running && has_leader && (are_all_reachable || !this.#has_seen_active);
+    this.#is_needed = !is_local && is_gone;
+    if (is_local || is_gone) {
+      this.#stopped?.release();
+      this.#stopped = undefined;
+      return;
+    }
+    const checked = this.#checked;
+    const is_due = checked !== undefined && now_ms() - checked.at_ms >= CHECK_INTERVAL_MS;
+    if (is_running && is_due && checked.pid === standbyPid()) void this.#check(checked.pid);
+  }
+
+  /** Never rejects. */
+  async #check(pid: number): Promise<void> {
+    const { standbyPid, find, hold, now_ms } = this.options;
+    this.#checked = { pid, at_ms: now_ms() };
+    const file = await find(pid).catch(() => undefined);
+    if (file === undefined || this.#is_needed || standbyPid() !== pid) return;
+    this.#stopped ??= { file, release: hold() };
+  }
+}
