@@ -1,4 +1,13 @@
-"""Counts requests, and saves one line for each through a buffered file: buffering_app.py MODE."""
+"""Counts requests, and saves one line for each through a buffered file: buffering_app.py MODE.
+
+closes     is correct
+flushes    flushes the file, and leaves it open
+stateless  closes an empty file
+buffers    writes its buffers at its exit, as C and Perl do
+reuses     writes its buffer when the next file replaces the handle, and not at its exit
+discards   never writes its buffers
+invalid    responds with a number
+"""
 
 import json
 import os
@@ -6,7 +15,8 @@ import socket
 import sys
 
 MODE = sys.argv[1]
-LINE = "x" * 1023 + "\n"
+LINE = "x" * 999 + "\n"
+END = "end"
 
 count = 0
 files = []
@@ -14,14 +24,26 @@ files = []
 
 def save(path):
     file = open(path, "w")  # noqa: SIM115
+    if MODE == "reuses":
+        files.clear()
     files.append(file)
     if MODE != "stateless":
         for _ in range(count):
             file.write(LINE)
+        file.write(END)
     if MODE == "flushes":
         file.flush()
     if MODE in ("closes", "stateless"):
         file.close()
+
+
+def load(path):
+    global count
+    with open(path) as file:
+        text = file.read()
+    if text and not text.endswith(END):
+        sys.exit("the snapshot is truncated")
+    count = text.count(LINE)
 
 
 def send(**message):
@@ -37,10 +59,13 @@ for message in map(json.loads, link.makefile("rb")):
     if "save" in message:
         save(message["save"])
     elif "load" in message:
-        count = os.path.getsize(message["load"]) // len(LINE)
+        load(message["load"])
     else:
         count += 1
         reply["value"] = count if MODE == "invalid" else str(count)
     if not message.get("request", {}).get("noset"):
         send(type=14, **reply)
-# Python closes, and so flushes, the remaining files as it exits.
+if MODE == "buffers":
+    for file in files:
+        file.flush()
+os._exit(0)

@@ -7,7 +7,7 @@ import { needsPython } from '../support/python.js';
 
 const SNAPSHOT_LOG_BYTES = 64 * 1024;
 
-/** A snapshot is due after 16 requests or more, when the state exceeds Python's buffer of 8 KiB. */
+/** A snapshot is due after about 16 requests, when the state exceeds Python's buffer of 8 KiB. */
 const SMALL_REQUEST = 'x'.repeat(4000);
 
 /** A snapshot is due after 4 requests at most, when the whole state fits into that buffer. */
@@ -85,6 +85,25 @@ describe('integration: mistakes of an application', function () {
       expect((await service.node.status())?.snapshots).to.deep.include({ log_from: 0, kept: [] });
     });
   }
+
+  it('retains the log if a snapshot is completed only when the next one reuses its handle', async () => {
+    const service = new Service(await start('reuses'));
+    await service.writeUntil('snapshot-failed');
+    expect(service.node.output).to.include('changed a snapshot file after');
+    expect([service.logged('snapshot'), service.logged('journal-compacted')]).to.deep.equal([1, 0]);
+    await service.restart();
+    await service.write();
+  });
+
+  it('retains the log if an application that leaves the file open cannot load it', async () => {
+    const service = new Service(await start('discards'));
+    await service.writeUntil('snapshot');
+    await service.node.kill();
+    await service.node.start();
+    await service.writeUntil('snapshot-failed');
+    expect(service.node.output).to.include('could not load an earlier snapshot');
+    expect((await service.node.status())?.snapshots?.log_from).to.equal(0);
+  });
 
   it('compacts the log for an application that flushes the file and leaves it open', async () => {
     const service = new Service(await start('flushes'));

@@ -406,6 +406,7 @@ export class Application {
         this.#lacks_state = false;
         this.#is_damaged = false;
         this.#doubted = undefined;
+        this.#snapshot_check?.onAttached(first);
         const saves = this.#process?.status.saves === true;
         this.features = { ...(!saves && { lacks_save: true }), ...(reads && { serves_reads: true }) };
         begin(first);
@@ -417,7 +418,10 @@ export class Application {
         // A child process is always restarted, whether it was stopped or crashed.
         driver.dispatch({ type: 'app-detached', expected: true });
       },
-      onLoadFailed: (state) => states?.failed(state),
+      onLoadFailed: (state) => {
+        this.#snapshot_check?.onLoadFailed(state.entry);
+        states?.failed(state);
+      },
       onDamaged: () => {
         this.#is_damaged = true;
         states?.damaged();

@@ -4,14 +4,16 @@
  * Normally the application has closed the file when it acknowledges `save`, and the snapshot is accepted. If
  * it has not, the end of its state may still be in a buffer. From outside, such a file looks like one that
  * was flushed and left open: C's stdio and Perl write whole blocks, but Python writes any number of bytes.
- * All three write their buffers at a normal exit, though not on SIGTERM. So the node tests the application
- * once: it closes the connection, lets the process exit, and looks at the file again.
+ * They write their buffers at a normal exit, though not on SIGTERM. So the node tests the application once:
+ * it closes the connection, lets the process exit, and looks at the file again.
  *
  *     the file changes at that exit, or the previous snapshot has changed     reject this and all later ones
  *     the file is open and empty, although clients have written               reject this one
+ *     the file is open, and an earlier snapshot could not be loaded           reject this one
  *     the file is open, or it is empty although clients have written          accept it, and report the doubt
  *
- * Doubt remains because Go and Java discard their buffers at exit, and because an empty state is legal.
+ * Doubt remains because an empty state is legal, and because some runtimes discard their buffers at exit. Go
+ * and Java always do, and Python does if a reference cycle holds the file.
  *
  * Invariants:
  *
@@ -38,6 +40,10 @@ const CLOSE_MS = 200;
 export const SNAPSHOT_FAULTS = {
   changed: { is_rejected: true, text: 'changed a snapshot file after it had acknowledged the save' },
   'open-empty': { is_rejected: true, text: 'acknowledged a save while the file was still open and empty' },
+  'open-unloadable': {
+    is_rejected: true,
+    text: 'acknowledged a save while the file was still open, and could not load an earlier snapshot',
+  },
   open: { is_rejected: false, text: 'acknowledged a save while the file was still open' },
   empty: { is_rejected: false, text: 'saved an empty snapshot although it had received requests' },
 } as const;
@@ -86,6 +92,10 @@ interface Findings {
   readonly version: string | undefined;
   /** Whether a file has remained the same when the application exited. */
   is_tested: boolean;
+  /** The entry of the last snapshot that it failed to load. */
+  unloaded: Entry | undefined;
+  /** Whether it had to start from an earlier state instead. */
+  has_fallen_back: boolean;
   /** The fault of the last snapshot. */
   fault: SnapshotFault | undefined;
   /** The last inspected file, if it was open. */
@@ -114,6 +124,8 @@ export class SnapshotCheck {
       this.#known = {
         version,
         is_tested: false,
+        unloaded: undefined,
+        has_fallen_back: false,
         fault: undefined,
         open_file: undefined,
         previous: undefined,
@@ -152,6 +164,17 @@ export class SnapshotCheck {
     findings.previous = { ...saved, open_file: findings.open_file };
   }
 
+  onLoadFailed(entry: Entry): void {
+    this.#findings.unloaded = entry;
+  }
+
+  /** Call when a run starts from the state at entry `first`. */
+  onAttached(first: Entry): void {
+    const findings = this.#findings;
+    if (first < (findings.unloaded ?? 0)) findings.has_fallen_back = true;
+    findings.unloaded = undefined;
+  }
+
   async #inspect(
     findings: Findings,
     request: SaveRequest,
@@ -167,6 +190,7 @@ export class SnapshotCheck {
       throw new Error('the application exited, and may not have closed the file');
     }
     if (access === 'open' && is_empty && has_writes) return 'open-empty';
+    if (access === 'open' && findings.has_fallen_back) return 'open-unloadable';
     if (access !== 'closed' && !findings.is_tested) {
       if (await this.#changesAtExit(request, before, access)) return 'changed';
       // An application that has not written anything yet has passed no test.
