@@ -90,7 +90,7 @@ describe('integration: mistakes of an application', function () {
     const service = new Service(await start('reuses'));
     await service.writeUntil('snapshot-failed');
     expect(service.node.output).to.include('changed a snapshot file after');
-    expect([service.logged('snapshot'), service.logged('journal-compacted')]).to.deep.equal([1, 0]);
+    expect(service.logged('snapshot')).to.equal(0);
     await service.restart();
     await service.write();
   });

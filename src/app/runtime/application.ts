@@ -709,14 +709,22 @@ export class Application {
    * entries include a client's request.
    */
   save(entry: Entry, file: string, has_writes = true): Promise<readonly PendingAction[]> {
-    const request = (path: string): Promise<readonly PendingAction[]> =>
-      this.#process?.save(entry, path) ?? Promise.reject(new Error('this node runs no application'));
+    const request = (path: string): Promise<readonly PendingAction[]> => this.#requestSave(entry, path);
     const saves = (path: string): Promise<readonly PendingAction[]> =>
       this.#snapshot_check?.save({ entry, file: path, has_writes }, () => request(path)) ?? request(path);
     const { exchange } = this.#options;
-    const saved = exchange === undefined ? saves(file) : exchange.receive(file, saves);
+    return exchange === undefined ? saves(file) : exchange.receive(file, saves);
+  }
+
+  /** Like `save` at the current end of the log, for a file that will not be used. */
+  saveUnchecked(file: string): Promise<unknown> {
+    return this.#requestSave(this.#limit ?? this.#source?.committed() ?? entry(0), file);
+  }
+
+  #requestSave(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+    const saved = this.#process?.save(entry, file);
     this.#batcher.now();
-    return saved;
+    return saved ?? Promise.reject(new Error('this node runs no application'));
   }
 
   /** Call when the snapshot of the last `save` is complete. */

@@ -4,10 +4,11 @@
  * Normally the application has closed the file when it acknowledges `save`, and the snapshot is accepted. If
  * it has not, the end of its state may still be in a buffer. From outside, such a file looks like one that
  * was flushed and left open: C's stdio and Perl write whole blocks, but Python writes any number of bytes.
- * They write their buffers at a normal exit, though not on SIGTERM. So the node tests the application once:
- * it closes the connection, lets the process exit, and looks at the file again.
+ * They write a buffer when its handle is reused, or at a normal exit, though not on SIGTERM. So the node tests
+ * the application once: it requests another file, closes the connection, lets the process exit, and looks at
+ * the first file again.
  *
- *     the file changes at that exit, or the previous snapshot has changed     reject this and all later ones
+ *     the file changes in that test, or the previous snapshot has changed     reject this and all later ones
  *     the file is open and empty, although clients have written               reject this one
  *     the file is open, and an earlier snapshot could not be loaded           reject this one
  *     the file is open, or it is empty although clients have written          accept it, and report the doubt
@@ -25,7 +26,8 @@
  * - What is known about an application applies to its version, and ends when the node exits.
  */
 import type { BigIntStats } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import { rm, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { SavedFile } from '../../cluster/snapshots/snapshot-scheduler.js';
 import { hasCode } from '../../common/errors.js';
@@ -35,6 +37,9 @@ import { fileId, openFilesOfTree } from '../../process/open-files.js';
 
 /** Time for an application that closes the file just after its response, as with a deferred `close`. */
 const CLOSE_MS = 200;
+
+/** The second file of a test. The name is fixed, so that the next test removes one that a crash has left. */
+const TEST_FILE = 'test.app';
 
 /** The faults of snapshots. Nodes exchange the names in their reports. A text follows "the application". */
 export const SNAPSHOT_FAULTS = {
@@ -76,6 +81,8 @@ export interface CheckedApp {
   readonly version: string | undefined;
   /** The first process of the current run; undefined if there is none. */
   readonly pid: number | undefined;
+  /** Lets it save its current state to a file that will not be used. */
+  saveUnchecked(file: string): Promise<unknown>;
   /** Resolves when the process has exited. The next one rebuilds its state without the snapshot `doubted`. */
   restartWithoutSignal(doubted: Entry): Promise<void>;
 }
@@ -90,7 +97,7 @@ export interface SaveRequest {
 /** What is known about one version of the application. */
 interface Findings {
   readonly version: string | undefined;
-  /** Whether a file has remained the same when the application exited. */
+  /** Whether a file has remained the same in a test. */
   is_tested: boolean;
   /** The entry of the last snapshot that it failed to load. */
   unloaded: Entry | undefined;
@@ -192,7 +199,7 @@ export class SnapshotCheck {
     if (access === 'open' && is_empty && has_writes) return 'open-empty';
     if (access === 'open' && findings.has_fallen_back) return 'open-unloadable';
     if (access !== 'closed' && !findings.is_tested) {
-      if (await this.#changesAtExit(request, before, access)) return 'changed';
+      if (await this.#changesInTest(request, before, access)) return 'changed';
       // An application that has not written anything yet has passed no test.
       findings.is_tested = has_writes || !is_empty;
     }
@@ -209,7 +216,7 @@ export class SnapshotCheck {
     return later === 'unknown' ? access : later;
   }
 
-  async #changesAtExit(
+  async #changesInTest(
     { entry, file }: SaveRequest,
     before: BigIntStats,
     access: FileAccess,
@@ -217,7 +224,14 @@ export class SnapshotCheck {
     const cause = access === 'open' ? 'has not closed' : 'may not have closed';
     const text = `the application ${cause} its snapshot file; restarting it once to test whether the file is complete`;
     this.log('info', 'snapshot-test', text);
-    await this.app.restartWithoutSignal(entry);
+    const second = join(dirname(file), TEST_FILE);
+    await rm(second, { force: true });
+    try {
+      await this.app.saveUnchecked(second);
+      await this.app.restartWithoutSignal(entry);
+    } finally {
+      await rm(second, { force: true });
+    }
     const after = await stat(file, { bigint: true });
     return after.size !== before.size || after.mtimeNs !== before.mtimeNs;
   }

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, statSync, utimesSync, writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { accessTo, SnapshotCheck, type FileAccess } from '../../../src/app/runtime/snapshot-check.js';
 import { entry } from '../../../src/core/types/ids.js';
@@ -26,6 +27,10 @@ class FakeApp {
   );
 
   constructor(private readonly directory: string) {}
+
+  saveUnchecked(file: string): Promise<void> {
+    return writeFile(file, '', { flag: 'wx' });
+  }
 
   restartWithoutSignal(): Promise<void> {
     if (this.buffered !== '') appendFileSync(this.file, this.buffered);
