@@ -73,10 +73,10 @@ describe('core, invalid responses of the application', () => {
   it('names it in the timeout of its request and of those that wait behind it', () => {
     const texts = timeouts(afterInvalidResponse());
     expect(texts).to.have.length(2);
-    for (const text of texts)
-      expect(text)
-        .to.match(/^timeout: /)
-        .and.include(NAMED);
+    for (const text of texts) {
+      expect(text).to.match(/^timeout: /);
+      expect(text).to.include(NAMED);
+    }
   });
 
   it('names it in the timeout and to a retry after a later request has succeeded', () => {

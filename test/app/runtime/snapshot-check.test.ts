@@ -40,7 +40,7 @@ class FakeApp {
   }
 
   /** Resolves to the reason for a rejection, or else to `accepted`. */
-  async save(text: string, has_writes = true, afterWrite = (): void => undefined): Promise<string> {
+  async save(text: string, has_writes = true, afterWrite = (): unknown => undefined): Promise<string> {
     const file = join(this.directory, String(++this.#files));
     const write = (): Promise<void> => {
       this.file = file;
@@ -88,7 +88,7 @@ describe('the check of application snapshots (spec.md, "Unfinished snapshots")',
 
   it('rejects the file of an application that exits before it is inspected', async () => {
     const app = newApp('unknown');
-    expect(await app.save('a', true, () => void app.pid++)).to.include('the application exited');
+    expect(await app.save('a', true, () => app.pid++)).to.include('the application exited');
   });
 
   it('rejects all later snapshots of a version once an accepted one has grown', async () => {
