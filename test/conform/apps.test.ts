@@ -77,7 +77,8 @@ describe('paxosd conform app', () => {
 
   it('does not pass snapshots if no response depends on the saved state', () => {
     const command = program('app', 'load-discards');
-    const suite = appSuite({ command, values: ['a', 'b'], timeout_ms: LONG_TIMEOUT_MS });
+    // The snapshot precedes a single value.
+    const suite = appSuite({ command, values: ['a'], timeout_ms: LONG_TIMEOUT_MS });
     return expectPasses(suite, { only: ['saves'], inconclusive: ['saves'] });
   });
 

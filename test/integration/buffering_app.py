@@ -23,7 +23,7 @@ files = []
 
 
 def save(path):
-    file = open(path, "w")  # noqa: SIM115
+    file = open(path, "w")
     if MODE == "reuses":
         files.clear()
     files.append(file)

@@ -273,7 +273,8 @@ const ABILITIES: readonly AppCheck[] = [
     run: async (harness) => {
       const { values } = harness;
       const half = Math.floor(values.length / 2);
-      const rest = values.slice(half);
+      // The saved values are sent again, because a repeated request often reveals the state.
+      const rest = [...values.slice(half), ...values.slice(0, half)];
       const entries = entriesFrom(half, rest.length);
       const first = await harness.start();
       if (first.features?.saves !== true) {
@@ -297,7 +298,7 @@ const ABILITIES: readonly AppCheck[] = [
       const without_state = await (await harness.start()).deliver(rest, entries);
       if (without_state.every((response, i) => response === expected[i])) {
         throw new Inconclusive(
-          'the responses are the same without the snapshot; pass requests with --value, so that those in the second half depend on those in the first',
+          'the responses are the same without the snapshot; pass requests with --value, so that later responses depend on the first half of them',
         );
       }
     },
