@@ -5,7 +5,7 @@
 import { constants, type BigIntStats } from 'node:fs';
 import { lstat, readdir, stat } from 'node:fs/promises';
 import { hasCode } from '../common/errors.js';
-import { ProcessTree } from './process-tree.js';
+import { allProcesses, processInfo } from './processes.js';
 
 const LAST_STANDARD_STREAM = 2;
 
@@ -39,11 +39,18 @@ export function fileId({ dev, ino }: BigIntStats): string {
   return `${dev}:${ino}`;
 }
 
-/** Returns the files of a running process and its descendants. */
-export async function openFilesOfTree(root: number): Promise<OpenFiles | undefined> {
-  const tree = new ProcessTree({ roots: [root] });
-  const pids = tree.scan().map(({ pid }) => pid);
-  return tree.is_outdated || !pids.includes(root) ? undefined : openFilesOfAll(pids);
+/** Returns the files of a running session leader, such as a supervised process, and of its session. */
+export async function openFilesOfSession(leader: number): Promise<OpenFiles | undefined> {
+  const pids = visibleMembers(leader);
+  return pids.includes(leader) ? openFilesOfAll(pids) : undefined;
+}
+
+function visibleMembers(session: number): number[] {
+  try {
+    return allProcesses().filter((pid) => processInfo(pid)?.session === session);
+  } catch {
+    return [];
+  }
 }
 
 export async function openFilesOfAll(pids: readonly number[]): Promise<OpenFiles | undefined> {

@@ -17,7 +17,7 @@
  */
 import { readlink } from 'node:fs/promises';
 import type { Log } from '../../common/logging.js';
-import { openFilesOfAll, openFilesOfTree } from '../../process/open-files.js';
+import { openFilesOfAll, openFilesOfSession } from '../../process/open-files.js';
 import { hasTag } from '../../process/process-tags.js';
 import { allProcesses } from '../../process/processes.js';
 import { APP_MARK } from './runner/app-run.js';
@@ -32,7 +32,7 @@ const REMEDY = 'Give the application of each node its own files';
  * visible. A log file is open only for writing, and reference data has not been modified after `since_ms`.
  */
 export async function findSharedFile(pid: number, since_ms: number): Promise<string | undefined> {
-  const { pids = [], files = [] } = (await openFilesOfTree(pid)) ?? {};
+  const { pids = [], files = [] } = (await openFilesOfSession(pid)) ?? {};
   const data_files = files.filter(({ is_readable, modified_ms }) => is_readable && modified_ms >= since_ms);
   if (data_files.length === 0) return undefined;
   for (const other of allProcesses().filter((one) => !pids.includes(one) && hasTag(one, APP_MARK))) {

@@ -33,7 +33,7 @@ import type { SavedFile } from '../../cluster/snapshots/snapshot-scheduler.js';
 import { hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { Entry } from '../../core/types/ids.js';
-import { fileId, openFilesOfTree } from '../../process/open-files.js';
+import { fileId, openFilesOfSession } from '../../process/open-files.js';
 
 /** Time for an application that closes the file just after its response, as with a deferred `close`. */
 const CLOSE_MS = 200;
@@ -67,10 +67,10 @@ export function snapshotRemedy(fault: SnapshotFault): string {
 /** Whether a process of the application has a file open for writing. */
 export type FileAccess = 'open' | 'closed' | 'unknown';
 
-/** Looks for `file` among the descriptors of the process `pid` and its descendants. */
+/** Looks for `file` among the descriptors of the process `pid` and its session. */
 export async function accessTo(file: string, pid: number): Promise<FileAccess> {
   const id = fileId(await stat(file, { bigint: true }));
-  const found = await openFilesOfTree(pid);
+  const found = await openFilesOfSession(pid);
   if (found?.files.some((open) => open.id === id) === true) return 'open';
   // Without the application's connection, only a wrapper is visible, as with the mount option `hidepid`.
   return found?.has_socket === true ? 'closed' : 'unknown';

@@ -75,7 +75,7 @@ describe('a standby that shares files with the active version', () => {
     async function opening(operator: string, name: string, is_app = true): Promise<number> {
       const script = `exec 3${operator}"$0"; echo; read -r line`;
       const words = [...(is_app ? [APP_MARK] : []), 'sh', '-c', script, join(directory(), name)];
-      const child = spawn('env', words);
+      const child = spawn('env', words, { detached: true });
       children.push(child);
       await once(child.stdout, 'data');
       return child.pid!;

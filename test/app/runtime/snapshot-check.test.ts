@@ -132,7 +132,10 @@ describe('the check of application snapshots (spec.md, "Unfinished snapshots")',
   async function accessDuring(script: string, inspect = accessTo): Promise<FileAccess> {
     const file = join(directory(), 'state');
     writeFileSync(file, '');
-    const child = spawn('sh', ['-c', script, file], { stdio: ['pipe', 'pipe', 'ignore', 'pipe'] });
+    const child = spawn('sh', ['-c', script, file], {
+      stdio: ['pipe', 'pipe', 'ignore', 'pipe'],
+      detached: true,
+    });
     try {
       await once(child.stdout!, 'data');
       return await inspect(file, child.pid!);
