@@ -40,17 +40,17 @@ const STEPS = {
   scan: { reads: ['src/wire/bytes/scan.wat', 'scripts/compile-scan.js'], makes: 'dist/scan.cjs' },
   native: { reads: ['scripts/copy-native.js'], makes: 'dist/native/LICENSE.txt' },
   bundle: { reads: [...PROGRAM, 'scripts/lazy-http.cjs'], makes: 'dist/main.js' },
-  pages: { reads: ['src', 'tools', 'scripts/make-pages.js'], makes: 'dist/pages/lab.html' },
+  pages: { reads: ['src', 'tools', 'docs/paxos.md', 'scripts/make-pages.js'], makes: 'dist/pages/lab.html' },
   manual: { reads: [...PROGRAM, 'package.json', 'scripts/make-manual.js'], makes: 'dist/paxosd.1' },
 };
 
-/** Other files, such as test data, are not inputs of any step. */
-const IS_READ = /\.(ts|tsx|css|html|wat|json|js)$/;
+/** Sources and the laboratory's lessons. Other files, such as test data, are not inputs of any step. */
+const IS_READ = /\.(ts|tsx|css|html|wat|json|js)$|\/lessons\/.*\.txt$/;
 
 function filesIn(path) {
   if (!statSync(path).isDirectory()) return [path];
   return readdirSync(path, { withFileTypes: true })
-    .filter((item) => item.isDirectory() || IS_READ.test(item.name))
+    .filter((item) => item.isDirectory() || IS_READ.test(`${path}/${item.name}`))
     .flatMap((item) => (item.isDirectory() ? filesIn(`${path}/${item.name}`) : [`${path}/${item.name}`]));
 }
 

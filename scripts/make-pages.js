@@ -3,14 +3,17 @@
  * Security Policy allows only that script, and connections only to its own origin.
  */
 import { createHash } from 'node:crypto';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { delimiter, relative } from 'node:path';
 import process from 'node:process';
+import { excerptsFor } from '../dist/tools/lab/excerpts.js';
 import { instrument, INSTRUMENTED_FILES } from '../dist/tools/mutants/instrument.js';
 
 // Without development dependencies, esbuild and preact are on NODE_PATH, which `import` ignores.
 const { build } = createRequire(import.meta.url)('esbuild');
+
+const read = (file) => readFileSync(file, 'utf8');
 
 const SOURCES = { live: 'src/pages/live', lab: 'tools/lab/page' };
 
@@ -21,10 +24,18 @@ const MUTANTS = {
     onLoad({ filter: /\.ts$/ }, ({ path }) => {
       const file = relative('.', path);
       if (!INSTRUMENTED_FILES.has(file)) return undefined;
-      return { contents: instrument(file, readFileSync(file, 'utf8')), loader: 'ts' };
+      return { contents: instrument(file, read(file)), loader: 'ts' };
     });
   },
 };
+
+/** The sections and functions that the lessons link to. */
+const LESSONS = 'tools/lab/page/lessons';
+const lessons = readdirSync(LESSONS).filter((file) => file.endsWith('.txt'));
+const excerpts = excerptsFor(
+  lessons.map((file) => read(`${LESSONS}/${file}`)),
+  read,
+);
 
 const hashOf = (text) => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
 
@@ -38,6 +49,7 @@ for (const [name, source] of Object.entries(SOURCES)) {
     minify: true,
     format: 'esm',
     target: 'es2022',
+    define: name === 'lab' ? { EXCERPTS: JSON.stringify(excerpts) } : {},
     nodePaths: process.env.NODE_PATH?.split(delimiter),
     plugins: name === 'lab' ? [MUTANTS] : [],
   });
@@ -66,7 +78,7 @@ for (const [name, source] of Object.entries(SOURCES)) {
       if (!text.includes(tag)) throw new Error(`${source}/page.html has no ${tag}`);
       return text.replace(tag, make);
     },
-    readFileSync(`${source}/page.html`, 'utf8'),
+    read(`${source}/page.html`),
   );
   writeFileSync(`dist/pages/${name}.html`, page);
 }

@@ -106,6 +106,7 @@ describe('a build from the sources without a compiler', () => {
       'clients',
       'bench',
       'test',
+      'docs',
       'tsconfig.json',
       'node_modules/ajv',
     ]) {

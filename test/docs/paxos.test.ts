@@ -24,13 +24,13 @@ describe('docs/paxos.md', () => {
     }
   });
 
-  it('links every lesson by its title in the laboratory', () => {
+  it('links every lesson by its number and title in the laboratory', () => {
     const lessons = [
       ...readText('tools/lab/page/lessons/index.ts').matchAll(/id: '(.+?)',\s+title: '(.+?)'/g),
     ];
     expect(lessons.length).to.be.above(0);
-    for (const [, id = '', title = ''] of lessons) {
-      expect(PAGE).to.include(`[${title}](../tools/lab/page/lessons/${id}.txt)`);
+    for (const [i, [, id = '', title = '']] of lessons.entries()) {
+      expect(PAGE).to.include(`[${i + 1}. ${title}](../tools/lab/page/lessons/${id}.txt)`);
     }
   });
 });

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
 import { laboratoryFile, serveLaboratory, type ServedLaboratory } from '../../src/server/http/laboratory.js';
@@ -5,7 +6,7 @@ import { newAgent } from '../../src/core/agent.js';
 import { config } from '../../tools/lab/make.js';
 import { StepRecorder } from '../../tools/replay/step-recorder.js';
 import { RecordingWriter } from '../../src/recording/text.js';
-import { itSlow } from '../support/depth.js';
+import { PROJECT } from '../support/project.js';
 import { describePages, startBrowser } from '../support/browser.js';
 
 /** The subset of the DOM that the evaluated functions use. */
@@ -13,7 +14,10 @@ interface DomElement {
   readonly value: string;
   readonly max: string;
   readonly textContent: string;
+  readonly scrollHeight: number;
+  readonly clientHeight: number;
   click(): void;
+  getBoundingClientRect(): Record<'left' | 'right' | 'top' | 'bottom', number>;
 }
 declare const document: {
   readonly documentElement: { readonly scrollWidth: number; readonly clientWidth: number };
@@ -22,7 +26,24 @@ declare const document: {
 };
 
 /** Exceeds the number of steps in any lesson. */
-const MAX_STEPS = 100;
+const MAX_STEPS = 30;
+
+/** The lessons of release 0.7.0, whose ids are in shared links. */
+const EARLIER_LESSONS = [
+  'normal-case',
+  'promise-on-disk',
+  'duel',
+  'hole',
+  'asleep',
+  'accepted-is-not-chosen',
+  'two-at-round-zero',
+  'most-votes',
+  'counted-twice',
+  'before-the-disk',
+];
+
+/** Returns a file with the output of Share in release 0.7.0. */
+const shared = (name: string): string => readFileSync(`${PROJECT}test/pages/lab-0.7.0/${name}`, 'utf8');
 
 describePages('pages: laboratory', function () {
   this.timeout(60_000);
@@ -31,6 +52,8 @@ describePages('pages: laboratory', function () {
   /** The served laboratory page, shared by the tests. */
   let page: Page;
   const errors: string[] = [];
+  /** Further servers. One that is left open after a failure would keep the process alive. */
+  const servers: ServedLaboratory[] = [];
 
   before(async () => {
     [browser, served] = await Promise.all([
@@ -44,11 +67,11 @@ describePages('pages: laboratory', function () {
 
   after(async () => {
     await browser.close();
-    await served.close();
+    for (const server of [served, ...servers]) await server.close();
   });
 
   async function open(url = served.url): Promise<Page> {
-    const page = await browser.newPage({ reducedMotion: 'reduce' });
+    const page = await browser.newPage({ reducedMotion: 'reduce', viewport: { width: 1366, height: 768 } });
     page.on('console', (line) => errors.push(line.text()));
     page.on('pageerror', (error) => errors.push(error.message));
     page.on('request', (request) => {
@@ -66,22 +89,41 @@ describePages('pages: laboratory', function () {
 
   /** The visible state of the cluster. */
   const seen = async (page: Page): Promise<string> =>
-    (await page.locator('.log-table table, .packets').allInnerTexts()).join('\n');
+    (await page.locator('.node, .vote-table, .packets').allInnerTexts()).join('\n');
 
   const logOf = (page: Page, node: number): Promise<string> =>
     page.getByRole('list', { name: `Log of node ${node}` }).innerText();
 
-  it('shows a submitted value being accepted and then chosen', async () => {
+  it('takes a reader through the first lesson with the keyboard alone', async () => {
     const own = await open(`file://${laboratoryFile()}`);
+    const { keyboard } = own;
+    const activate = (name: string): Promise<void> => own.getByRole('button', { name }).press('Enter');
+    await keyboard.press('ArrowRight');
     await own.getByRole('textbox', { name: 'A value for the log' }).fill('two cups <b>tea</b>');
-    await own.getByRole('button', { name: 'Send' }).click();
-    await own.getByRole('button', { name: 'AcceptRequest from node 0 to node 1' }).waitFor();
-    const next = own.getByRole('button', { name: 'Next' });
-    await next.click();
-    expect(await logOf(own, 1)).to.match(/two cups <b>tea<\/b>.*accepted/s);
-    await next.click();
-    await own.getByText('received: “two cups <b>tea</b>”').waitFor();
+    await keyboard.press('Enter');
+    await activate('AcceptRequest from node 0 to node 1');
+    await activate('Show the JSON');
+    expect(JSON.parse(await own.locator('dialog pre').innerText())).to.include({
+      type: 4,
+      value: 'two cups <b>tea</b>',
+    });
+    await keyboard.press('Escape');
+    await activate('AcceptRequest from node 0 to node 2');
+    await activate('Drop');
+    await own.getByRole('group', { name: 'Prediction' }).waitFor();
+    await keyboard.press('b');
+    await own
+      .getByRole('row', { name: 'two cups <b>tea</b> accepted accepted – ✓ chosen: 2 of 3' })
+      .waitFor();
+    await keyboard.press('ArrowRight');
+    await own.getByText('Not what you predicted: The leader acknowledges the write.').waitFor();
     expect(await logOf(own, 0)).to.match(/two cups <b>tea<\/b>.*known chosen/s);
+    await keyboard.press('ArrowRight');
+    await activate('Source: countVote()');
+    await own.getByRole('dialog').getByText('function countVote(').waitFor();
+    await keyboard.press('Escape');
+    await activate('Read more in docs/paxos.md');
+    await own.getByRole('dialog').getByText('a majority has accepted it in the same round').waitFor();
     await own.close();
   });
 
@@ -112,57 +154,88 @@ describePages('pages: laboratory', function () {
     await page.keyboard.press('Escape');
   });
 
-  interface Finished {
-    /** The number of user turns, and the violations that the page reported. */
-    readonly turns: number;
-    readonly verdicts: readonly string[];
-    readonly is_over: boolean;
+  /** What the page shows at one step. */
+  interface Screen {
+    readonly text: string;
+    /** Whether the window or the lesson's text scrolls. */
+    readonly scrolls: boolean;
+    /** Whether a message covers a card or another message. */
+    readonly overlaps: boolean;
   }
 
   /**
-   * Completes a lesson inside the page, which is faster than driving it from here. Clicks Next or, on the
-   * user's turn, the highlighted element and then the highlighted menu item.
+   * Completes a lesson inside the page, which is faster than driving it from here. Clicks the highlighted
+   * element and its highlighted menu item, or else the first choice of a prediction, or else Next.
    */
-  const finish = (page: Page): Promise<Finished> =>
+  const play = (page: Page): Promise<Screen[]> =>
     page.evaluate(async (max_steps) => {
-      const verdicts: string[] = [];
-      let turns = 0;
-      for (let step = 0; step < max_steps; step++) {
+      const screens: Screen[] = [];
+      const marked =
+        '.client.wanted [type=submit], .node.wanted > button, .packet.wanted, .prediction button';
+      while (screens.length < max_steps) {
+        const boxes = [...document.querySelectorAll('.node, .client, .packet')].map((one) =>
+          one.getBoundingClientRect(),
+        );
+        screens.push({
+          text: document.querySelector('.story')?.textContent ?? '',
+          scrolls: [...document.querySelectorAll('html, .story, .vote-table')].some(
+            (one) => one.scrollHeight > one.clientHeight,
+          ),
+          overlaps: boxes.some((a, i) =>
+            boxes
+              .slice(0, i)
+              .some((b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom),
+          ),
+        });
         const slider = document.querySelector('.controls [type=range]');
-        if (slider?.value === slider?.max) return { turns, verdicts, is_over: true };
-        const is_user_turn = document.querySelector('.yours.open') !== null;
-        if (is_user_turn) turns++;
-        const marked =
-          '.client.wanted [type=submit], .node.wanted > button, .packet.wanted, .network .wanted';
-        document.querySelector(is_user_turn ? marked : '.controls .main')?.click();
+        if (slider?.value === slider?.max) break;
+        (document.querySelector(marked) ?? document.querySelector('.controls .main'))?.click();
         await new Promise((resolve) => setTimeout(resolve));
         document.querySelector('.menu .wanted')?.click();
         await new Promise((resolve) => setTimeout(resolve));
-        for (const { textContent } of document.querySelectorAll('[role=alert]')) verdicts.push(textContent);
       }
-      return { turns, verdicts, is_over: false };
+      return screens;
     }, MAX_STEPS);
 
-  itSlow('lets every lesson be completed, and loses a value in each mutant lesson', async () => {
+  it('plays every lesson to its rule within 1366×768, and loses a value only without a rule', async () => {
     const lessons = page.getByLabel('Lesson');
     const names = await lessons.locator('optgroup:not(:last-child) option').allInnerTexts();
     const losing = await lessons.locator('optgroup:nth-child(2) option').allInnerTexts();
-    expect(names).to.have.length.above(8);
-    expect(losing).to.have.length.above(3);
-    for (const name of names) {
-      await lessons.selectOption(name);
-      const { turns, verdicts, is_over } = await finish(page);
-      expect(is_over, name).to.equal(true);
-      expect(turns, name).to.be.above(0);
-      const lost = verdicts.filter((text) => text.startsWith('A value is lost'));
-      if (losing.includes(name)) expect(lost, name).to.not.be.empty;
-      // Next leads to the following lesson, except in the last one.
-      const following = names[names.indexOf(name) + 1];
-      if (following === undefined) continue;
-      await page.getByRole('button', { name: `Next lesson: ${following}` }).waitFor();
-      await page.locator('.controls .main').click();
-      await page.getByRole('heading', { name: following }).waitFor();
+    expect(losing).to.have.length.within(1, names.length - 1);
+    await lessons.selectOption({ index: 0 });
+    for (const [i, name] of names.entries()) {
+      const screens = await play(page);
+      const text = screens.map((screen) => screen.text).join('\n');
+      expect(text, name).to.match(new RegExp(`^Lesson ${i + 1} of .*Predict:.*you predicted:`, 's'));
+      expect(screens.at(-1)?.text, name).to.match(/The rule:.*docs\/paxos\.md.*Source:/);
+      expect(text.includes('A value is lost'), name).to.equal(losing.includes(name));
+      expect(
+        screens.filter(({ scrolls, overlaps }) => scrolls || overlaps),
+        name,
+      ).to.deep.equal([]);
+      // This opens the next lesson.
+      await page.evaluate(() => document.querySelector('.controls .main')?.click());
     }
+  });
+
+  it('opens the lesson links of release 0.7.0, at any position', async () => {
+    for (const [i, id] of EARLIER_LESSONS.entries()) {
+      await page.goto(`${served.url}#lesson=${id}&at=${1 + 5 * i}`);
+      await page.waitForFunction((wanted) => document.querySelector('nav select')?.value === wanted, id);
+      expect(await page.locator('.clock').innerText(), id).to.match(/^step [1-9]/);
+    }
+  });
+
+  it('opens a link and a scenario that release 0.7.0 has shared', async () => {
+    await page.goto(`${served.url}${shared('link.txt').trim()}`);
+    await page.getByRole('article', { name: 'Node 2' }).getByText('down').waitFor();
+    const linked = await seen(page);
+    expect(await logOf(page, 1)).to.include('hello');
+    await page.getByRole('button', { name: 'Open' }).click();
+    await page.getByLabel('Or its text').fill(shared('scenario.txt'));
+    await page.getByRole('button', { name: 'Open it' }).click();
+    for (const name of ['Show me', 'Next', 'Next']) await page.getByRole('button', { name }).click();
+    expect(await seen(page)).to.equal(linked);
   });
 
   /** Returns a recording of an agent that starts an election. */
@@ -180,17 +253,17 @@ describePages('pages: laboratory', function () {
 
   it('opens a served recording and steps through it', async () => {
     const lab = await serveLaboratory({ address: '127.0.0.1', port: '0' }, recorded());
+    servers.push(lab);
     const own = await open(lab.url);
     await own.getByText('node 2: 10.0.0.1:7002').waitFor();
     await own.getByRole('button', { name: 'Next' }).click();
-    await own.getByText('Node 2 starts an election in round 1.').waitFor();
+    await own.getByText('It starts an election in round 1.').waitFor();
     const unrecorded = own.getByRole('article', { name: 'Node 1' });
     expect(await unrecorded.innerText()).to.match(/^Node 1\s+not recorded$/);
     expect(await overflowOf(own)).to.equal(0);
     await own.getByRole('button', { name: 'Back' }).click();
     await own.getByRole('article', { name: 'Node 2' }).getByText('no leader').waitFor();
     await own.close();
-    await lab.close();
   });
 
   it('shows the error in an invalid scenario', async () => {

@@ -1,5 +1,5 @@
 import { mkdir } from 'node:fs/promises';
-import type { Browser, Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { laboratoryFile } from '../../src/server/http/laboratory.js';
 import { startBrowser } from '../support/browser.js';
 import { Cluster } from '../support/cluster.js';
@@ -10,7 +10,7 @@ import { PROJECT } from '../support/project.js';
 /**
  * Generates docs/pictures: the status page after the failover of an application and of a program, and the laboratory.
  *
- * Usage: npm run build && node --import tsx test/pages/pictures.ts
+ * Usage: npm run build && node --import tsx test/pages/pictures.ts [laboratory] [live] [program]
  */
 const DIRECTORY = `${PROJECT}docs/pictures`;
 
@@ -18,6 +18,9 @@ const SIZES = {
   wide: { viewport: { width: 1100, height: 800 }, colorScheme: 'light' },
   narrow: { viewport: { width: 380, height: 800 }, colorScheme: 'dark' },
 } as const;
+
+const LABORATORY_SIZES = { ...SIZES, wide: { ...SIZES.wide, viewport: { width: 1366, height: 768 } } };
+const ANIMATION_MS = 1_500;
 
 /** The duration of the load before and after the leader is killed. */
 const BEFORE_MS = 40_000;
@@ -30,13 +33,17 @@ const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 type Named = readonly [name: string, page: Page];
 
 /** Opens the URL once in each size. */
-function opened(browser: Browser, url: string): Promise<Named[]> {
-  const open = async ([size, options]: [string, (typeof SIZES)[keyof typeof SIZES]]): Promise<Named> => {
+function opened(
+  browser: Browser,
+  url: string,
+  sizes: Record<string, BrowserContextOptions> = SIZES,
+): Promise<Named[]> {
+  const open = async ([size, options]: [string, BrowserContextOptions]): Promise<Named> => {
     const page = await browser.newPage(options);
     await page.goto(url);
     return [size, page];
   };
-  return Promise.all(Object.entries(SIZES).map(open));
+  return Promise.all(Object.entries(sizes).map(open));
 }
 
 async function save(name: string, pages: readonly Named[]): Promise<void> {
@@ -97,25 +104,25 @@ async function program(browser: Browser): Promise<void> {
   }
 }
 
+/** The position in lesson 3 at which a Promise reports the accepted value. */
+const REPORT = '#lesson=adoption&at=13';
+
 async function laboratory(browser: Browser): Promise<void> {
-  const pages = await opened(browser, `file://${laboratoryFile()}`);
-  for (const [, page] of pages) {
-    await page.getByLabel('Lesson').selectOption('The normal case');
-    await page.getByRole('textbox', { name: 'A value for the log' }).fill('hello');
-    await page.getByRole('button', { name: 'Send' }).click();
-    await page.getByRole('button', { name: 'AcceptRequest from node 0 to node 1' }).waitFor();
-    await page.getByRole('button', { name: 'Next' }).click();
-    await pause(1_000);
-  }
+  const pages = await opened(browser, `file://${laboratoryFile()}${REPORT}`, LABORATORY_SIZES);
+  for (const [, page] of pages) await page.getByRole('button', { name: 'Promise from node 1' }).waitFor();
+  await pause(ANIMATION_MS);
   await save('laboratory', pages);
 }
+
+const SUBJECTS = { laboratory, live, program };
+const wanted = process.argv.slice(2);
 
 await mkdir(DIRECTORY, { recursive: true });
 const browser = await startBrowser();
 try {
-  await laboratory(browser);
-  await live(browser);
-  await program(browser);
+  for (const [name, draw] of Object.entries(SUBJECTS)) {
+    if (wanted.length === 0 || wanted.includes(name)) await draw(browser);
+  }
 } finally {
   await browser.close();
 }

@@ -33,6 +33,8 @@ export interface LabClient {
   requested: PendingRequest[];
   /** The port from the last redirect. */
   elsewhere: string | undefined;
+  /** The value of the request that was acknowledged last. */
+  acknowledged?: string;
   /** Received responses, by entry. */
   readonly responses: Map<number, string>;
 }
@@ -97,14 +99,20 @@ export class Clients {
         return;
       case MessageType.ClientResponse:
         if (message.read !== true) client.responses.set(message.entry, textOf(message.value));
-        client.requested = client.requested.filter(({ no }) => no !== message.request.no);
-        return;
+        return acknowledge(client, message.request.no);
       case MessageType.Error:
         return refused(client, message.request.no, message.error);
       default:
         return;
     }
   }
+}
+
+function acknowledge(client: LabClient, no: number): void {
+  const request = client.requested.find((one) => one.no === no);
+  if (request === undefined) return;
+  client.acknowledged = request.value;
+  client.requested = client.requested.filter((one) => one !== request);
 }
 
 /** Handles an Error. A retry with the same number reveals the request's outcome. */

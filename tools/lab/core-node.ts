@@ -31,6 +31,8 @@ export class CoreNode {
   compacted = false;
   /** Records that are appended but not yet durable. */
   #pending: JournalRecord[] = [];
+  /** The records that the last crash discarded. */
+  #lost: readonly JournalRecord[] = [];
   #held: SendEffect[] = [];
   constructor(
     readonly config: AgentConfig,
@@ -48,9 +50,9 @@ export class CoreNode {
     return this.#pending.length;
   }
 
-  /** Records that a crash would lose. */
+  /** Records that a crash would lose or, while the node is down, has lost. */
   get unwritten(): readonly JournalRecord[] {
-    return this.#pending;
+    return this.up ? this.#pending : this.#lost;
   }
 
   get held(): readonly SendEffect[] {
@@ -131,13 +133,13 @@ export class CoreNode {
 
   /** Discards all volatile state. Returns the number of records lost. */
   crash(): number {
-    const lost = this.#pending.length;
+    this.#lost = this.#pending;
     this.up = false;
     this.paused = false;
     this.#pending = [];
     this.#held = [];
     this.timers.clear();
-    return lost;
+    return this.#lost.length;
   }
 
   /** Takes a snapshot if there are new committed entries. Returns whether it did. */

@@ -3,81 +3,87 @@ import { InvariantError } from '../../src/core/state/invariants.js';
 import { isLeadershipCheck } from '../../src/core/types/limits.js';
 import {
   MessageType,
-  type ClientConnectRequest,
   type ClientRequest,
   type ClientResponse,
   type PeerMessage,
 } from '../../src/core/types/message.js';
-import type { ClientReply } from '../../src/core/types/effect.js';
+import type { TimerName } from '../../src/core/types/event.js';
 import { textOf } from '../../src/core/types/value.js';
+import type { Tokens } from './command.js';
 import type { UnsafeError } from './errors.js';
 import type { Label } from './labels.js';
-import { AGENTS, type Names } from './names.js';
-import { shortened, type NodeView } from './node-view.js';
-import { showDecree } from './scenario-text.js';
+import { AGENTS, clientName, nodeList, type Names } from './names.js';
+import type { Packet } from './network.js';
+import { shortened, type Cell, type NodeView } from './node-view.js';
+import { nameOf, showDecree } from './scenario-text.js';
 import type { Passed } from './scenario.js';
 
 /** Describes laboratory events for a reader who is new to Paxos. */
 
-/** Paraphrases a message from its sender's point of view. */
-export function messageLabel(message: PeerMessage, label: Label = shortened): string {
+/** Returns the content of a message apart from its type and round, as one or two short lines. */
+export function contentOf(message: PeerMessage, label: Label = shortened): string[] {
   switch (message.type) {
     case MessageType.Prepare:
-      return isLeadershipCheck(message.entry)
-        ? 'am I still the leader?'
-        : `may I lead in round ${message.round}?`;
+      return [isLeadershipCheck(message.entry) ? 'am I still the leader?' : 'may I lead this round?'];
     case MessageType.Promise: {
       const { entry, roundvalue } = message;
-      if (isLeadershipCheck(entry)) return 'you are still the leader';
-      if (roundvalue.round < 0) return `yes; at entry ${entry} I have accepted nothing`;
-      return `yes; at entry ${entry} I accepted ${named({ ...roundvalue.request, value: roundvalue.value }, label)} in round ${roundvalue.round}`;
+      if (isLeadershipCheck(entry)) return ['you are still the leader'];
+      if (roundvalue.round < 0) return [`yes; nothing at entry ${entry}`];
+      const value = named({ ...roundvalue.request, value: roundvalue.value }, label);
+      return [`yes; ${value} at entry ${entry},`, `accepted in round ${roundvalue.round}`];
     }
     case MessageType.Nack:
-      return `no, I have promised round ${message.promised}`;
+      // A node also refuses a candidate while it has a live leader.
+      return [message.promised > message.round ? `no; I promised round ${message.promised}` : 'no'];
     case MessageType.AcceptRequest:
-      return `accept ${named({ ...message.request, value: message.value }, label)} at entry ${message.entry}`;
     case MessageType.Accepted:
-      return `${named({ ...message.request, value: message.value }, label)} is on my disk at entry ${message.entry}`;
-    case MessageType.Heartbeat:
-      return message.committed === 0
-        ? 'I am the leader'
-        : `I am the leader; entries below ${message.committed} are chosen`;
+      return [`${named({ ...message.request, value: message.value }, label)} at entry ${message.entry}`];
+    case MessageType.Heartbeat: {
+      const { committed } = message;
+      if (committed === 0) return ['I am the leader'];
+      return [committed === 1 ? 'entry 0 is chosen' : `entries 0–${committed - 1} are chosen`];
+    }
   }
 }
 
-/** Paraphrases a message between a client and a node. */
-export function clientMessageLabel(
-  message: ClientConnectRequest | ClientRequest | ClientReply,
-  names: Names = AGENTS,
-): string {
+function requestLabel({ request, entry, value, read }: ClientRequest): string {
+  if (request.noset) return `get entry ${entry}`;
+  return `${read === true ? 'read' : 'write'} “${shortened(textOf(value))}”`;
+}
+
+/** Describes a message between a client and a node. */
+function exchangeOf(passed: Exclude<Passed, { kind: 'arrived' }>, names: Names): string {
+  const { message } = passed;
+  const client = clientName(passed.client);
+  const node = names.of(passed.agent);
+  const replies = `Node ${node} replies to client ${client}`;
   switch (message.type) {
     case MessageType.ClientConnectRequest:
-      return 'hello';
+      return `Client ${client} connects to node ${node}.`;
     case MessageType.ClientRequest:
-      if (message.request.noset) return `get entry ${message.entry}`;
-      return message.read === true
-        ? `read “${shortened(textOf(message.value))}” without logging it`
-        : `log “${shortened(textOf(message.value))}”`;
+      return `Client ${client} asks node ${node} to ${requestLabel(message)}.`;
     case MessageType.ClientConn:
-      return `your session is ${message.request.id}`;
-    case MessageType.ClientRedirect:
-      return `redirect to ${names.at({ address: message.leaderaddress, port: message.leaderport })}`;
+      return `Node ${node} confirms the connection.`;
+    case MessageType.ClientRedirect: {
+      const leader = names.at({ address: message.leaderaddress, port: message.leaderport });
+      return `Node ${node} redirects client ${client} to ${leader}.`;
+    }
     case MessageType.ClientResponse:
-      return responseLabel(message);
+      return message.request.noset || message.read === true
+        ? `${replies}: ${readLabel(message)}.`
+        : `Node ${node} acknowledges the write of client ${client} at entry ${message.entry} and returns “${shortened(textOf(message.value))}”.`;
     case MessageType.Error:
-      return message.error;
+      return `${replies} with the error “${message.error.split(':')[0] ?? ''}”.`;
     case MessageType.LogResponse:
-      return `entry ${message.entry} is “${shortened(textOf(message.value))}”`;
+      return `${replies}: entry ${message.entry} is “${shortened(textOf(message.value))}”.`;
   }
 }
 
-/** The value is the application's response, or the logged value if there is no application. */
-function responseLabel({ request, entry, value, read }: ClientResponse): string {
+/** Describes the response to a query for an entry, or to a read. */
+function readLabel({ request, entry, value }: ClientResponse): string {
   const text = `“${shortened(textOf(value))}”`;
   if (request.noset) return `entry ${entry} contains ${value === '' ? 'no value' : text}`;
-  return read === true
-    ? `the response is ${text}, based on the entries below ${entry}`
-    : `the response is ${text}, from entry ${entry}`;
+  return `the response is ${text}, based on the entries below ${entry}`;
 }
 
 function named(decree: Decree, label: Label): string {
@@ -96,19 +102,11 @@ export function describeEffects(
   names: Names = AGENTS,
 ): string[] {
   const received = passed.flatMap((one) => {
-    if (one.kind !== 'arrived') {
-      return one.kind === 'asked'
-        ? [`The client sends to node ${names.of(one.agent)}: ${clientMessageLabel(one.message, names)}.`]
-        : [];
-    }
+    if (one.kind !== 'arrived') return one.kind === 'asked' ? [exchangeOf(one, names)] : [];
     const { from, to, message } = one.sent;
-    return [`Node ${names.of(to)} receives from node ${names.of(from)}: ${messageLabel(message)}.`];
+    return [`Node ${names.of(to)} receives ${nameOf(message)} from node ${names.of(from)}.`];
   });
-  const replies = passed.flatMap((one) =>
-    one.kind === 'told'
-      ? [`Node ${names.of(one.agent)} replies to the client: ${clientMessageLabel(one.message, names)}.`]
-      : [],
-  );
+  const replies = passed.flatMap((one) => (one.kind === 'told' ? [exchangeOf(one, names)] : []));
   const changed = now.flatMap((agent, i) => changesOf(before[i], agent, names));
   return [...received, ...changed, ...replies];
 }
@@ -116,38 +114,56 @@ export function describeEffects(
 function changesOf(before: NodeView | undefined, now: NodeView, names: Names): string[] {
   if (before === undefined) return [];
   const name = `Node ${names.of(now.self)}`;
-  return [...promiseOf(before, now, names), ...cellsOf(before, now, name), ...partOf(before, now, names)];
+  const restart = before.part.kind === 'down' && now.part.kind !== 'down';
+  return [
+    ...(restart ? [`${name} restarts from its disk.`] : []),
+    ...promiseOf(before, now, names),
+    ...partOf(before, now, names),
+    ...cellsOf(before, now, name),
+    ...(now.source === undefined || now.source === before.source
+      ? []
+      : [`${name} asks node ${names.of(now.source)} for the chosen entries that it lacks.`]),
+  ];
 }
 
 function promiseOf({ promised: before }: NodeView, { promised, self }: NodeView, names: Names): string[] {
   const name = `Node ${names.of(self)}`;
-  if (promised === undefined || promised.round === before?.round) {
-    return promised === undefined && before !== undefined ? [`${name} has lost its promise.`] : [];
+  if (before !== undefined && (promised?.round ?? -1) < before.round) {
+    return [`${name} has lost its promise for round ${before.round}.`];
+  }
+  if (promised === undefined) return [];
+  if (promised.round === before?.round) {
+    return before.unwritten && !promised.unwritten ? [`${name} has written its promise to disk.`] : [];
   }
   const target = promised.owner === self ? 'itself' : `node ${names.of(promised.owner)}`;
   return [`${name} promises round ${promised.round} to ${target}${disk(promised.unwritten)}.`];
 }
 
 function disk(unwritten: boolean): string {
-  return unwritten ? ' (not yet on disk)' : ' and writes it to disk';
+  return unwritten ? ' (not yet on disk)' : ' (on disk)';
+}
+
+function cellOf(old: Cell | undefined, cell: Cell, name: string): string[] {
+  const lines: string[] = [];
+  const what =
+    cell.kind === 'value' ? `“${cell.text}”` : cell.kind === 'no-op' ? 'a no-op' : 'a membership change';
+  const is_new = cell.kind !== 'hole' && (old?.text !== cell.text || old.round !== cell.round);
+  if (is_new && cell.round !== undefined && (!cell.known || old?.round !== cell.round)) {
+    lines.push(`${name} accepts ${what} at entry ${cell.entry}${disk(cell.unwritten)}.`);
+  } else if (!is_new && old?.unwritten === true && !cell.unwritten) {
+    lines.push(`${name} has written ${what} at entry ${cell.entry} to disk.`);
+  }
+  if (cell.known && old?.known !== true) {
+    lines.push(`${name} learns that ${what} is chosen at entry ${cell.entry}.`);
+  }
+  return lines;
 }
 
 function cellsOf(before: NodeView, now: NodeView, name: string): string[] {
-  const lines: string[] = [];
-  for (const cell of now.cells) {
+  const lines = now.cells.flatMap((cell) => {
     const old = before.cells.find(({ entry }) => entry === cell.entry);
-    const what =
-      cell.kind === 'value' ? `“${cell.text}”` : cell.kind === 'no-op' ? 'a no-op' : 'a membership change';
-    const is_new = cell.kind !== 'hole' && (old?.text !== cell.text || old.round !== cell.round);
-    if (is_new && !cell.known) {
-      lines.push(`${name} accepts ${what} at entry ${cell.entry}${disk(cell.unwritten)}.`);
-    } else if (!is_new && old?.unwritten === true && !cell.unwritten) {
-      lines.push(`${name} has written ${what} at entry ${cell.entry} to disk.`);
-    }
-    if (cell.known && old?.known !== true) {
-      lines.push(`${name} learns that ${what} is chosen at entry ${cell.entry}.`);
-    }
-  }
+    return cellOf(old, cell, name);
+  });
   const lost = before.cells.length - now.cells.length;
   if (lost > 0 && now.first === before.first) {
     lines.push(`${name} has lost the entries that were not on disk.`);
@@ -158,13 +174,14 @@ function cellsOf(before: NodeView, now: NodeView, name: string): string[] {
 function partOf({ part: before }: NodeView, { part, self }: NodeView, names: Names): string[] {
   const name = `Node ${names.of(self)}`;
   if (JSON.stringify(part) === JSON.stringify(before)) return [];
+  if (before.kind === 'paused' && part.kind !== 'down') return [`${name} resumes.`];
   switch (part.kind) {
     case 'down':
       return [`${name} is down.`];
     case 'paused':
       return [`${name} is paused.`];
     case 'leads':
-      return [`${name} is the leader in round ${part.round}.`];
+      return [`${name} becomes the leader of round ${part.round}.`];
     case 'stands':
       return [`${name} starts an election in round ${part.round}.`];
     case 'follows':
@@ -173,27 +190,75 @@ function partOf({ part: before }: NodeView, { part, self }: NodeView, names: Nam
     case 'unrecorded':
       return [];
     case 'alone':
-      if (before.kind === 'down') return [`${name} has restarted from its disk.`];
-      return before.kind === 'leads' ? [`${name} steps down.`] : [`${name} has no leader.`];
+      if (before.kind === 'leads') return [`${name} stops leading.`];
+      return before.kind === 'stands' ? [`${name} abandons its election.`] : [];
   }
 }
 
-/** Descriptions of commands that may change no agent's state, by verb. */
-const ACTIONS: Readonly<Record<string, string>> = {
-  drop: 'The message was dropped.',
-  duplicate: 'The message was duplicated.',
-  hold: 'The message is delayed until you deliver it.',
-  deliver: 'The recipient is down.',
-  cut: 'The network is partitioned: messages on the cut links are lost.',
-  heal: 'The partition is healed.',
-  disk: 'The speed of a disk has changed.',
-  timer: 'A timer expired without any effect.',
-  mistake: 'The set of enabled mutants has changed.',
+/** The meaning of each timer's expiry, as the predicate of a sentence about its node. */
+const EXPIRIES: Readonly<Record<TimerName, string>> = {
+  leader: 'times out waiting for a leader’s message',
+  election: 'reaches the end of its random wait',
+  try: 'times out waiting for promises',
+  prepare: 'checks for missing promises',
+  accept: 'checks for missing votes',
+  heartbeat: 'is due to send a heartbeat',
+  progress: 'checks whether its proposals are being chosen',
+  'catch-up': 'checks for missing entries',
+  requests: 'checks for expired requests',
+  probe: 'checks for missing confirmations of its leadership',
+  'hand-over': 'times out waiting for a leadership transfer',
 };
 
-/** Describes a command that had no visible effect on any agent. */
-export function describeAction(verb: string): string[] {
-  return Object.hasOwn(ACTIONS, verb) ? [ACTIONS[verb] ?? ''] : [];
+export function describeTimer(node: string, timer: TimerName): string {
+  return `Node ${node} ${EXPIRIES[timer]}.`;
+}
+
+/** Describes a valid command, unless its effects on the agents and their messages say everything. */
+export function describeCommand([verb, ...words]: Tokens): string[] {
+  const [first = '', second] = words;
+  switch (verb) {
+    case 'timer':
+      return [describeTimer(first, second as TimerName)];
+    case 'stream':
+      return [`Node ${first} ${second === 'ends' ? 'stops fetching entries' : 'receives chosen entries'}.`];
+    case 'duplicate':
+      return ['The network duplicates a message.'];
+    case 'hold':
+      return ['The network delays a message until you deliver it.'];
+    case 'cut':
+      return words.map((link) =>
+        link.includes('->')
+          ? `The link from node ${link.replace('->', ' to node ')} is cut.`
+          : `Node ${link} is disconnected from the other nodes.`,
+      );
+    case 'heal':
+      return ['All nodes are connected again.'];
+    case 'disk':
+      return [`The disk of node ${first} ${second === 'fast' ? 'works normally' : 'stalls'}.`];
+    case 'mistake':
+      return [`A rule of Paxos is switched ${second === 'off' ? 'on again' : 'off'}.`];
+    default:
+      return [];
+  }
+}
+
+/** Describes new messages, with one sentence per sender and type. */
+export function describeSent(sent: readonly Packet[]): string[] {
+  const recipients = new Map<string, Set<number>>();
+  for (const { from, to, message } of sent) {
+    const start = `Node ${from} sends ${nameOf(message)}`;
+    recipients.set(start, (recipients.get(start) ?? new Set<number>()).add(to));
+  }
+  return [...recipients].map(([start, to]) => `${start} to ${nodeList([...to])}.`);
+}
+
+export function describeLost(lost: readonly Packet[], agents: readonly NodeView[]): string[] {
+  return lost.map(({ from, to, message }) =>
+    agents[to]?.part.kind === 'down'
+      ? `Messages to node ${to} are lost, because it is down.`
+      : `The ${nameOf(message)} from node ${from} to node ${to} is lost.`,
+  );
 }
 
 /** A safety violation and its location. */

@@ -7,7 +7,15 @@ import { AGENTS } from './names.js';
 import type { Packet } from './network.js';
 import { showDecree } from './scenario-text.js';
 import { Scenario, type Passed } from './scenario.js';
-import { explain, describeEffects, describeAction, type Violation } from './describe.js';
+import {
+  explain,
+  describeCommand,
+  describeEffects,
+  describeLost,
+  describeSent,
+  type Violation,
+} from './describe.js';
+import { choicesOf, isLesson, outcomeOf, type Choice } from './lesson.js';
 import { parseScenarioFile, formatScenarioFile, type Step, type ScenarioFile } from './scenario-file.js';
 import { EventQueue } from './event-queue.js';
 import type { View } from './view.js';
@@ -24,9 +32,24 @@ const MAX_SILENT = 50;
 /** Commands that only print. The laboratory omits them because it displays all state. */
 const PRINT_COMMANDS: ReadonlySet<string> = new Set(['state', 'chosen', 'network', 'timers']);
 
+/** The effects of one step. */
+interface StepRecord {
+  /** The agents and the number of violations before it. */
+  readonly before: readonly NodeView[];
+  readonly broken: number;
+  readonly passed: Passed[];
+  readonly lost: Packet[];
+  readonly messages: string[];
+}
+
+function newRecord(before: readonly NodeView[] = [], broken = 0): StepRecord {
+  return { before, broken, passed: [], lost: [], messages: [] };
+}
+
 /**
  * A scenario that can be stepped in both directions and branched. Its state derives entirely from its
- * commands, so stepping back replays a shorter prefix.
+ * commands, so stepping back replays a shorter prefix. A step is one command or, in a lesson, all commands up
+ * to the next prose, so that the text changes whenever the picture does.
  */
 export class Laboratory implements View {
   readonly names = AGENTS;
@@ -35,8 +58,7 @@ export class Laboratory implements View {
   #scenario = new Scenario();
   #events = new EventQueue();
   #shown: string[][] = [];
-  /** The agents and the number of violations before the last command. */
-  #before: { agents: readonly NodeView[]; broken: number } = { agents: [], broken: 0 };
+  #last = newRecord();
   /** The original script and the position at which the user branched off. */
   #branch_point: { script: ScenarioFile; at: number } | undefined;
 
@@ -68,14 +90,14 @@ export class Laboratory implements View {
     return this.#scenario.nodes.map((node) => nodeViewOf(node));
   }
 
-  /** The agents before the last command. */
+  /** The agents before the last step. */
   get before(): readonly NodeView[] {
-    return this.#before.agents;
+    return this.#last.before;
   }
 
-  /** The violations caused by the last command. */
+  /** The violations caused by the last step. */
   get violations(): readonly Violation[] {
-    return this.#scenario.broken.slice(this.#before.broken).map(explain);
+    return this.#scenario.broken.slice(this.#last.broken).map(explain);
   }
 
   get breaks(): readonly number[] {
@@ -84,11 +106,28 @@ export class Laboratory implements View {
     );
   }
 
-  /** The effects of the last command, as sentences. */
+  /** The effects of the last step, as sentences. */
   get messages(): readonly string[] {
-    const lines = describeEffects(this.#scenario.passed, this.#before.agents, this.agents);
-    const verb = tokenize(this.#script.steps[this.#at - 1]?.command ?? '')[0] ?? '';
-    return lines.length === 0 ? describeAction(verb) : lines;
+    return this.#last.messages;
+  }
+
+  /** Whether the script is a lesson. It stops being one when the user branches off. */
+  get isLesson(): boolean {
+    return isLesson(this.#script);
+  }
+
+  /** The positions at which the steps of a lesson end. Other scenarios have none. */
+  get stops(): readonly number[] {
+    if (!this.isLesson) return [];
+    const narrated = this.#script.steps.flatMap(({ prose }, at) => (at > 0 && prose !== '' ? [at] : []));
+    return [...narrated, this.length];
+  }
+
+  /** The choice of the most recent prediction that the core has since proved right. */
+  get outcome(): Choice | undefined {
+    const past = this.#script.steps.slice(0, this.#at);
+    const asked = past.findLastIndex(({ prose }) => choicesOf(prose).length > 0);
+    return outcomeOf(choicesOf(past[asked]?.prose ?? ''), this.#shown.slice(asked).flat());
   }
 
   /** Whether the lesson is waiting for the reader to run this command. */
@@ -113,7 +152,11 @@ export class Laboratory implements View {
   }
 
   get passed(): readonly Passed[] {
-    return this.#scenario.passed;
+    return this.#last.passed;
+  }
+
+  get lost(): readonly Packet[] {
+    return this.#last.lost;
   }
 
   chosenAt(entry: number): string | undefined {
@@ -179,11 +222,12 @@ export class Laboratory implements View {
     const is_own = command.startsWith('client');
     const next_step: Step = is_next ? ahead : { command, prose: '', yours: false };
     const step = is_own ? { ...next_step, command } : next_step;
+    const { at } = this;
     this.#run(step);
-    const at = this.#at - 1;
     const { steps, end } = this.#script;
     if (is_next) {
       this.#script = { steps: steps.with(at, step), end };
+      this.goTo(this.#at);
       return;
     }
     if (end !== '' || steps.slice(at).some(({ prose }) => prose !== '')) {
@@ -202,6 +246,7 @@ export class Laboratory implements View {
         this.#isSilent(this.#at - 1) && this.ahead?.prose === '' && !this.ahead.yours;
       do this.#run(this.ahead);
       while (shouldContinue());
+      this.goTo(this.#at);
       return true;
     }
     for (let i = 0; i < MAX_SILENT; i++) {
@@ -216,7 +261,8 @@ export class Laboratory implements View {
   /** Steps back to the previous visible change. */
   back(): void {
     let at = this.#at - 1;
-    while (at > 0 && this.#isSilent(at - 1) && this.#script.steps[at]?.prose === '') at--;
+    const isSkipped = (): boolean => this.isLesson || this.#isSilent(at - 1);
+    while (at > 0 && isSkipped() && this.#script.steps[at]?.prose === '') at--;
     this.goTo(at);
   }
 
@@ -225,13 +271,16 @@ export class Laboratory implements View {
     return this.#shown[at]?.length === 0 && this.#script.steps[at]?.command.startsWith('timer') === true;
   }
 
-  /** Moves to the state after `at` commands. */
+  /** Moves to the state after `at` commands or, in a lesson, to the end of the step that includes them. */
   goTo(at: number): void {
-    const wanted = Math.max(0, Math.min(at, this.#script.steps.length));
-    if (wanted < this.#at) {
-      this.#reset();
-    }
-    for (const step of this.#script.steps.slice(this.#at, wanted)) this.#run(step, this.#at === wanted - 1);
+    const wanted = Math.max(0, Math.min(at, this.length));
+    this.#runTo(this.stops.find((stop) => stop >= wanted) ?? wanted);
+  }
+
+  #runTo(at: number): void {
+    if (at < this.#at) this.#reset();
+    const start = this.isLesson ? (this.stops.findLast((stop) => stop < at) ?? 0) : at - 1;
+    for (const step of this.#script.steps.slice(this.#at, at)) this.#run(step, this.#at >= start);
   }
 
   #reset(): void {
@@ -239,7 +288,7 @@ export class Laboratory implements View {
     this.#scenario = new Scenario();
     this.#events = new EventQueue();
     this.#shown = [];
-    this.#before = { agents: [], broken: 0 };
+    this.#last = newRecord();
   }
 
   /** Returns to the script at the position where the user branched off. */
@@ -247,7 +296,7 @@ export class Laboratory implements View {
     if (this.#branch_point === undefined) return;
     const { script, at } = this.#branch_point;
     this.#branch_point = undefined;
-    this.goTo(0);
+    this.#reset();
     this.#script = script;
     this.goTo(at);
   }
@@ -265,7 +314,11 @@ export class Laboratory implements View {
     const is_due =
       due !== undefined &&
       (due.command === step.command || this.#meaning(due.command) === this.#meaning(step.command));
-    this.#before = { agents: is_seen ? this.agents : [], broken: this.#scenario.broken.length };
+    const before = is_seen ? this.agents : [];
+    const transit = is_seen ? [...this.packets] : [];
+    if (!this.isLesson || this.stops.includes(this.#at)) {
+      this.#last = newRecord(before, this.#scenario.broken.length);
+    }
     let shown: string[];
     try {
       shown = this.#scenario.run(step.command);
@@ -275,15 +328,40 @@ export class Laboratory implements View {
       shown = [`BROKEN: ${error.message}`];
     }
     this.#events.follow(this.#scenario, is_due ? due : undefined);
+    // The commands before a lesson's first text only set it up.
+    if (is_seen && this.#at >= (this.stops[0] ?? 0)) this.#record(step, before, transit);
     this.#shown.push(shown);
     this.#at++;
+  }
+
+  /** Adds a command's effects to the current step, given the agents and the messages before it. */
+  #record({ command }: Step, before: readonly NodeView[], transit: readonly Packet[]): void {
+    const words = tokenize(command);
+    const { agents, packets } = this;
+    const { passed } = this.#scenario;
+    const hasArrived = (packet: Packet): boolean =>
+      passed.some((one) => one.kind === 'arrived' && one.sent === packet);
+    const gone = transit.filter((packet) => !packets.includes(packet) && !hasArrived(packet));
+    const lost = words[0] === 'hold' ? [] : gone;
+    const sent = words[0] === 'duplicate' ? [] : packets.filter((packet) => !transit.includes(packet));
+    const { messages } = this.#last;
+    const once = (lines: readonly string[]): string[] =>
+      [...new Set(lines)].filter((line) => !messages.includes(line));
+    messages.push(
+      ...once(describeCommand(words)),
+      ...describeEffects(passed, before, agents),
+      ...describeSent(sent),
+      ...once(describeLost(lost, agents)),
+    );
+    this.#last.passed.push(...passed);
+    this.#last.lost.push(...lost);
   }
 
   /** Restores the previous state, because an invalid command may have been partly executed. */
   #undo({ command }: Step, error: unknown): ScenarioError {
     const { at } = this;
     this.#reset();
-    this.goTo(at);
+    this.#runTo(at);
     const what = error instanceof Error ? error.message : String(error);
     return new ScenarioError(`"> ${command}": ${what}`, { cause: error });
   }

@@ -39,6 +39,8 @@ export interface NodeView {
     | undefined;
   /** The agent's commit index. */
   readonly committed: number;
+  /** The agent from which it is fetching chosen entries. */
+  readonly source: number | undefined;
   /** The first entry that is drawn. */
   readonly first: number;
   readonly cells: readonly Cell[];
@@ -75,9 +77,10 @@ export function nodeViewOf({ self, state, up, paused, unwritten }: Found, names:
         : {
             round,
             owner,
-            unwritten: !isWritten((record) => 'owner' in record && record.round === round),
+            unwritten: state.journal.promised > state.journal.durable,
           },
     committed: learner.committed,
+    source: up ? state.catchup.source : undefined,
     first,
     cells,
     unwritten: unwritten.length,
@@ -87,7 +90,16 @@ export function nodeViewOf({ self, state, up, paused, unwritten }: Found, names:
 /** Returns the view of a member that is absent from the recording. */
 export function unrecorded(self: number): NodeView {
   const part = { kind: 'unrecorded' } as const;
-  return { self, part, promised: undefined, committed: 0, first: 0, cells: [], unwritten: 0 };
+  return {
+    self,
+    part,
+    promised: undefined,
+    committed: 0,
+    source: undefined,
+    first: 0,
+    cells: [],
+    unwritten: 0,
+  };
 }
 
 function roleOf({ proposer, election }: AgentState): Role {

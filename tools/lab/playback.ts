@@ -15,7 +15,7 @@ import { memberNames, type Names } from './names.js';
 import type { Packet } from './network.js';
 import { nodeViewOf, unrecorded, type NodeView } from './node-view.js';
 import type { Passed } from './scenario.js';
-import { describeEffects, type Violation } from './describe.js';
+import { describeEffects, describeTimer, type Violation } from './describe.js';
 import type { View } from './view.js';
 
 /** Minimum interval and maximum number of checkpoints for stepping back. The state of a long log is large. */
@@ -51,6 +51,8 @@ interface Checkpoint {
 /** Replays a recording of real or simulated nodes, with stepping in both directions. */
 export class Playback implements View {
   readonly cuts: ReadonlySet<string> = new Set();
+  /** A recording does not show when a message is lost. */
+  readonly lost: readonly Packet[] = [];
   before: readonly NodeView[] = [];
   passed: readonly Passed[] = [];
   now_ms = 0;
@@ -107,10 +109,11 @@ export class Playback implements View {
   get messages(): readonly string[] {
     const step = this.#last?.step;
     if (step === undefined) return [];
-    const subject = `Node ${this.names.of(this.#selfOf(step.node))}`;
+    const node = this.names.of(this.#selfOf(step.node));
+    const subject = `Node ${node}`;
     const lines = describeEffects(this.passed, this.before, this.agents, this.names);
     if (!isEvent(step)) return [`${subject}: ${step.cause}.`, ...lines];
-    if (step.event.type === 'timer') return [`${subject}: its ${step.event.timer} timer expires.`, ...lines];
+    if (step.event.type === 'timer') return [describeTimer(node, step.event.timer), ...lines];
     return lines.length > 0 ? lines : [`${subject}: ${step.event.type}.`];
   }
 

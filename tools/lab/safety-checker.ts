@@ -29,6 +29,15 @@ interface Shown {
   committed: number;
 }
 
+/** The agents that have durably accepted one proposal. */
+export interface Tally {
+  readonly entry: Entry;
+  readonly round: Round;
+  readonly decree: Decree;
+  readonly voters: Set<AgentIndex>;
+  is_majority: boolean;
+}
+
 function nameOf({ id, no }: Request): string {
   return `${id}/${no}`;
 }
@@ -58,7 +67,7 @@ export class SafetyChecker {
   /** The voter sets in the chosen log, and the generation in which each round was led. */
   readonly #generations: Generations;
   readonly #led = new Map<Round, number>();
-  readonly #votes = new Map<string, Set<AgentIndex>>();
+  readonly #tallies = new Map<string, Tally>();
   readonly #proposed = new Map<string, string>();
   readonly #owners = new Map<Round, AgentIndex>();
   readonly #promised = new Map<string, AgentIndex>();
@@ -80,6 +89,11 @@ export class SafetyChecker {
   constructor(agents: number, voters?: readonly AgentIndex[]) {
     const all = Array.from({ length: agents }, (_unused, i) => agentIndex(i));
     this.#generations = new Generations([...(voters ?? all)]);
+  }
+
+  /** Every proposal that has a vote, in the order of their first votes. */
+  get tallies(): readonly Tally[] {
+    return [...this.#tallies.values()];
   }
 
   /** Records that a client's request was acknowledged at an entry. */
@@ -125,9 +139,11 @@ export class SafetyChecker {
     const { entry, round, decree } = record;
     const key = keyOf(decree);
     const vote = `${entry}@${round}=${key}`;
-    const voters = this.#votes.get(vote) ?? new Set();
-    this.#votes.set(vote, voters.add(agent));
-    if (!this.#generations.isMajority(this.#led.get(round) ?? 0, voters)) return;
+    const tally = this.#tallies.get(vote) ?? { entry, round, decree, voters: new Set(), is_majority: false };
+    this.#tallies.set(vote, tally);
+    tally.voters.add(agent);
+    if (!this.#generations.isMajority(this.#led.get(round) ?? 0, tally.voters)) return;
+    tally.is_majority = true;
     const before = this.chosen.get(entry);
     if (before !== undefined && before.key !== key) {
       this.#fail('two values are chosen', { entry, round, key, before });

@@ -77,6 +77,10 @@ export class Scenario {
     return this.#checker.chosen;
   }
 
+  get tallies(): SafetyChecker['tallies'] {
+    return this.#checker.tallies;
+  }
+
   /** The safety violations so far. */
   get broken(): readonly (UnsafeError | InvariantError)[] {
     return this.#broken;

@@ -15,6 +15,8 @@ export interface View {
   /** The agents before the last step. */
   readonly before: readonly NodeView[];
   readonly packets: readonly Packet[];
+  /** The messages that the last step discarded. */
+  readonly lost: readonly Packet[];
   /** Disconnected agents and links. */
   readonly cuts: ReadonlySet<string>;
   readonly passed: readonly Passed[];

@@ -20,6 +20,10 @@ export interface Bench {
   readonly lesson: Lesson | undefined;
   /** The following lesson, once this one is complete. */
   readonly nextLesson: Lesson | undefined;
+  /** The earliest position to which the reader can step back. */
+  readonly first: number;
+  /** The choice that the reader has predicted in this lesson, if any. */
+  readonly prediction: string | undefined;
   /** The error from the last action, or ''. */
   readonly error_text: string;
   /** Abbreviates a value for display. */
@@ -30,6 +34,8 @@ export interface Bench {
   act(...commands: readonly string[]): void;
   /** Takes the next step, or opens the next lesson at the end of one. */
   forward(): void;
+  /** Records a prediction and takes the next step. */
+  predict(choice: string): void;
   back(): void;
   goTo(at: number): void;
   returnToScript(): void;
@@ -84,6 +90,7 @@ export function useBench(): Bench {
   const [, redraw] = useState(0);
   const [isPlaying, play] = useState(false);
   const [pace, setPace] = useState<Pace>('steady');
+  const [prediction, setPrediction] = useState<string>();
   const { view, lab, lesson } = state;
 
   const attempt = useCallback((what: () => void) => {
@@ -117,6 +124,7 @@ export function useBench(): Bench {
   const open = useCallback(
     (place: LinkTarget) => {
       play(false);
+      setPrediction(undefined);
       attempt(() => setState(opened(place)));
     },
     [attempt],
@@ -128,9 +136,14 @@ export function useBench(): Bench {
     if (nextLesson === undefined || lab?.hasBranched === true) actions.forward();
     else open({ lesson: nextLesson.id, at: Infinity });
   };
+  const predict = (choice: string): void => {
+    setPrediction(choice);
+    actions.forward();
+  };
+  const first = lab === undefined ? 0 : (lab.stops[0] ?? 1);
   const label = labelsFor(valuesOf(view));
-  const seen = { view, lab, lesson, nextLesson, error_text, label, isPlaying, pace };
-  return { ...seen, ...actions, forward, open, play, setPace };
+  const seen = { view, lab, lesson, nextLesson, first, prediction, error_text, label, isPlaying, pace };
+  return { ...seen, ...actions, forward, predict, open, play, setPace };
 }
 
 function lessonAfter(lesson: Lesson | undefined): Lesson | undefined {
@@ -194,11 +207,11 @@ function useAddress(
   }, [is_ready, is_playing, view, lab, lesson, at]);
 }
 
-/** Plays until the reader must act, a violation occurs, or the cluster becomes idle. */
+/** Plays until the reader must act or returns to a lesson, a violation occurs, or the cluster becomes idle. */
 function usePlaying(
   is_playing: boolean,
   pace: Pace,
-  { view, lab, lesson }: Opened,
+  { view, lab }: Opened,
   forward: () => void,
   play: (on: boolean) => void,
 ): void {
@@ -206,13 +219,12 @@ function usePlaying(
     if (!is_playing) return;
     // If the cluster is already idle, keep playing to show its heartbeats.
     const was_quiet = lab?.isQuiet === true;
-    const was_over = lab?.isOver === true;
     const timer = setInterval(() => {
-      const is_end = lesson !== undefined && lab?.isOver === true && !was_over;
-      const is_done = is_end || lab?.ahead?.yours === true || (lab?.isQuiet === true && !was_quiet);
+      const is_done =
+        lab?.isLesson === true || lab?.ahead?.yours === true || (lab?.isQuiet === true && !was_quiet);
       if (!is_done) forward();
       if (is_done || view.violations.length > 0) play(false);
     }, PACES[pace]);
     return () => clearInterval(timer);
-  }, [is_playing, pace, view, lab, lesson, forward, play]);
+  }, [is_playing, pace, view, lab, forward, play]);
 }

@@ -2,23 +2,29 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { quoted } from '../command.js';
 import type { LabClient } from '../clients.js';
+import { clientName } from '../names.js';
 import type { Workbench } from './bench.js';
+import { styleOf, type Box } from './layout.js';
 
 /** The client that the reader controls. A scenario may have others. */
 const NAME = 'ann';
 
-/** The form for sending a value, and the latest responses. */
-export function ClientCard({ bench }: { readonly bench: Workbench }): JSX.Element {
+/** The state of each client's latest write, and the form for a new one. A lesson shows it only when needed. */
+export function ClientCard({
+  bench,
+  box,
+}: {
+  readonly bench: Workbench;
+  readonly box: Box;
+}): JSX.Element | null {
   const [value, setValue] = useState('');
   const { clients, nodes } = bench.lab.scenario;
   const client = clients.get(NAME);
-  const others = clients.all.filter(
-    ({ name, requested: request, responses: response }) =>
-      name !== NAME && request.length + response.size > 0,
-  );
+  const other = clients.all.findLast(({ name, no }) => name !== NAME && no > 0);
   const awake = nodes.find(({ up, paused }) => up && !paused);
   const text = value === '' ? suggested(bench, client?.no ?? 0) : value;
   const command = `client ${NAME} request no=${(client?.no ?? 0) + 1} value=${quoted(text)}`;
+  const is_wanted = bench.lab.isWanted(command);
   const send = (event: Event): void => {
     event.preventDefault();
     setValue('');
@@ -26,34 +32,53 @@ export function ClientCard({ bench }: { readonly bench: Workbench }): JSX.Elemen
     const id = client === undefined || client.id === 0 ? '' : ` id=${client.id}`;
     bench.act(`client ${NAME} ${awake?.self ?? 0} connect${id}`, command);
   };
+  if (bench.lab.isLesson && clients.all.length === 0) return null;
   return (
-    <form class={`client ${bench.lab.isWanted(command) ? 'wanted' : ''}`} onSubmit={send} aria-label="Client">
-      <b>Client</b>
-      <span class="said">{statusText(client)}</span>
-      {others.map((one) => (
-        <span key={one.name} class="said">
-          second client {statusText(one)}
+    <form
+      class={`client placed ${is_wanted ? 'wanted' : ''}`}
+      style={styleOf(box)}
+      onSubmit={send}
+      aria-label="Client"
+    >
+      <Status name={NAME} client={client} />
+      {other === undefined ? (
+        <p class="status">{client?.at === undefined ? 'not connected' : `connected to node ${client.at}`}</p>
+      ) : (
+        <Status name={other.name} client={other} />
+      )}
+      {(is_wanted || !bench.lab.isLesson) && (
+        <span class="ask">
+          <input
+            value={value}
+            placeholder={text}
+            aria-label="A value for the log"
+            maxLength={60}
+            onInput={({ currentTarget }) => setValue(currentTarget.value)}
+          />
+          <button type="submit">Send</button>
         </span>
-      ))}
-      <span class="ask">
-        <input
-          value={value}
-          placeholder={text}
-          aria-label="A value for the log"
-          maxLength={60}
-          onInput={({ currentTarget }) => setValue(currentTarget.value)}
-        />
-        <button type="submit">Send</button>
-      </span>
+      )}
     </form>
   );
 }
 
-function statusText(client: LabClient | undefined): string {
-  if (client === undefined) return '';
-  if (client.requested.length > 0) return 'waiting for a response';
-  const response = [...client.responses.values()].at(-1);
-  return response === undefined ? '' : `received: “${response}”`;
+function Status({
+  name,
+  client,
+}: {
+  readonly name: string;
+  readonly client: LabClient | undefined;
+}): JSX.Element {
+  const waiting = client?.requested.map(({ value }) => `“${value}”`).join(', ') ?? '';
+  return (
+    <p>
+      <b>Client {clientName(name)}</b>
+      {waiting !== '' && <span class="status">{waiting}: no acknowledgement</span>}
+      {waiting === '' && client?.acknowledged !== undefined && (
+        <span class="status acknowledged">✓ “{client.acknowledged}” acknowledged</span>
+      )}
+    </p>
+  );
 }
 
 /** Returns the default value: the lesson's, or else successive letters. */

@@ -1,228 +1,178 @@
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
-import { MESSAGE_NAMES } from '../../../src/core/types/message.js';
-import type { Packet } from '../network.js';
-import type { Passed } from '../scenario.js';
+import { useEffect, useState } from 'preact/hooks';
+import { MessageType } from '../../../src/core/types/message.js';
 import { nameOf } from '../scenario-text.js';
-import { messageLabel } from '../describe.js';
-import type { Laboratory } from '../laboratory.js';
-import type { View } from '../view.js';
 import { isWorkbench, type Bench, type Workbench } from './bench.js';
 import { ClientCard } from './client-card.js';
+import { arrowBetween, stageFor, styleOf, type Point, type Stage } from './layout.js';
 import { PacketMenu, Menu, NodeMenu } from './menus.js';
+import { Arrivals, Messages, pilesOf, type Pile } from './messages.js';
 import { NodeCard } from './node-card.js';
-import { CLIENT, positionOf, restOf, type Point } from './layout.js';
 
 /** The selected element, whose menu is open. */
-type Chosen = { readonly kind: 'packet' | 'node'; readonly no: number } | undefined;
+type Selected = { readonly kind: 'packet' | 'node'; readonly no: number } | undefined;
 
-/** With more messages in transit, only their types are shown. */
-const MAX_LABELLED = 4;
-
-/** The same limit per link, where messages are stacked. */
-const MAX_LABELLED_PER_LINK = 2;
-
-/** Further messages on a link are shown as a count. */
-const MAX_PER_LINK = 3;
-
-/** Draws the nodes, the client and the messages in transit. */
+/** Draws the nodes, the clients and the messages in transit. */
 export function Diagram({ bench }: { readonly bench: Bench }): JSX.Element {
-  const [chosen, choose] = useState<Chosen>();
-  const { view } = bench;
-  const { length } = view.agents;
-  const onChoose = isWorkbench(bench) ? choose : undefined;
+  const [selected, select] = useState<Selected>();
+  const { agents } = bench.view;
+  const stage = stageFor(agents.length, useIsNarrow());
+  const piles = pilesOf(bench, stage);
+  const onSelect = isWorkbench(bench) ? select : undefined;
   return (
     <section
-      class={`diagram of-${length} ${view.packets.length > MAX_LABELLED ? 'crowded' : ''}`}
+      class="diagram"
+      style={{ '--stage-width': `${stage.width}`, '--stage-height': `${stage.height}` }}
       aria-label="The cluster"
       tabIndex={-1}
     >
-      <Links bench={bench} />
-      {isWorkbench(bench) && <ClientCard bench={bench} />}
-      {view.agents.map((agent) => (
-        <NodeCard
-          key={`node ${agent.self}`}
-          agent={agent}
+      <div class="stage">
+        <svg class="links" viewBox={`0 0 ${stage.width} ${stage.height}`} aria-hidden="true">
+          <marker
+            id="head"
+            viewBox="0 0 10 10"
+            refX="8"
+            refY="5"
+            markerWidth="7"
+            markerHeight="7"
+            orient="auto"
+          >
+            <path d="M0 0 10 5 0 10z" />
+          </marker>
+          <Links bench={bench} stage={stage} piles={piles} />
+          {isWorkbench(bench) && <ClientLinks bench={bench} stage={stage} />}
+          {piles.map(({ arrow, slips }, i) => (
+            <Line key={i} points={arrow} kind={slips.every(({ is_lost }) => is_lost) ? 'lost' : 'arrow'} />
+          ))}
+        </svg>
+        {isWorkbench(bench) && <ClientCard bench={bench} box={stage.clients} />}
+        <Legend bench={bench} stage={stage} />
+        {agents.map((agent) => (
+          <NodeCard
+            key={`node ${agent.self}`}
+            agent={agent}
+            bench={bench}
+            box={stage.nodes[agent.self] ?? stage.legend}
+            onChoose={onSelect && (() => onSelect({ kind: 'node', no: agent.self }))}
+          />
+        ))}
+        <Messages
           bench={bench}
-          spot={positionOf(agent.self, length)}
-          onChoose={onChoose && (() => onChoose({ kind: 'node', no: agent.self }))}
+          stage={stage}
+          piles={piles}
+          onChoose={onSelect && ((no) => onSelect({ kind: 'packet', no }))}
         />
-      ))}
-      <Packets bench={bench} onChoose={onChoose && ((no) => onChoose({ kind: 'packet', no }))} />
-      <Arrivals view={view} />
-      {isWorkbench(bench) && chosen !== undefined && (
-        <ChosenMenu bench={bench} chosen={chosen} onClose={() => choose(undefined)} />
-      )}
+        <Arrivals bench={bench} stage={stage} />
+        {isWorkbench(bench) && selected !== undefined && (
+          <SelectedMenu {...{ bench, stage, piles, selected }} onClose={() => select(undefined)} />
+        )}
+      </div>
     </section>
   );
 }
 
-interface ChosenProps {
-  readonly bench: Workbench;
-  readonly chosen: NonNullable<Chosen>;
+/** The same condition selects the narrow layout in the stylesheet. */
+const NARROW = matchMedia('(max-width: 36rem)');
+
+function useIsNarrow(): boolean {
+  const [is_narrow, setNarrow] = useState(NARROW.matches);
+  useEffect(() => {
+    const update = (): void => setNarrow(NARROW.matches);
+    NARROW.addEventListener('change', update);
+    return () => NARROW.removeEventListener('change', update);
+  }, []);
+  return is_narrow;
+}
+
+interface StageProps<Kind extends Bench = Bench> {
+  readonly bench: Kind;
+  readonly stage: Stage;
+}
+
+interface SelectedProps extends StageProps<Workbench> {
+  readonly piles: readonly Pile[];
+  readonly selected: NonNullable<Selected>;
   readonly onClose: () => void;
 }
 
 /** The menu of the selected element, while that element exists. */
-function ChosenMenu({ bench, chosen, onClose }: ChosenProps): JSX.Element | null {
+function SelectedMenu({ bench, stage, piles, selected, onClose }: SelectedProps): JSX.Element | null {
   const { nodes, network } = bench.lab.scenario;
-  if (chosen.kind === 'node') {
-    const node = nodes[chosen.no];
-    if (node === undefined) return null;
+  const inPercent = ({ x, y }: Point): Point => ({ x: (100 * x) / stage.width, y: (100 * y) / stage.height });
+  if (selected.kind === 'node') {
+    const node = nodes[selected.no];
+    const box = stage.nodes[selected.no];
+    if (node === undefined || box === undefined) return null;
     return (
-      <Menu spot={positionOf(node.self, nodes.length)} title={`Node ${node.self}`} onClose={onClose}>
+      <Menu spot={inPercent(box)} title={`Node ${node.self}`} onClose={onClose}>
         <NodeMenu bench={bench} node={node} onDone={onClose} />
       </Menu>
     );
   }
-  const packet = network.transit.find(({ no }) => chosen.no === no);
-  if (packet === undefined) return null;
+  const packet = network.transit.find(({ no }) => selected.no === no);
+  const pile = piles.find(({ slips }) => slips.some((slip) => slip.packet === packet));
+  if (packet === undefined || pile === undefined) return null;
   const title = `${nameOf(packet.message)} to node ${packet.to}`;
   return (
-    <Menu spot={restOf(packet, nodes.length)} title={title} onClose={onClose}>
+    <Menu spot={inPercent(pile.label)} title={title} onClose={onClose}>
       <PacketMenu bench={bench} packet={packet} onDone={onClose} />
     </Menu>
   );
 }
 
-/** Draws the links. Cut links are dashed. */
-function Links({ bench }: { readonly bench: Bench }): JSX.Element {
-  const { agents: nodes, packets, cuts } = bench.view;
-  const lines = nodes.flatMap(({ self: a }) =>
-    nodes.slice(a + 1).map(({ self: b }) => {
-      const isCut = [String(a), String(b), `${a}->${b}`, `${b}->${a}`].some((link) => cuts.has(link));
-      const isBusy = packets.some(({ from, to }) => (from === a && to === b) || (from === b && to === a));
-      return {
-        key: `${a}-${b}`,
-        from: positionOf(a, nodes.length),
-        to: positionOf(b, nodes.length),
-        isCut,
-        isBusy,
-      };
+function Line({ points, kind }: { readonly points: readonly Point[]; readonly kind: string }): JSX.Element {
+  return <polyline class={kind} points={points.map(({ x, y }) => `${x},${y}`).join(' ')} />;
+}
+
+/** Draws the links that are idle or cut. A disconnected node has none. */
+function Links({ bench, stage, piles }: StageProps & { readonly piles: readonly Pile[] }): JSX.Element {
+  const { cuts } = bench.view;
+  const busy = piles.flatMap(({ slips }) => slips.map(({ from, to }) => `${from}->${to}`));
+  const lines = stage.nodes.flatMap((one, a) =>
+    stage.nodes.slice(0, a).map((other, b) => {
+      const directions = [`${a}->${b}`, `${b}->${a}`];
+      const is_cut = directions.some((link) => cuts.has(link));
+      const is_busy = directions.some((link) => busy.includes(link));
+      if (cuts.has(String(a)) || cuts.has(String(b)) || (is_busy && !is_cut)) return null;
+      return <Line key={`${a}-${b}`} points={arrowBetween(one, other)} kind={is_cut ? 'cut' : 'idle'} />;
     }),
   );
-  const agents = (bench.lab?.scenario.clients.all ?? []).flatMap(({ at }) => (at === undefined ? [] : [at]));
-  const clients = [...new Set(agents)].map((at) => ({
-    key: `client-${at}`,
-    from: CLIENT,
-    to: positionOf(at, nodes.length),
-    isCut: false,
-    isBusy: true,
-  }));
-  return (
-    <svg class="ways" viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
-      {[...lines, ...clients].map(({ key, from, to, isCut, isBusy }) => (
-        <line
-          key={key}
-          class={`${isCut ? 'cut' : isBusy ? 'busy' : ''} ${key.startsWith('client') ? 'session' : ''}`}
-          x1={from.x}
-          y1={from.y}
-          x2={to.x}
-          y2={to.y}
-        />
-      ))}
-    </svg>
-  );
+  return <>{lines}</>;
 }
 
-interface PacketsProps {
-  readonly bench: Bench;
-  readonly onChoose: ((no: number) => void) | undefined;
+/** Draws an arrow for each client that has sent or received a message in the last step. */
+function ClientLinks({ bench, stage }: StageProps): JSX.Element {
+  const exchanges = bench.view.passed.filter((one) => one.kind !== 'arrived');
+  const lines = exchanges.map(({ client, agent, kind, message }, i) => {
+    const node = stage.nodes[agent];
+    const is_last = !exchanges.slice(i + 1).some((later) => later.client === client);
+    if (node === undefined || !is_last || message.type === MessageType.ClientConn) return null;
+    const points = kind === 'asked' ? arrowBetween(stage.clients, node) : arrowBetween(node, stage.clients);
+    return <Line key={client} points={points} kind="arrow session" />;
+  });
+  return <>{lines}</>;
 }
 
-/** Draws the messages in transit, stacked per link. */
-function Packets({ bench, onChoose }: PacketsProps): JSX.Element {
-  const { agents, packets: transit } = bench.view;
-  const piles = new Map<string, Packet[]>();
-  for (const packet of transit) {
-    const route = `${packet.from}->${packet.to}`;
-    piles.set(route, [...(piles.get(route) ?? []), packet]);
-  }
+/** Explains the kinds of log entry that the diagram currently shows. */
+function Legend({ bench, stage }: StageProps): JSX.Element {
+  const cells = bench.view.agents.flatMap((agent) => agent.cells).filter(({ kind }) => kind !== 'hole');
   return (
-    <ul class="packets" aria-label="Messages in transit">
-      {[...piles].map(([route, packets]) => (
-        <Pile key={route} packets={packets} agents={agents.length} bench={bench} onChoose={onChoose} />
-      ))}
+    <ul class="legend placed" style={styleOf(stage.legend)} aria-label="Legend">
+      {cells.some(({ known, unwritten }) => !known && !unwritten) && (
+        <li>
+          <span class="swatch" /> accepted, on disk
+        </li>
+      )}
+      {cells.some(({ known }) => known) && (
+        <li>
+          <span class="swatch known">✓</span> known to be chosen
+        </li>
+      )}
+      {cells.some(({ unwritten }) => unwritten) && (
+        <li>
+          <span class="swatch unwritten" /> not on disk
+        </li>
+      )}
     </ul>
-  );
-}
-
-function Pile({
-  packets,
-  agents,
-  bench,
-  onChoose,
-}: PacketsProps & { readonly packets: readonly Packet[]; readonly agents: number }): JSX.Element | null {
-  const [first] = packets;
-  if (first === undefined) return null;
-  const rest = restOf(first, agents);
-  const { names } = bench.view;
-  const shown = packets.slice(0, MAX_PER_LINK);
-  const isWanted = (packet: Packet): boolean => isWorkbench(bench) && isPacketWanted(bench.lab, packet);
-  return (
-    <li
-      class={`pile ${rest.side} ${packets.length > MAX_LABELLED_PER_LINK ? 'crowded' : ''}`}
-      style={{ left: `${rest.x}%`, top: `${rest.y}%` }}
-    >
-      {shown.map((packet) => (
-        <button
-          key={packet.no}
-          type="button"
-          class={`packet ${nameOf(packet.message)} ${isWanted(packet) ? 'wanted' : ''}`}
-          style={offsetFrom(positionOf(packet.from, agents), rest)}
-          aria-haspopup="dialog"
-          disabled={onChoose === undefined}
-          onClick={() => onChoose?.(packet.no)}
-        >
-          <b>{nameOf(packet.message)}</b>{' '}
-          <span class="hidden">
-            from node {names.of(packet.from)} to node {names.of(packet.to)}:
-          </span>{' '}
-          <span class="speech">{messageLabel(packet.message, bench.label)}</span>
-        </button>
-      ))}
-      {packets.length > shown.length && <span class="more">and {packets.length - shown.length} more</span>}
-    </li>
-  );
-}
-
-/** Whether the lesson is waiting for an action on this message. */
-function isPacketWanted(lab: Laboratory, packet: Packet): boolean {
-  const words = lab.scenario.network.selectorFor(packet);
-  return ['deliver', 'drop', 'duplicate', 'hold'].some((verb) => lab.isWanted(`${verb} ${words}`));
-}
-
-/** Returns the CSS offsets that animate a message from its origin. */
-function offsetFrom(other: Point, rest: Point): Record<string, string> {
-  return { '--dx': `${other.x - rest.x}`, '--dy': `${other.y - rest.y}` };
-}
-
-function routeOf(one: Passed, agents: number): [Point, Point] {
-  if (one.kind === 'arrived') return [restOf(one.sent, agents), positionOf(one.sent.to, agents)];
-  const agent = positionOf(one.agent, agents);
-  return one.kind === 'asked' ? [CLIENT, agent] : [agent, CLIENT];
-}
-
-/** Animates the messages that have just arrived. */
-function Arrivals({ view }: { readonly view: View }): JSX.Element {
-  const { passed, at } = view;
-  const agents = view.agents.length;
-  return (
-    <div aria-hidden="true">
-      {passed.map((one, i) => {
-        const name =
-          one.kind === 'arrived' ? nameOf(one.sent.message) : (MESSAGE_NAMES[one.message.type] ?? '');
-        const [from, to] = routeOf(one, agents);
-        return (
-          <span
-            key={`${at} ${i}`}
-            class={`packet arriving ${name}`}
-            style={{ left: `${to.x}%`, top: `${to.y}%`, ...offsetFrom(from, to) }}
-          >
-            <b>{name}</b>
-          </span>
-        );
-      })}
-    </div>
   );
 }

@@ -1,60 +1,130 @@
 import type { JSX } from 'preact';
+import { choicesOf, labelled, linksOf, paragraphsOf, type Paragraph } from '../lesson.js';
 import type { Workbench } from './bench.js';
+import { LESSONS, numberOf } from './lessons/index.js';
+import { References } from './references.js';
+import { RichText } from './rich-text.js';
 
-/** Shows the lesson's text for the current step and the reader's task. */
+/** The keys that select the choices of a prediction. Digits would be confused with nodes. */
+export const CHOICE_KEYS: readonly string[] = ['A', 'B', 'C', 'D'];
+
+/** Shows the lesson's question, and the text for the current step. */
 export function LessonText({ bench }: { readonly bench: Workbench }): JSX.Element {
-  const { lab, lesson, nextLesson } = bench;
+  const { lab, lesson } = bench;
   const { steps } = lab.script;
+  const introduction = steps[0]?.prose ?? '';
   const is_first = !steps.slice(1, lab.at).some(({ prose }) => prose !== '');
-  const opening = is_first && lab.prose !== steps[0]?.prose ? (steps[0]?.prose ?? '') : '';
-  const paragraphs = `${opening}\n${lab.prose}`.split('\n').filter((text) => text !== '');
+  const opening = is_first && lab.prose !== introduction ? introduction : '';
+  const paragraphs = paragraphsOf(`${opening}\n${lab.prose}`);
   return (
-    <section class="lesson-text" aria-label="Description" aria-live="polite">
+    <section class="lesson-text" aria-label="Description">
+      {lesson !== undefined && (
+        <p class="number">
+          Lesson {numberOf(lesson)} of {LESSONS.length}
+        </p>
+      )}
       <h2>{lesson?.title ?? (steps.some(({ prose }) => prose !== '') ? 'A scenario' : 'Sandbox')}</h2>
-      {lab.hasBranched ? (
-        <p>
-          You have left the script and can experiment freely.{' '}
-          <button type="button" onClick={() => bench.returnToScript()}>
-            Back to the {lesson === undefined ? 'scenario' : 'lesson'}
-          </button>
+      {labelled(introduction, 'Question').map((text) => (
+        <p key={text} class="question">
+          <RichText text={text} />
         </p>
-      ) : (
-        paragraphs.map((text) => <Paragraph key={text} text={text} bench={bench} />)
-      )}
+      ))}
+      <div aria-live="polite">
+        {lab.hasBranched ? (
+          <p>
+            You have left the script and can experiment freely.{' '}
+            <button type="button" onClick={() => bench.returnToScript()}>
+              Back to the {lesson === undefined ? 'scenario' : 'lesson'}
+            </button>
+          </p>
+        ) : (
+          paragraphs.map((paragraph) => <Text key={paragraph.text} {...paragraph} bench={bench} />)
+        )}
+      </div>
       {lesson === undefined && paragraphs.length === 0 && !lab.hasBranched && <Hints />}
-      {nextLesson !== undefined && (
-        <p>
-          <button
-            type="button"
-            class="next-lesson"
-            onClick={() => bench.open({ lesson: nextLesson.id, at: Infinity })}
-          >
-            Next lesson: {nextLesson.title}
-          </button>
-        </p>
-      )}
     </section>
   );
 }
 
-/** Converts ASCII quotes to typographic ones. */
-function typeset(text: string): string {
-  return text.replaceAll(/"([^"]*)"/g, '“$1”').replaceAll("'", '’');
+interface TextProps extends Paragraph {
+  readonly bench: Workbench;
 }
 
-const YOURS = 'Your turn: ';
+function Text({ label, text, bench }: TextProps): JSX.Element | null {
+  const rich = <RichText text={text} />;
+  switch (label) {
+    case undefined:
+      return <p>{rich}</p>;
+    case 'Your turn':
+      return (
+        <p class={`callout yours ${bench.lab.ahead?.yours === true ? 'open' : ''}`}>
+          <b>Your turn:</b> {rich}
+        </p>
+      );
+    case 'Predict':
+      return <Prediction bench={bench}>{rich}</Prediction>;
+    case 'Outcome':
+      return (
+        <>
+          <Outcome bench={bench} />
+          <p>{rich}</p>
+        </>
+      );
+    case 'Rule':
+      return (
+        <div class="callout rule">
+          <p>
+            <b>The rule:</b> {rich}
+          </p>
+          <References links={linksOf(bench.lab.prose)} />
+        </div>
+      );
+    // These are shown as part of the heading, the prediction and the rule.
+    case 'Question':
+    case 'Choice':
+    case 'See':
+      return null;
+  }
+}
 
-function Paragraph({ text, bench }: { readonly text: string; readonly bench: Workbench }): JSX.Element {
-  if (!text.startsWith(YOURS)) return <p>{typeset(text)}</p>;
-  const is_open = bench.lab.ahead?.yours === true;
+function Prediction({
+  bench,
+  children,
+}: {
+  readonly bench: Workbench;
+  readonly children: JSX.Element;
+}): JSX.Element {
   return (
-    <p class={`yours ${is_open ? 'open' : 'done'}`}>
-      <b>Your turn:</b> {typeset(text.slice(YOURS.length))}{' '}
-      {is_open && (
-        <button type="button" class="show" onClick={() => bench.forward()}>
-          Show me
+    <div class="callout prediction" role="group" aria-label="Prediction">
+      <p>
+        <b>Predict:</b> {children}
+      </p>
+      {choicesOf(bench.lab.prose).map(({ text }, i) => (
+        <button
+          key={text}
+          type="button"
+          aria-keyshortcuts={CHOICE_KEYS[i]}
+          onClick={() => bench.predict(text)}
+        >
+          <kbd aria-hidden="true">{CHOICE_KEYS[i]}</kbd>
+          <span>
+            <RichText text={text} />
+          </span>
         </button>
-      )}
+      ))}
+    </div>
+  );
+}
+
+/** Compares the reader's prediction, if any, with what the core did. */
+function Outcome({ bench: { lab, prediction } }: { readonly bench: Workbench }): JSX.Element {
+  const outcome = lab.outcome?.text ?? '';
+  const is_right = prediction === outcome;
+  const is_wrong = prediction !== undefined && !is_right;
+  return (
+    <p class={`callout outcome ${is_right ? 'right' : ''}`}>
+      <b>{is_right ? '✓ As you predicted:' : is_wrong ? '✗ Not what you predicted:' : 'Outcome:'}</b>{' '}
+      <RichText text={outcome} />
     </p>
   );
 }

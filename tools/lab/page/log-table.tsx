@@ -53,10 +53,6 @@ export function LogTable({ bench }: { readonly bench: Bench }): JSX.Element {
           </tr>
         </tfoot>
       </table>
-      <p class="legend">
-        <span class="cell">x</span> accepted <span class="cell known">x</span> known chosen{' '}
-        <span class="cell unwritten">x</span> not yet on disk
-      </p>
     </section>
   );
 }
@@ -77,7 +73,7 @@ function Row({ agent, before, entries, bench }: RowProps): JSX.Element {
         {names.of(self)} <small>{partText(part, names)}</small>
       </th>
       <td class={promised?.unwritten === true ? 'unwritten' : ''}>
-        {promised === undefined ? '–' : `round ${promised.round} to ${names.of(promised.owner)}`}
+        {promised === undefined ? '–' : `round ${promised.round} to node ${names.of(promised.owner)}`}
       </td>
       {entries.map((entry) => {
         const cell = cells[entry - first];

@@ -1,72 +1,61 @@
 import { render, type JSX } from 'preact';
-import { useEffect } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import '../../../src/pages/common/theme.css';
+import { choicesOf } from '../lesson.js';
 import { RecordingInfo } from './recording-info.js';
 import { isWorkbench, useBench, type Bench, type Workbench } from './bench.js';
 import { Controls } from './controls.js';
 import './lab.css';
+import './diagram.css';
 import { LogTable } from './log-table.js';
 import { Action } from './menus.js';
 import { Diagram } from './diagram.js';
-import { LessonText } from './lesson-text.js';
+import { CHOICE_KEYS, LessonText } from './lesson-text.js';
+import { StepReport } from './step-report.js';
 import { Tools } from './tools.js';
+import { VoteTable } from './vote-table.js';
 
 function Page(): JSX.Element {
   const bench = useBench();
-  useArrows(bench);
+  useKeys(bench);
+  // In a low window the text scrolls, and each step must start at its top.
+  const story = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => story.current?.scrollTo({ top: 0 }), [bench.view, bench.view.at]);
   return (
     <>
       <Tools bench={bench} />
       <main>
-        {isWorkbench(bench) ? <LessonText bench={bench} /> : <RecordingInfo bench={bench} />}
-        <div class="bench">
-          <Diagram bench={bench} />
+        <div class="panel">
+          <div ref={story} class="story">
+            {isWorkbench(bench) ? <LessonText bench={bench} /> : <RecordingInfo bench={bench} />}
+            <StepReport bench={bench} />
+          </div>
           <Controls bench={bench} />
-          {isWorkbench(bench) && <Network bench={bench} />}
         </div>
-        <StepMessages bench={bench} />
-        <LogTable bench={bench} />
+        <Diagram bench={bench} />
+        <Tables bench={bench} />
       </main>
     </>
   );
 }
 
-/** Maximum number of links to earlier violations. */
-const MAX_BREAKS = 5;
-
-/** Shows the effects and violations of the last step. */
-function StepMessages({ bench }: { readonly bench: Bench }): JSX.Element {
-  const { view, error_text } = bench;
-  const broken = view.violations;
+/** Shows the votes or the logs. A recording has only logs, because it may lack some of the voters. */
+function Tables({ bench }: { readonly bench: Bench }): JSX.Element {
+  const [is_log_shown, showLog] = useState(false);
+  if (!isWorkbench(bench)) return <LogTable bench={bench} />;
+  const is_log = is_log_shown && !bench.lab.isLesson;
   return (
-    <section class="news" aria-label="Last step">
-      {error_text !== '' && (
-        <p class="complaint" role="alert">
-          {error_text}
-        </p>
-      )}
-      {broken.map(({ text }) => (
-        <p key={text} class="verdict" role="alert">
-          {text}
-        </p>
-      ))}
-      {view.breaks.some((at) => at < view.at) && (
-        <p class="breaks">
-          Earlier safety violations:
-          {view.breaks.slice(0, MAX_BREAKS).map((at) => (
-            <button key={at} type="button" onClick={() => bench.goTo(at)}>
-              step {at}
-            </button>
-          ))}
-        </p>
-      )}
-      <div role="status">
-        <ul>
-          {view.messages.map((line) => (
-            <li key={line}>{line}</li>
-          ))}
-        </ul>
+    <section class="tables" aria-label="Votes and logs">
+      <div class="bar">
+        <h3>{is_log ? 'Logs' : 'Which nodes have stored each value'}</h3>
+        {!bench.lab.isLesson && (
+          <button type="button" class="link" onClick={() => showLog(!is_log)}>
+            Show the {is_log ? 'votes' : 'logs'}
+          </button>
+        )}
+        {!bench.lab.isLesson && <Network bench={bench} />}
       </div>
+      {is_log ? <LogTable bench={bench} /> : <VoteTable bench={bench} />}
     </section>
   );
 }
@@ -92,17 +81,23 @@ function Network({ bench }: { readonly bench: Workbench }): JSX.Element | null {
   );
 }
 
-/** Binds the arrow keys to stepping, unless an input or dialog has the focus. */
-function useArrows(bench: Bench): void {
-  useEffect(() => {
+/** Binds the arrow keys to stepping and letters to predictions, unless an input or dialog has the focus. */
+function useKeys(bench: Bench): void {
+  useLayoutEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
       const { target, key } = event;
       const is_busy =
         target instanceof Element && target.closest('input, select, textarea, dialog, [role=dialog]');
       if (is_busy !== null && is_busy !== false) return;
-      if (event.altKey || event.ctrlKey || event.metaKey || event.shiftKey) return;
-      if (key === 'ArrowLeft' && bench.view.at > 1) bench.back();
-      else if (key === 'ArrowRight' && bench.lab?.ahead?.yours !== true) bench.forward();
+      if (event.altKey || event.ctrlKey || event.metaKey) return;
+      const choice =
+        bench.lab?.isLesson === true
+          ? choicesOf(bench.lab.prose)[CHOICE_KEYS.indexOf(key.toUpperCase())]
+          : undefined;
+      if (choice !== undefined) bench.predict(choice.text);
+      else if (event.shiftKey) return;
+      else if (key === 'ArrowLeft' && bench.view.at > bench.first) bench.back();
+      else if (key === 'ArrowRight') bench.forward();
       else return;
       event.preventDefault();
     };

@@ -1,10 +1,10 @@
 import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import type { TimerName } from '../../../src/core/types/event.js';
 import type { CoreNode } from '../core-node.js';
 import type { Packet } from '../network.js';
-import { messageLabel } from '../describe.js';
 import type { Workbench } from './bench.js';
+import { JsonDialog } from './json-dialog.js';
 import type { Point } from './layout.js';
 
 interface MenuProps {
@@ -95,9 +95,19 @@ export function PacketMenu({ bench, packet, onDone }: PacketMenuProps): JSX.Elem
   const { network } = bench.lab.scenario;
   const words = network.selectorFor(packet);
   const action = { bench, onDone };
+  const [is_json_shown, showJson] = useState(false);
   return (
     <>
-      <p class="speech">{messageLabel(packet.message)}</p>
+      <button type="button" aria-haspopup="dialog" onClick={() => showJson(true)}>
+        Show the JSON
+      </button>
+      {is_json_shown && (
+        <JsonDialog
+          messages={[{ kind: 'arrived', sent: packet }]}
+          names={bench.view.names}
+          onClose={onDone}
+        />
+      )}
       <Action {...action} command={`deliver ${words}`}>
         Deliver
       </Action>

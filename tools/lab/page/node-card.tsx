@@ -3,24 +3,20 @@ import type { Label } from '../labels.js';
 import type { Names } from '../names.js';
 import type { NodeView, Cell, Role } from '../node-view.js';
 import type { Bench } from './bench.js';
-import type { Point } from './layout.js';
+import { styleOf, type Box } from './layout.js';
 
-/** A card shows the end of the log, limited to this many entries and about this many characters. */
-const MAX_SHOWN = 4;
-const MAX_SHOWN_LENGTH = 12;
-
-/** Characters that fit into one cell. */
-const MAX_CELL_LENGTH = 8;
+/** A card shows the end of the log, limited to this many entries. */
+const MAX_SHOWN = 3;
 
 interface NodeProps {
   readonly agent: NodeView;
   readonly bench: Bench;
-  readonly spot: Point;
+  readonly box: Box;
   readonly onChoose: (() => void) | undefined;
 }
 
 /** Shows a node's role, promise and log. Clicking it opens the node's menu. */
-export function NodeCard({ agent, bench, spot, onChoose }: NodeProps): JSX.Element {
+export function NodeCard({ agent, bench, box, onChoose }: NodeProps): JSX.Element {
   const { self, part } = agent;
   const { names } = bench.view;
   const name = names.of(self);
@@ -30,15 +26,26 @@ export function NodeCard({ agent, bench, spot, onChoose }: NodeProps): JSX.Eleme
   );
   return (
     <article
-      class={`node ${part.kind} ${broken ? 'broken' : ''} ${is_wanted ? 'wanted' : ''}`}
-      style={{ left: `${spot.x}%`, top: `${spot.y}%` }}
+      class={`node placed ${part.kind} ${broken ? 'broken' : ''} ${is_wanted ? 'wanted' : ''}`}
+      style={styleOf(box)}
       aria-label={`Node ${name}`}
     >
       <button type="button" aria-haspopup="dialog" disabled={onChoose === undefined} onClick={onChoose}>
         <b>Node {name}</b> <span class="part">{partText(part, names)}</span>
       </button>
       {part.kind !== 'unrecorded' && <Held agent={agent} bench={bench} />}
+      <Faults agent={agent} bench={bench} />
     </article>
+  );
+}
+
+/** Marks a node that is disconnected or whose disk is stalled. */
+function Faults({ agent: { self }, bench }: Pick<NodeProps, 'agent' | 'bench'>): JSX.Element {
+  return (
+    <p class="faults">
+      {bench.view.cuts.has(String(self)) && <span>disconnected</span>}
+      {bench.lab?.scenario.slow.has(self) === true && <span>disk stalled</span>}
+    </p>
   );
 }
 
@@ -47,16 +54,14 @@ function Held({ agent, bench }: Pick<NodeProps, 'agent' | 'bench'>): JSX.Element
   const { self, cells, promised } = agent;
   const { names } = bench.view;
   const before = bench.view.before[self];
-  const shown = lastOf(cells, bench.label);
-  const is_new_promise = promised !== undefined && promised.round !== before?.promised?.round;
+  const shown = cells.slice(-MAX_SHOWN);
+  const is_new_promise = before !== undefined && promised?.round !== before.promised?.round;
   return (
     <>
       <p class={`promise ${is_new_promise ? 'new' : ''} ${promised?.unwritten === true ? 'unwritten' : ''}`}>
-        {promised === undefined ? 'no promise yet' : `promised round ${promised.round}`}
-        {promised !== undefined && <span class="whom"> to node {names.of(promised.owner)}</span>}
+        {(bench.lesson?.precedesPromises !== true || bench.lab?.isLesson !== true) && promiseText(promised)}
       </p>
       <ol class="log" aria-label={`Log of node ${names.of(self)}`}>
-        {cells.length > shown.length && <li class="more">…</li>}
         {shown.map((cell) => (
           <CellBox
             key={cell.entry}
@@ -71,30 +76,25 @@ function Held({ agent, bench }: Pick<NodeProps, 'agent' | 'bench'>): JSX.Element
   );
 }
 
-/** Returns the last cells that fit, but at least one. */
-function lastOf(cells: readonly Cell[], label: Label): readonly Cell[] {
-  const last = cells.slice(-MAX_SHOWN);
-  const lengthOf = ({ text }: Cell): number => Math.min(label(text).length, MAX_CELL_LENGTH);
-  while (last.length > 1 && last.reduce((sum, cell) => sum + lengthOf(cell), 0) > MAX_SHOWN_LENGTH) {
-    last.shift();
-  }
-  return last;
+function promiseText(promised: NodeView['promised']): string {
+  if (promised === undefined) return 'no promise yet';
+  return promised.unwritten ? `promised ${promised.round}, not on disk` : `promised round ${promised.round}`;
 }
 
 export function partText(part: Role, names: Names): string {
   switch (part.kind) {
     case 'leads':
-      return 'leader';
+      return `leads round ${part.round}`;
     case 'stands':
-      return 'candidate';
+      return `candidate, round ${part.round}`;
     case 'follows':
-      return `follows ${names.of(part.leader)}`;
+      return `follows node ${names.of(part.leader)}`;
     case 'promised':
-      return `promised to ${names.of(part.leader)}`;
+      return `waits for node ${names.of(part.leader)}`;
     case 'alone':
       return 'no leader';
     case 'down':
-      return 'down';
+      return '✕ down';
     case 'paused':
       return 'paused';
     case 'unrecorded':
@@ -119,10 +119,13 @@ export function CellBox({
       class={`cell ${cell.kind} ${cell.known ? 'known' : ''} ${cell.unwritten ? 'unwritten' : ''} ${is_new ? 'new' : ''} ${cell.kind === 'value' ? `hue-${hueOf(cell.text)}` : ''}`}
       title={titleOf(cell)}
     >
-      <span class="hidden">entry {cell.entry}: </span>
+      <small class="entry">entry {cell.entry}</small>{' '}
       <span class="value">
         {cell.kind === 'hole' ? '–' : cell.kind === 'value' ? label(cell.text) : cell.text}
       </span>
+      <small class="note" aria-hidden={cell.known}>
+        {cell.known ? '✓' : cell.round === undefined ? 'empty' : `round ${cell.round}`}
+      </small>
       <span class="hidden">
         , {state}
         {cell.unwritten ? ', not yet on disk' : ''}

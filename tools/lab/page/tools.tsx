@@ -1,8 +1,9 @@
-import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
 import { namesOf } from '../../mutants/switches.js';
 import { freeText, isWorkbench, type Bench, type Workbench } from './bench.js';
-import { LESSONS } from './lessons/index.js';
+import { Dialog } from './dialog.js';
+import { LESSONS, numberOf } from './lessons/index.js';
 import { MUTANT_DESCRIPTIONS } from './mutants.js';
 import { PROTOCOL_MUTANTS } from '../../mutants/table.js';
 
@@ -20,7 +21,7 @@ export function Tools({ bench }: { readonly bench: Bench }): JSX.Element {
         <Choice bench={bench} />
         {isWorkbench(bench) && (
           <button type="button" onClick={() => setTool('mistakes')}>
-            Mutants{mistakes > 0 ? ` (${mistakes})` : ''}
+            {mistakes > 0 ? `Rules switched off: ${mistakes}` : 'Switch off a rule'}
           </button>
         )}
         <button type="button" onClick={() => setTool('open')}>
@@ -51,9 +52,9 @@ function Choice({ bench }: { readonly bench: Bench }): JSX.Element {
     );
   };
   const list = (some: typeof LESSONS): JSX.Element[] =>
-    some.map(({ id, title }) => (
-      <option key={id} value={id}>
-        {title}
+    some.map((lesson) => (
+      <option key={lesson.id} value={lesson.id}>
+        {numberOf(lesson)}. {lesson.title}
       </option>
     ));
   return (
@@ -62,8 +63,8 @@ function Choice({ bench }: { readonly bench: Bench }): JSX.Element {
       value={bench.lesson?.id ?? 'free'}
       onChange={({ currentTarget }) => open(currentTarget.value)}
     >
-      <optgroup label="Lessons">{list(lessons)}</optgroup>
-      <optgroup label="Bugs that lose a value">{list(mistakes)}</optgroup>
+      <optgroup label="How Paxos works">{list(lessons)}</optgroup>
+      <optgroup label="With a rule switched off">{list(mistakes)}</optgroup>
       <optgroup label="Sandbox">
         {bench.lesson === undefined && (
           <option value="free" disabled>
@@ -80,28 +81,6 @@ function Choice({ bench }: { readonly bench: Bench }): JSX.Element {
 interface DialogProps<Kind extends Bench = Bench> {
   readonly bench: Kind;
   readonly onClose: () => void;
-}
-
-function Dialog({
-  title,
-  onClose,
-  children,
-}: {
-  readonly title: string;
-  readonly onClose: () => void;
-  readonly children: ComponentChildren;
-}): JSX.Element {
-  const box = useRef<HTMLDialogElement>(null);
-  useEffect(() => box.current?.showModal(), []);
-  return (
-    <dialog ref={box} aria-label={title} onClose={onClose}>
-      <h2>{title}</h2>
-      {children}
-      <form method="dialog">
-        <button type="submit">Close</button>
-      </form>
-    </dialog>
-  );
 }
 
 function Share({ bench, onClose }: DialogProps<Workbench>): JSX.Element {
@@ -183,10 +162,10 @@ function MutantsDialog({ bench, onClose }: DialogProps<Workbench>): JSX.Element 
     (mutant) => mutant in MUTANT_DESCRIPTIONS || mistakes.has(mutant),
   );
   return (
-    <Dialog title="Mutants" onClose={onClose}>
+    <Dialog title="Switch off a rule" onClose={onClose}>
       <p>
-        A mutant injects one bug into the protocol. Enable it, then kill nodes and drop messages to see how
-        the log is affected. The lessons under “Bugs that lose a value” show examples.
+        Each option injects one bug, a mutant, into the protocol. Enable it, then kill nodes and drop messages
+        to see how the log is affected. The lessons under “With a rule switched off” show examples.
       </p>
       <ul class="mistakes">
         {offered.map((mutant) => (
