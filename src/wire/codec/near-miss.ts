@@ -67,7 +67,8 @@ function resemblesValue(name: string): boolean {
 function isWithinOneEdit(a: string, b: string): boolean {
   let common = 0;
   while (common < a.length && a[common] === b[common]) common++;
-  const [rest_a, rest_b] = [a.slice(common), b.slice(common)];
+  const rest_a = a.slice(common);
+  const rest_b = b.slice(common);
   const is_swapped =
     rest_a[0] === rest_b[1] && rest_a[1] === rest_b[0] && rest_a.slice(2) === rest_b.slice(2);
   return (
