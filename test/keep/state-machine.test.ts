@@ -97,6 +97,28 @@ describe('keep, the state machine of the primary', () => {
     expect(promotion).to.include({ type: 'promote' });
   });
 
+  it('continues a long cut without waiting for its epoch checks, which release nothing', () => {
+    const state = running();
+    const partial: Input = () => ({
+      type: 'captured',
+      request_id: state.primary!.cycle!.request_id!,
+      chunks: 0,
+      is_latest: false,
+      is_partial: true,
+    });
+    const typesAfter = (...events: Input[]): string[] => apply(state, ...events).map(({ type }) => type);
+    apply(state, output(1));
+    expect(typesAfter(partial, partial)).to.eql(['capture', 'check-epoch', 'capture']);
+    expect(typesAfter(partial, partial, partial)).to.eql(['capture', 'capture', 'capture']);
+
+    apply(state, { type: 'timer', timer: 'pause' }, { type: 'timer', timer: 'stall' });
+    expect(state.primary?.is_stalled, 'the check is overdue').to.equal(true);
+    const request_id = state.primary!.background_check!;
+    expect(typesAfter({ type: 'answered', request_id, answer: COUNTS, is_latest: true })).to.eql(['resume']);
+    expect(state.primary?.is_stalled).to.equal(false);
+    expect(typesAfter(captured(1), responded())).to.eql(['send', 'release', 'confirmed']);
+  });
+
   it('defers a capture that becomes due before the files are prepared', () => {
     const due: Input = { type: 'timer', timer: 'poll' };
     const state = running();

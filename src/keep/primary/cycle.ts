@@ -152,14 +152,31 @@ export function onCaptured(
   }
 
   primary.captures++;
+  if (is_partial && chunks === 0) return continueCut(state, out, primary);
   if (!is_waiting && !isEpochCheckDue(primary, cycle, captured)) return endCycle(out, primary);
   cycle.type = 'check-epoch';
-  cycle.is_idle =
-    captured.is_idle === true && !cycle.is_blocked && !is_waiting && primary.stage === 'running';
+  cycle.is_idle = !is_waiting && isIdle(primary, cycle, captured);
   // Later bytes may respond to input that arrived after the early check began.
   const early_check = has_later_bytes ? undefined : cycle.early_check;
   if (early_check === 'confirmed') return onAcknowledged(state, out, primary, false);
   cycle.request_id = early_check ?? startEpochCheck(state, out, primary);
+}
+
+function isIdle({ stage }: PrimaryState, { is_blocked }: ReplicationCycle, captured: Captured): boolean {
+  return captured.is_idle === true && !is_blocked && stage === 'running';
+}
+
+/**
+ * Ends a cycle within a long cut, so that the next capture follows at once. The epoch is checked meanwhile. A
+ * capture works for only 50 ms, so waiting for each check would multiply the duration of the cut whenever the
+ * log responds slowly, as to a primary that is not the leader.
+ */
+function continueCut(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
+  if (primary.captures >= CAPTURES_PER_EPOCH_CHECK && primary.background_check === undefined) {
+    primary.captures = 0;
+    primary.background_check = startEpochCheck(state, out, primary);
+  }
+  endCycle(out, primary);
 }
 
 /**

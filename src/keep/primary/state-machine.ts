@@ -187,6 +187,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     captures: 0,
     is_reading: false,
     input_check: undefined,
+    background_check: undefined,
     is_paused: false,
     is_confirmed: false,
     is_stalled: false,
@@ -378,19 +379,17 @@ function onResponse(
   if (primary === undefined) return;
   const is_later = answer?.type === 'superseded' && answer.epoch > primary.epoch;
   if (is_later) return endEpoch(state, out);
-  if (!isAwaited(primary, request_id)) return;
+  const is_background = request_id === primary.background_check;
+  if (!is_background && !isAwaited(primary, request_id)) return;
   const is_over = answer?.type !== 'accepted' || answer.epoch !== primary.epoch;
   if (is_over) return endEpoch(state, out);
-  onAccepted(state, out, primary, is_latest);
+  if (!is_background) return onAccepted(state, out, primary, is_latest);
+  primary.background_check = undefined;
+  onConfirmed(state, out, primary);
 }
 
-/** The log has confirmed the epoch and accepted the chunk, if one was sent. */
-function onAccepted(
-  state: ProgramState,
-  out: ProgramEffect[],
-  primary: PrimaryState,
-  is_latest: boolean,
-): void {
+/** The log has confirmed the epoch, so the program may run for a while. */
+function onConfirmed(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   const grace_ms = primary.cycle?.is_idle === true ? IDLE_GRACE_MS : 0;
   out.push({ type: 'set-timer', timer: 'pause', after_ms: state.pause_after_ms + grace_ms });
   if (!primary.is_confirmed) out.push({ type: 'clear-timer', timer: 'stall' });
@@ -402,6 +401,16 @@ function onAccepted(
     if (state.program === 'paused') state.program = 'running';
     out.push({ type: 'resume' });
   }
+}
+
+/** The log has confirmed the epoch and accepted the chunk, if one was sent. */
+function onAccepted(
+  state: ProgramState,
+  out: ProgramEffect[],
+  primary: PrimaryState,
+  is_latest: boolean,
+): void {
+  onConfirmed(state, out, primary);
   const { cycle } = primary;
   onAcknowledged(state, out, primary, is_latest);
   if (primary.stage === 'confirming' && primary.cycle === undefined && cycle?.is_partial === false) {
@@ -413,6 +422,7 @@ function onAccepted(
 function onFailed(state: ProgramState, out: ProgramEffect[], request_id: number): void {
   const { primary, promotion } = state;
   if (promotion?.request_id === request_id) state.promotion = undefined;
+  if (primary?.background_check === request_id) primary.background_check = undefined;
   if (primary === undefined || !isAwaited(primary, request_id)) return;
   scheduleRetry(out, primary);
 }
@@ -443,8 +453,10 @@ function stallInterval_ms({ pause_after_ms }: ProgramState): number {
 function checkStall(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   const { cycle, is_paused, is_confirmed } = primary;
   if (is_confirmed && !is_paused) return;
-  if (cycle === undefined || cycle.type === 'capture') return setStallTimer(state, out);
-  if (cycle.is_large) {
+  const awaits_log =
+    (cycle !== undefined && cycle.type !== 'capture') || primary.background_check !== undefined;
+  if (!awaits_log) return setStallTimer(state, out);
+  if (cycle?.is_large === true) {
     primary.upload_wait_ms += stallInterval_ms(state);
     if (primary.upload_wait_ms < UPLOAD_STALL_MS) return setStallTimer(state, out);
   }

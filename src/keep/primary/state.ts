@@ -69,6 +69,8 @@ export interface PrimaryState {
   is_reading: boolean;
   /** The epoch check that started after the last input, until a cycle takes it. */
   input_check: EarlyCheck;
+  /** The ID of the pending epoch check that runs beside a long cut. It releases no output. */
+  background_check: number | undefined;
   /** Whether `pause` is in effect. It also applies to commands that run while the program does not. */
   is_paused: boolean;
   /** Whether the log has accepted a request in this epoch. */
