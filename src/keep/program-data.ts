@@ -347,6 +347,19 @@ export class ProgramData {
   }
 
   /**
+   * Whether this node has restarted, and competes with a last resort for the next promotion. It would lose with
+   * unchecked files, so it checks them without waiting for a primary. Its store must first have the whole log,
+   * or the checkout would take acknowledged writes for unreplicated ones.
+   */
+  get #prepares_for_promotion(): boolean {
+    const { state, peers } = this.#options;
+    const { own, members = [], has_quorum, is_replaying } = peers() ?? {};
+    const has_rival = own?.is_last_resort !== true && members.some(({ is_last_resort }) => is_last_resort);
+    const is_current = has_quorum === true && is_replaying === false;
+    return has_rival && is_current && state().last_primary_epoch === 0 && this.#directory?.is_own === true;
+  }
+
+  /**
    * Undefined unless another node runs the program. The report of an earlier epoch names a process that has
    * exited.
    */
@@ -386,13 +399,14 @@ export class ProgramData {
   async #pollFiles(isStopping: () => boolean): Promise<void> {
     const { peers, program } = this.#options;
     // These are functions because the node may be promoted during the first request.
-    const isFollowing = (): boolean =>
-      this.#is_replica && this.#is_idle && !isStopping() && peers()?.replica_problem === undefined;
+    const mayFollow = (): boolean => this.#is_idle && !isStopping() && peers()?.replica_problem === undefined;
+    const isFollowing = (): boolean => this.#is_replica && mayFollow();
     const pids = (): number[] => (this.#is_primary ? program.pids() : []);
     this.migration.cleanUp();
     this.#observeEarlierInstance();
     const is_serving = (peers()?.own?.runs ?? 0) > 0;
-    await this.#directory?.poll(isFollowing(), pids, this.#mode === 'directory', is_serving);
+    const follows_directory = mayFollow() && (this.#is_replica || this.#prepares_for_promotion);
+    await this.#directory?.poll(follows_directory, pids, this.#mode === 'directory', is_serving);
     if (this.#volumes.is_stalled) return;
     const has_databases = this.#contents === 'databases' && this.mismatch === undefined;
     await this.#active_databases?.poll(isFollowing() && has_databases, pids());

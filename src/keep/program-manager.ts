@@ -302,6 +302,7 @@ export class ProgramManager {
       moveTo: (target) => this.#switchOver(target),
       stop: () => this.#stop(),
       acceptTunnel: (socket) => this.#proxy.acceptTunnel(socket),
+      probeTunnels: (host, onSuccess) => this.#proxy.probeTunnels(host, onSuccess),
     });
     const { pause_after_ms } = timeoutsFor(peers.leader_timeout_ms);
     this.#state = newProgramState(peers.self, { files: Math.max(1, files.length), pause_after_ms });
@@ -745,6 +746,7 @@ export class ProgramManager {
     const text = JSON.stringify(members);
     if (text !== this.#members_text) this.#dispatch(members);
     this.#members_text = text;
+    this.#leaveSlowDisk(failovers, eligible);
     candidates.followPrimary(epochs);
     peers.raiseFormat();
     if (this.#data.has_hung_volume) this.#leaveHungVolume(peers, eligible[0]);
@@ -759,6 +761,20 @@ export class ProgramManager {
       this.#is_stopping ||
       this.#proxy.problem !== undefined
     );
+  }
+
+  #leaveSlowDisk(failovers: Failovers, eligible: readonly Member[]): void {
+    const { primary, epochs } = this.#state;
+    if (primary === undefined) return;
+    const to = failovers.pollSlowness(epochs, {
+      primary,
+      eligible,
+      is_serving: this.#reporter.is_serving,
+      longestWait_ms: () => Math.max(this.#gate.longest_wait_ms, this.#proxy.longest_unanswered_ms),
+    });
+    // A switchover that is already in progress retains its target.
+    const is_moving = primary.target !== undefined || this.#proxy.is_draining;
+    if (to !== undefined && !is_moving) void this.#switchOver({ ...to, is_failover: true });
   }
 
   /**

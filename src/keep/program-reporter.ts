@@ -103,13 +103,17 @@ export class ProgramReporter {
   get #findings(): Findings {
     const { state, failovers, epoch, is_stopping } = this.#view();
     const { data, proxy, failures } = this.#components;
+    const slowness = state.primary && failovers?.slownessIn(state.primary.epoch);
     const shutdown = proxy.is_draining ? 'draining' : 'stopping';
     return {
       is_serving: this.#is_serving,
       ineligible: (this.#ineligible ?? epoch?.capture.fault)?.text,
       warning: this.#warning,
       expects_failure: (failures.cause ?? data.conflict) !== undefined,
-      needs_failover: epoch?.health?.is_overdue === true || failures.lost_epochs.needs_failover,
+      needs_failover:
+        epoch?.health?.is_overdue === true ||
+        failures.lost_epochs.needs_failover ||
+        slowness?.needs_failover === true,
       is_cut_off: state.primary !== undefined && failovers?.monitor.is_cut_off === true,
       is_unsettled: data.is_unsettled,
       lifecycle: is_stopping ? shutdown : 'running',

@@ -450,6 +450,7 @@ export class Node implements StatusSource {
         ...(state.config.is_witness === true && { witness: true }),
         ...(this.#tiebreaker && { tiebreaker: this.#tiebreaker.report }),
       }),
+      probeTunnel: (peer, onSuccess) => this.replication.probeTunnel(peer, onSuccess),
       whyNoFailover: () => pairText(this.#tiebreaker?.status, 'waiting'),
       onBlocked: (not_ready) => this.#driver.dispatch({ type: 'not-ready', not_ready }),
       onOlder: (members) => this.#driver.dispatch({ type: 'older', members }),

@@ -176,6 +176,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-restarts':
     'The program is restarted to check that it can start on a replicated database, or to replicate its directory.',
   'keep-runs': 'This node is the primary, and the program accepts connections.',
+  'keep-slow': 'The primary switches over, because requests keep waiting while only its disk is slow.',
   'keep-starts': 'This node is starting the program.',
   'keep-unreachable': 'The program is running but does not accept connections.',
   'keep-wal': 'The database was switched to WAL mode, or a limit of WAL mode applies.',

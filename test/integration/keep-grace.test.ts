@@ -1,13 +1,15 @@
 import { expect } from 'chai';
 import type { ClusterView } from '../../src/server/monitoring/cluster-view.js';
+import { NO_STRACE, tamper } from '../faults/support/strace.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import type { TestNode } from '../support/cluster.js';
 import { itSlow } from '../support/depth.js';
-import { FilesMachine } from '../support/files-service.js';
+import { FilesMachine, underLoad, type Listing } from '../support/files-service.js';
 import { testToken } from '../support/keyed.js';
 import { eventually } from '../support/process.js';
 import { byRole, primaryAmong } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
+import { itUnless } from '../support/skipping.js';
 
 function untilView(
   node: TestNode,
@@ -53,6 +55,66 @@ describe('integration: when and where a program fails over', function () {
     expect(kept?.failovers?.map(({ cause }) => cause)).to.eql(['exited']);
     expect(successor.logged('keep-failover') + last_resort.logged('keep-failover')).to.include('exited');
   });
+
+  it('prefers the restarted nodes to a last resort that has stayed up, and reports one that is the primary', async () => {
+    const all = await cluster({ nodes: 3, starting: [], default_times: true });
+    const machines = await FilesMachine.on(all);
+    const [first, second, last_resort] = machines;
+    const start = (machine: FilesMachine): Promise<void> =>
+      machine.node.start(
+        ...machine.flags(`${machine.path}/`),
+        ...(machine === last_resort ? ['--last-resort'] : []),
+      );
+    await Promise.all(machines.map(start));
+    await first.list();
+    const acknowledged: Listing['uploads'] = {};
+    await first.upload(acknowledged);
+    await untilView(last_resort.node, 'a spare node', ({ may_fail }) => may_fail === 1);
+    const [primary] = await byRole([first, second]);
+
+    await Promise.all([first.node.kill(), second.node.kill()]);
+    await untilView(last_resort.node, 'a lasting outage', ({ members }) =>
+      members.every(
+        ({ address, last_heard_ms_ago }) => address === last_resort.node.name || last_heard_ms_ago! > 2_000,
+      ),
+    );
+    // The former primary is the harder case, because it must roll its directory back first.
+    await start(primary);
+    expect((await last_resort.list()).uploads).to.eql(acknowledged);
+    expect(last_resort.logged('keep-starts')).to.equal('');
+
+    const move = await all.command('move-program', last_resort.node.name, '--ask', primary.node.name);
+    expect(move.code, move.stderr).to.equal(0);
+    await untilView(last_resort.node, 'the note on the last resort', ({ kept }) =>
+      /is a last resort.*move-program/.test(kept?.placement ?? ''),
+    );
+  });
+
+  itUnless(NO_STRACE)(
+    'moves the program away from the only slow disk once requests keep waiting',
+    async () => {
+      const all = await cluster({ nodes: 3, starting: [], default_times: true });
+      const machines = await FilesMachine.on(all);
+      await Promise.all(machines.map((one) => one.node.start(...one.flags(`${one.path}/`))));
+      const [primary, replica] = await byRole(machines);
+      await untilView(replica.node, 'a spare node', ({ may_fail }) => may_fail === 1);
+      const acknowledged: Listing['uploads'] = {};
+      const strace = await tamper(all, primary.node, 'fdatasync,fsync', 'delay_enter=3s');
+      try {
+        const expectMove = async (): Promise<void> => {
+          await untilView(
+            replica.node,
+            'a move for slowness',
+            ({ kept }) => kept?.failovers?.at(-1)?.cause === 'slow',
+          );
+        };
+        await underLoad([replica], acknowledged, expectMove, 0, 200_000);
+      } finally {
+        await strace.end('SIGKILL');
+      }
+      expect((await replica.list()).uploads).to.include(acknowledged);
+    },
+  );
 
   itSlow('replaces a silent primary after 5 s, and does not count a switchover as a failover', async () => {
     const all = await cluster({ nodes: 3, starting: [], default_times: true });

@@ -187,10 +187,18 @@ describe('keep, candidates for primary', () => {
     expect(new Candidates(peers, () => undefined).eligible(epochs).map(({ node }) => node)).to.eql([3, 1, 2]);
   });
 
-  it('gives the other members 10 s to become ready after a restart of all nodes, before it promotes a last resort', () => {
+  it('gives the other members 10 s to become ready after a restart of all nodes or of a majority, before it promotes a last resort', () => {
     const member = (node: number, report: object) => ({ ...PRIMARY, node, idle_ms: 0, runs: 0, ...report });
     const members = [member(1, { is_last_resort: true }), member(2, { is_failing: true })];
-    const peers = { self: 1, leads: true, leader_timeout_ms: 400, voters: 3, members };
+    const peers = {
+      self: 1,
+      leads: true,
+      leader_timeout_ms: 400,
+      voters: 3,
+      members,
+      witnesses: [],
+      is_pair: false,
+    };
     const epochs = { ...NO_EPOCH, node: 2, has_files: true, is_directory: true } as const;
     const newCandidates = () => new Candidates(peers as unknown as ReplicationPeers, () => undefined);
     const waitsAt = (candidates: Candidates, now_ms: number) => {
@@ -211,6 +219,15 @@ describe('keep, candidates for primary', () => {
     members[1] = member(2, { is_failing: true });
     expect(waitsAt(running, 0), 'an ordinary failover').to.equal(false);
 
+    members[1] = member(2, { idle_ms: 2_000 });
+    peers.is_pair = true;
+    expect(waitsAt(running, 1_000), 'the survivor of a pair').to.equal(false);
+    peers.is_pair = false;
+    waitsAt(running, 60_000);
+    members[1] = member(2, { is_failing: true });
+    const after_outage = [60_100, 69_900, 70_000].map((now_ms) => waitsAt(running, now_ms));
+    expect(after_outage, 'the return of a majority').to.eql([true, true, false]);
+
     members[1] = member(2, { session: clientId(10) });
     expect(waitsAt(newCandidates(), 0), 'another member is ready').to.equal(false);
   });
@@ -218,7 +235,7 @@ describe('keep, candidates for primary', () => {
   it('logs the state of each voter once it has had no successor for 10 s', () => {
     const reports = [{ session: clientId(0) }, { is_failing: true, problem: 'its disk is full' }];
     const members = reports.map((report, i) => ({ ...PRIMARY, node: i + 1, idle_ms: 0, runs: 0, ...report }));
-    const peers = { self: 1, leads: true, leader_timeout_ms: 400, voters: 3, members };
+    const peers = { self: 1, leads: true, leader_timeout_ms: 400, voters: 3, members, witnesses: [] };
     const epochs = { ...NO_EPOCH, node: 3, has_files: true, is_directory: true } as const;
     const logged: string[] = [];
     try {

@@ -70,6 +70,13 @@ describe('keep, when the primary is replaced', () => {
     ['has a new session', { report: { session: clientId(8) } }, 'restarted', 50],
     ['runs without --keep', { primary: { report: undefined } }, 'restarted', 50],
     ['reports a failure', { report: { is_failing: true } }, 'failed', 50],
+    ['gives up because it is slow', { primary: { is_slow: true }, report: { is_failing: true } }, 'slow', 50],
+    [
+      'is slow and has a broken volume',
+      { primary: { is_slow: true }, report: { is_failing: true, problem: 'its volume is frozen' } },
+      'failed',
+      50,
+    ],
     ['is rejected', { primary: { is_rejected: true } }, 'removed', 50],
     ['is silent and refuses connections', { is_silent: true, is_refusing: true }, 'exited', 450],
     ['is silent', { is_silent: true }, 'silent', 5_200],
@@ -189,7 +196,7 @@ describe("keep, the probe of the primary's port", () => {
       return () => undefined;
     });
     for (const [second, [port, is_silent, epoch = 1]] of polls.entries()) {
-      probe.poll(second * 1_000, epoch, 1, is_silent);
+      probe.poll(second * 1_000, epoch, { node: 1, idle_ms: is_silent ? 1_500 : 0, is_silent });
       respond?.(port);
       respond = undefined;
     }
@@ -204,11 +211,22 @@ describe("keep, the probe of the primary's port", () => {
       ['refused', true],
     ] as const;
     expect(isRefusingAfter(...polls)).to.equal(true);
-    expect(isRefusingAfter(...polls, ['refused', false])).to.equal(false);
+    expect(isRefusingAfter(...polls, ['refused', false], ['unknown', false])).to.equal(false);
   });
 
-  it('ignores a port that has not accepted a connection in this epoch', () => {
-    expect(isRefusingAfter(['refused', false], ['refused', true])).to.equal(false);
-    expect(isRefusingAfter(['listens', false], ['refused', true, 2], ['refused', true, 2])).to.equal(false);
+  it('counts a refusal that is the first result, as on a node that has just started', () => {
+    expect(isRefusingAfter(['refused', true])).to.equal(true);
+    expect(isRefusingAfter(['refused', false], ['refused', true], ['refused', true])).to.equal(true);
+    expect(isRefusingAfter(['listens', false], ['refused', true, 2])).to.equal(true);
+  });
+
+  it('ignores a port that has only refused while the primary kept greeting, until it accepts', () => {
+    const firewall = [
+      ['refused', false],
+      ['refused', false],
+      ['refused', false],
+    ] as const;
+    expect(isRefusingAfter(...firewall, ['refused', true], ['refused', true])).to.equal(false);
+    expect(isRefusingAfter(...firewall, ['listens', false], ['refused', true])).to.equal(true);
   });
 });

@@ -71,6 +71,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   'keep/program-paths': 'quick',
   'keep/proxy': 'quick',
   'keep/proxy/peers': 'system',
+  'keep/slow-primary': 'quick',
   'keep/state-machine': 'quick',
   'keep/stats': 'quick',
   'keep/unreplicated-files': 'quick',

@@ -49,11 +49,12 @@ export async function underLoad(
   acknowledged: Listing['uploads'],
   during: () => Promise<void>,
   pause_ms = UPLOAD_PAUSE_MS,
+  bytes?: number,
 ): Promise<void> {
   const load = { is_over: false };
   const clients = machines.map(async (machine) => {
     while (!load.is_over) {
-      await machine.upload(acknowledged).then(
+      await machine.upload(acknowledged, bytes).then(
         () => pause(pause_ms),
         () => pause(RETRY_PAUSE_MS),
       );

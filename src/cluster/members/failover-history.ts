@@ -8,7 +8,7 @@
 const STALL_CAUSES = ['silent', 'isolated', 'blocked'] as const;
 export type StallCause = (typeof STALL_CAUSES)[number];
 
-const FAILOVER_CAUSES = [...STALL_CAUSES, 'exited', 'restarted', 'failed', 'removed'] as const;
+const FAILOVER_CAUSES = [...STALL_CAUSES, 'exited', 'restarted', 'failed', 'removed', 'slow'] as const;
 export type FailoverCause = (typeof FAILOVER_CAUSES)[number];
 
 export function isStall(cause: string): boolean {
@@ -45,6 +45,7 @@ const CAUSE_TEXTS: Readonly<Record<FailoverCause, string>> = {
   restarted: 'restarted',
   failed: 'reported a failure',
   removed: 'was no longer a voter',
+  slow: 'delayed its clients with a slow disk',
 };
 
 export function secondsText(ms: number): string {

@@ -7,7 +7,8 @@
  * therefore reports its faulty links (`link-monitor.ts`), and every node evaluates these reports in the same
  * way:
  *
- * 1. A voter is *isolated* if it lacks working links to a majority.
+ * 1. A voter is *isolated* if it lacks working links to a majority. For the primary, a link works as long as
+ *    its established connections do, because replacing it would interrupt the clients that they serve.
  * 2. The isolated voters are *excluded* if another voter could serve with a majority that contains none of
  *    them.
  *
@@ -30,8 +31,9 @@ import { MessageType, type PeerMessage } from '../../core/types/message.js';
  * - `down`: no greeting of the peer arrives.
  * - `udp`: its greetings arrive, but show that it does not receive this node's.
  * - `tcp`: its greetings arrive, but this node cannot connect to it and send a full packet.
+ * - `connect`: likewise, but one of the two serves the program, and the proxy tunnel between them works.
  */
-export const LINK_FAULTS = ['down', 'udp', 'tcp'] as const;
+export const LINK_FAULTS = ['down', 'udp', 'tcp', 'connect'] as const;
 export type LinkFault = (typeof LINK_FAULTS)[number];
 
 /** The faults that one voter has found, by peer. */
@@ -70,6 +72,8 @@ export interface ExclusionInputs {
   /** Whether a voter could lead and run the program. */
   readonly canServe: (voter: AgentIndex) => boolean;
   readonly isExcluded: (voter: AgentIndex) => boolean;
+  /** Whether a managed program runs on a voter. */
+  readonly isPrimary?: (voter: AgentIndex) => boolean;
 }
 
 export function excludedVoters(inputs: ExclusionInputs): Map<AgentIndex, Exclusion> {
@@ -77,9 +81,9 @@ export function excludedVoters(inputs: ExclusionInputs): Map<AgentIndex, Exclusi
   const all = [...reports.keys()];
   const excluded = new Map<AgentIndex, Exclusion>();
   // The leader timeout already handles `down`, and that report is briefly outdated whenever a node returns.
-  const isolated = all.filter(
-    (voter) => !hasMajority(inputs, voter, all, (fault) => fault === 'udp' || fault === 'tcp'),
-  );
+  const isolates = (voter: AgentIndex, fault: LinkFault | undefined): boolean =>
+    fault === 'udp' || fault === 'tcp' || (fault === 'connect' && inputs.isPrimary?.(voter) !== true);
+  const isolated = all.filter((voter) => !hasMajority(inputs, voter, all, (fault) => isolates(voter, fault)));
   const linked = all.filter((voter) => !isolated.includes(voter));
   if (isolated.length > 0 && hasSuccessor(inputs, linked)) {
     for (const voter of isolated) excluded.set(voter, 'isolated');

@@ -4,6 +4,8 @@
  *
  * UDP needs no further message: each greeting echoes the counter of the last greeting that its sender
  * received, so a changing echo shows a round trip. TCP is tested with a short connection (`link-probe.ts`).
+ * If that fails, the proxy tunnel is tested too, because a full connection-tracking table or a new firewall
+ * rule may stop only new connections.
  *
  * A crash, a pause or an overload must not look like a faulty link. The time without a success is therefore
  * counted only while both nodes are running: each tick of this node and each greeting of the peer vouches for
@@ -23,6 +25,7 @@ import {
   type Pace,
   type VoterReport,
 } from './isolation.js';
+import type { ProgramPhase } from './program-phase.js';
 import { quorumSize } from '../../core/types/quorum.js';
 
 /** Nodes greet and tick at least once a second. */
@@ -36,6 +39,9 @@ const SILENCE_MS = 1_200;
 const MIN_ROUND_TRIP_MS = 3_000;
 
 const PROBE_INTERVAL_MS = 2_000;
+
+/** A tunnel is probed once a probe's connection is this late, and again this long after each success. */
+const TUNNEL_PROBE_MS = 1_000;
 
 /** The shortest of this many probes counts as the round-trip time, because load only ever adds to it. */
 const ROUND_TRIP_SAMPLES = 5;
@@ -57,6 +63,10 @@ export interface LinkMonitorOptions {
   readonly heartbeat_ms: number;
   /** See `probeLink`. */
   readonly probe: (peer: AgentIndex, is_padded: boolean, onSuccess: () => void) => () => void;
+  /** The same test over the proxy tunnel between this node and `peer`, if there is one. */
+  readonly probeTunnel?: ((peer: AgentIndex, onSuccess: () => void) => void) | undefined;
+  /** The phase of the managed program on a voter, which may be this node. */
+  readonly phaseOf?: (voter: AgentIndex) => ProgramPhase;
   /** This node's pace. */
   readonly pace: () => Pace;
   /** See `ExclusionInputs`. */
@@ -87,6 +97,8 @@ interface Link {
   since_echo_ms: number;
   since_connection_ms: number;
   since_probe_ms: number;
+  /** The counted time since the last connection or successful probe of the tunnel. */
+  since_traffic_ms: number;
   /** The time for which the peer's greetings vouch, and which has not been counted yet. */
   vouched_ms: number;
   /** The round-trip times that the latest successful probes have shown. */
@@ -130,7 +142,8 @@ export class LinkMonitor {
    * are proposed again.
    */
   isUnfetchable(voter: AgentIndex, committed: number): boolean {
-    if (!this.isExcluded(voter) || this.#own_faults.get(voter) !== 'tcp') return false;
+    const fault = this.#own_faults.get(voter);
+    if (!this.isExcluded(voter) || (fault !== 'tcp' && fault !== 'connect')) return false;
     return !this.#options.voters().some((other) => {
       const is_source = !this.#own_faults.has(other) && !this.isExcluded(other);
       return is_source && (this.#links.get(other)?.committed ?? 0) >= committed;
@@ -175,6 +188,7 @@ export class LinkMonitor {
         since_echo_ms: 0,
         since_connection_ms: 0,
         since_probe_ms: 0,
+        since_traffic_ms: 0,
         vouched_ms: 0,
         round_trips_ms: [],
         probes: [],
@@ -207,6 +221,7 @@ export class LinkMonitor {
     for (const [member, link] of this.#links) {
       if (voters.includes(member)) continue;
       link.since_connection_ms = 0;
+      link.since_traffic_ms = 0;
       link.since_greeting_ms += elapsed_ms;
       cancelProbes(link);
       if (link.since_greeting_ms < SILENCE_MS) others.set(member, link.reported);
@@ -233,6 +248,7 @@ export class LinkMonitor {
       voters: voters.length,
       canServe,
       isExcluded: (voter) => this.isExcluded(voter),
+      isPrimary: (voter) => ['serving', 'paused'].includes(this.#options.phaseOf?.(voter) ?? 'replica'),
     });
     this.#setExcluded(new Map(this.#settling_exclusions.update([...excluded], elapsed_ms)));
   }
@@ -245,6 +261,7 @@ export class LinkMonitor {
     link.since_echo_ms += running_ms;
     link.since_connection_ms += running_ms;
     link.since_probe_ms += running_ms;
+    link.since_traffic_ms += running_ms;
     if (link.since_probe_ms >= PROBE_INTERVAL_MS) {
       link.since_probe_ms = 0;
       if (link.probes.length === MAX_PROBES) link.probes.shift()?.();
@@ -252,9 +269,22 @@ export class LinkMonitor {
       const is_padded = link.reported.pace !== undefined;
       link.probes.push(this.#probe(peer, link, is_padded));
     }
+    const is_late = link.since_connection_ms > PROBE_INTERVAL_MS + TUNNEL_PROBE_MS;
+    if (is_late && link.since_traffic_ms >= TUNNEL_PROBE_MS) this.#probeTunnel(peer, link);
     const limit_ms = Math.max(MIN_ROUND_TRIP_MS, 2 * this.#options.leader_timeout_ms);
     if (link.since_echo_ms > limit_ms) return 'udp';
-    return link.since_connection_ms > PROBE_INTERVAL_MS + limit_ms ? 'tcp' : undefined;
+    if (link.since_traffic_ms > PROBE_INTERVAL_MS + limit_ms) return 'tcp';
+    return link.since_connection_ms > PROBE_INTERVAL_MS + limit_ms ? 'connect' : undefined;
+  }
+
+  /**
+   * A tunnel counts only while the primary serves. A large write or a new leader may need a new connection,
+   * and the primary then pauses its program. A node that does not vote must connect before it may do so.
+   */
+  #probeTunnel(peer: AgentIndex, link: Link): void {
+    const { self, voters, probeTunnel, phaseOf } = this.#options;
+    const is_serving = [self, peer].some((voter) => phaseOf?.(voter) === 'serving');
+    if (is_serving && voters().includes(self)) probeTunnel?.(peer, () => (link.since_traffic_ms = 0));
   }
 
   #probe(peer: AgentIndex, link: Link, is_padded: boolean): () => void {
@@ -262,6 +292,7 @@ export class LinkMonitor {
     const started_ms = now_ms();
     return probe(peer, is_padded, () => {
       link.since_connection_ms = 0;
+      link.since_traffic_ms = 0;
       // The padding needs a second round trip after the handshake.
       link.round_trips_ms.push((now_ms() - started_ms) / (is_padded ? 2 : 1));
       if (link.round_trips_ms.length > ROUND_TRIP_SAMPLES) link.round_trips_ms.shift();

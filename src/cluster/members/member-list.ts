@@ -127,6 +127,8 @@ export interface MemberStatus {
   readonly runs_program?: true;
   /** Present if it reports that the program has never accepted clients there. */
   readonly untried?: true;
+  /** Present if it was started with `--last-resort`. */
+  readonly last_resort?: true;
   /** Present on the primary: the program's condition and main process. */
   readonly program?: { readonly health: string; readonly pid: number | undefined };
   /**
@@ -265,11 +267,14 @@ function own(
   };
 }
 
-function primaryFlag(keeps: PeerState['keeps']): Pick<MemberStatus, 'runs_program' | 'program' | 'untried'> {
-  const { runs = 0, health, pid, is_untried } = keeps ?? {};
+function primaryFlag(
+  keeps: PeerState['keeps'],
+): Pick<MemberStatus, 'runs_program' | 'program' | 'untried' | 'last_resort'> {
+  const { runs = 0, health, pid, is_untried, is_last_resort } = keeps ?? {};
   return {
     ...(runs > 0 && { runs_program: true }),
     ...(is_untried === true && { untried: true }),
+    ...(is_last_resort === true && { last_resort: true }),
     ...(health !== undefined && { program: { health, pid } }),
   };
 }

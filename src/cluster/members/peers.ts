@@ -78,6 +78,8 @@ import { claimsLeadership, EXCLUSION_TEXTS, type Exclusion, type VoterReport } f
 import { quorumFlush_ms, type FlushTimes } from './flush-times.js';
 import type { PaceMonitor } from './pace-monitor.js';
 import { PEER_TRAITS, peerStatusOf, type PeerStatus } from './peer-status.js';
+import { phaseOf } from './program-phase.js';
+import { hasFailure } from './program-status.js';
 import { probeLink } from '../../net/common/link-probe.js';
 
 /** Upper bound on the wait for a peer to record this incarnation. */
@@ -135,6 +137,8 @@ export interface PeersOptions {
   appCondition(): Condition | undefined;
   /** Why the tiebreaker does not let this node continue without a quorum, and the remedy. */
   whyNoFailover?(): string | undefined;
+  /** See `LinkMonitorOptions`. */
+  readonly probeTunnel?: (peer: AgentIndex, onSuccess: () => void) => void;
   /** The application state to include in greetings. */
   application(): AppReport;
   /** Called when a condition starts to block all requests, and with undefined when it clears. */
@@ -257,15 +261,15 @@ export class Peers {
         const route = this.routes.find(({ index }) => index === peer);
         return route === undefined ? () => undefined : probeLink(here, route.address, is_padded, onSuccess);
       },
+      probeTunnel: this.#options.probeTunnel,
+      phaseOf: (voter) => phaseOf((voter === self ? this.keeps : this.#reported.get(voter)?.keeps) ?? {}),
       pace: () => this.#options.pace.pace,
       canServe: (voter) => {
         const { ineligible, keeps } =
           voter === self
             ? { ineligible: this.#options.ineligible(), keeps: this.keeps }
             : this.peerState(voter);
-        // A failure of the program stays in `problem` after `is_failing` has expired.
-        const has_failed = keeps?.problem !== undefined && keeps.is_warning !== true;
-        return ineligible === undefined && keeps?.is_failing !== true && !has_failed;
+        return ineligible === undefined && keeps?.is_failing !== true && !hasFailure(keeps);
       },
       onExclusion: (voter, exclusion) => {
         // For this node, `#checkReadiness` logs the condition.

@@ -42,6 +42,11 @@ export function rankOf({ problem, is_last_resort }: ReplicationReport): number {
   return (problem === undefined ? 0 : 2) + (is_last_resort === true ? 1 : 0);
 }
 
+/** Whether the program has failed on the member, or is expected to. That outlasts `is_failing`. */
+export function hasFailure(report: ReplicationReport | undefined): boolean {
+  return report?.problem !== undefined && report.is_warning !== true;
+}
+
 /** This node's contact with a voter, which may be a witness or this node itself. */
 export interface VoterContact {
   readonly node: number;

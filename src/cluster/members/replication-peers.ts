@@ -107,6 +107,8 @@ export interface LocalProgram {
   readonly stop: () => Promise<void>;
   /** Serves the clients that another member forwards over `socket`. */
   readonly acceptTunnel: AcceptTunnel;
+  /** Calls `onSuccess` if a proxy tunnel to or from `host` carries a full packet and a response. */
+  readonly probeTunnels: (host: string, onSuccess: () => void) => void;
 }
 
 /** The interval between checks for the completion of a switchover. */
@@ -384,6 +386,12 @@ export class ReplicationPeers {
   }
 
   readonly acceptTunnel: AcceptTunnel = (socket) => this.#manager?.acceptTunnel(socket);
+
+  /** See `LinkMonitorOptions`. */
+  probeTunnel(peer: AgentIndex, onSuccess: () => void): void {
+    const host = this.hostOf(peer + 1);
+    if (host !== undefined) this.#manager?.probeTunnels(host, onSuccess);
+  }
 
   /** Returns an in-process client that continues `session`. */
   ownClient(session: Session): InProcessClient {

@@ -20,6 +20,7 @@ import { databaseSources, directorySources, waitFor, wantsDirectory, type Source
 import { latestPrimary, rankOf, type ReplicationMember } from '../../cluster/members/program-status.js';
 import { timeoutsFor } from './state.js';
 import type { Member, MembersEvent } from './events.js';
+import { LastResortWait } from './last-resort-wait.js';
 import { membersEvent } from './primary-monitor.js';
 import { WaitLog } from './wait-log.js';
 import { MixedCluster } from '../legacy/mixed-cluster.js';
@@ -43,11 +44,6 @@ const STALL_MS = 2_000;
  */
 const GONE_MS = 1_000;
 
-/**
- * After a restart of all nodes, the others get this long to become ready before a last resort is promoted.
- */
-const LAST_RESORT_WAIT_MS = 10_000;
-
 export class Candidates {
   readonly #peers: ReplicationPeers;
   readonly #log: Log;
@@ -60,8 +56,7 @@ export class Candidates {
   readonly #failover: WaitLog;
   /** The last message that named the primary. */
   #primary = '';
-  /** When this node, as the leader, could first have promoted a last resort. */
-  #last_resort_ms: number | undefined;
+  readonly #last_resort = new LastResortWait();
   /** When the primary was last seen copying its directory in a migration. */
   copying_ms = -Infinity;
   readonly legacy: MixedCluster;
@@ -95,6 +90,8 @@ export class Candidates {
     const event = membersEvent(leads, this.eligible(epochs), epochs, { is_replaced, is_reachable });
     const needs_successor = leads && is_replaced && contentsOf(epochs) !== 'empty';
     this.#failover.note(needs_successor ? this.#describeCandidates() : undefined);
+    // The survivor of a pair has no majority in an ordinary failover.
+    if (!this.has_majority && !this.#peers.is_pair) this.#last_resort.noteLostMajority();
     return leads && this.#awaitsOtherThan(event.eligible[0]) ? { ...event, awaits_primary: true } : event;
   }
 
@@ -107,15 +104,9 @@ export class Candidates {
     return `waiting for a new primary. The reachable voters are ${states.join('; ')}`;
   }
 
-  /**
-   * Whether `best` is a last resort that may merely have started first. That is possible until this node has
-   * seen a primary. Later failovers do not wait.
-   */
   #awaitsOtherThan(best: Member | undefined): boolean {
-    if (this.#primary !== '') return false;
-    if (this.#peers.members.find(({ node }) => node === best?.node)?.is_last_resort !== true) return false;
-    this.#last_resort_ms ??= performance.now();
-    return performance.now() - this.#last_resort_ms < LAST_RESORT_WAIT_MS;
+    const is_last_resort = this.#peers.members.find(({ node }) => node === best?.node)?.is_last_resort;
+    return is_last_resort === true && this.#last_resort.isWaiting(performance.now());
   }
 
   /** Whether enough voters are up for the log to respond. */
@@ -246,6 +237,7 @@ export class Candidates {
   #notePrimary(primary: ReplicationMember): void {
     const { node, address, runs } = primary;
     this.legacy.notePrimary(primary);
+    this.#last_resort.noteService();
     const text = `the primary is ${formatAddress(address)}; this node is a replica`;
     const promotion = `${runs} ${text}`;
     if (promotion !== this.#primary && node !== this.#peers.self) {

@@ -11,7 +11,7 @@ export interface Member {
   readonly session: number;
   /** The format of an epoch in which it is promoted. If absent, that follows from the contents of the log. */
   readonly entry_format?: Extract<EntryFormat, 'tree'>;
-  /** On the target of a `move`: the reason is an unhealthy program, and not a request or a shutdown. */
+  /** On the target of a `move`: the reason is a fault of this node, and not a request or a shutdown. */
   readonly is_failover?: true;
 }
 

@@ -1,15 +1,17 @@
 /**
- * Supplies `PrimaryMonitor` with this node's view of the cluster, and records each failover that this node
- * performs: its cause when the log has accepted the promotion, and its outage when a program serves again. A
- * switchover, and the first promotion after all nodes were stopped, are no failovers.
+ * Supplies `PrimaryMonitor` and `SlowPrimary` with this node's view of the cluster, and records each failover
+ * that this node performs: its cause when the log has accepted the promotion, and its outage when a program
+ * serves again. A requested switchover, and the first promotion after all nodes were stopped, are no
+ * failovers.
  */
 import { causeText, isStall, secondsText, type Failover } from '../../cluster/members/failover-history.js';
 import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
 import type { Log } from '../../common/logging.js';
 import type { Epochs } from '../common/log-entries.js';
 import type { Member } from './events.js';
-import { PrimaryMonitor, type MonitorTimes } from './primary-monitor.js';
+import { PrimaryMonitor, type ClusterSample, type MonitorTimes } from './primary-monitor.js';
 import { RefusalProbe } from './refusal-probe.js';
+import { SlowPrimary, type ServiceSample } from './slow-primary.js';
 import { timeoutsFor } from './state.js';
 
 /**
@@ -32,6 +34,8 @@ export class Failovers {
   readonly #times: MonitorTimes;
   readonly #probe: RefusalProbe;
   readonly monitor: PrimaryMonitor;
+  /** For the last epoch in which this node was the primary. */
+  #slowness: { readonly epoch: number; readonly policy: SlowPrimary } | undefined;
   /** Until the local replica has applied the promotion, and from then until a program serves. */
   #proposed: Attempt | undefined;
   #accepted: Attempt | undefined;
@@ -47,17 +51,43 @@ export class Failovers {
     this.monitor = new PrimaryMonitor(this.#times);
   }
 
+  #sample(epochs: Epochs): ClusterSample {
+    const { contacts: voters, leadership, is_pair } = this.#peers;
+    return { epochs, voters, leadership, is_pair, is_refusing: this.#probe.is_refusing };
+  }
+
   poll(epochs: Epochs): void {
-    const { self, contacts: voters, leadership, is_pair } = this.#peers;
+    const { self } = this.#peers;
+    const sample = this.#sample(epochs);
     const now_ms = performance.now();
-    const primary = voters.find(({ node }) => node === epochs.node && node !== self);
-    const is_late =
-      primary !== undefined && (primary.idle_ms ?? Infinity) > PROBE_SHARE * this.#times.silence_ms;
-    this.#probe.poll(now_ms, epochs.epoch, primary?.node, is_late);
-    this.monitor.poll(now_ms, { epochs, voters, leadership, is_pair, is_refusing: this.#probe.is_refusing });
+    const primary = sample.voters.find(({ node }) => node === epochs.node && node !== self);
+    const idle_ms = primary?.idle_ms ?? Infinity;
+    const is_late = primary !== undefined && idle_ms > PROBE_SHARE * this.#times.silence_ms;
+    this.#probe.poll(now_ms, epochs.epoch, primary && { node: primary.node, idle_ms, is_silent: is_late });
+    this.monitor.poll(now_ms, { ...sample, is_refusing: this.#probe.is_refusing });
     this.is_urgent = is_late || !this.monitor.is_working;
     this.#recordPromotion(epochs);
     this.#recordOutage(now_ms);
+  }
+
+  /** Call on the primary. Returns the member to which it must switch over because of its slow disk, once. */
+  pollSlowness(epochs: Epochs, service: Omit<ServiceSample, 'failovers'>): Member | undefined {
+    if (this.#slowness?.epoch !== epochs.epoch) {
+      this.#slowness = { epoch: epochs.epoch, policy: new SlowPrimary(this.#times) };
+    }
+    const failovers = this.#peers.failovers.records;
+    const to = this.#slowness.policy.poll(performance.now(), this.#sample(epochs), { ...service, failovers });
+    if (to === undefined) return undefined;
+    const text =
+      `switching over to member ${to.node}, because requests keep waiting while only this node is slow. ` +
+      'Check its disk, and its limits on I/O, CPU time and memory';
+    this.#log('warn', 'keep-slow', text, { epoch: epochs.epoch });
+    return to;
+  }
+
+  /** Undefined unless this node has been the primary of `epoch`. */
+  slownessIn(epoch: number): Pick<SlowPrimary, 'is_leaving' | 'needs_failover'> | undefined {
+    return this.#slowness?.epoch === epoch ? this.#slowness.policy : undefined;
   }
 
   /**
@@ -66,7 +96,8 @@ export class Failovers {
    */
   onPromote(epochs: Epochs, { node: to, session }: Member, has_failed: boolean): void {
     const { verdict, stalled_ms, served_ms } = this.monitor;
-    const cause = has_failed && to !== epochs.node ? 'failed' : verdict;
+    const own_cause = this.slownessIn(epochs.epoch)?.is_leaving === true ? 'slow' : 'failed';
+    const cause = has_failed && to !== epochs.node ? own_cause : verdict;
     this.#proposed = undefined;
     const is_first_promotion = served_ms === undefined && !this.monitor.has_seen_primary;
     if (cause === undefined || is_first_promotion) return;

@@ -17,7 +17,10 @@ export interface Findings {
   readonly warning: string | undefined;
   /** Whether the program has failed here, or another process has its port or files. */
   readonly expects_failure: boolean;
-  /** Whether it has exceeded its start timeout, or its replication has failed repeatedly. */
+  /**
+   * Whether it has exceeded its start timeout, its replication has failed repeatedly, or its disk is too slow
+   * even for a switchover.
+   */
   readonly needs_failover: boolean;
   /**
    * Whether it is the primary, and has been isolated for the grace period. The leader may not check links

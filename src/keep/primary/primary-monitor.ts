@@ -13,11 +13,13 @@
  * of shared storage therefore restarts nothing. Every member keeps its own sum, so a new leader does not
  * start from zero.
  *
+ * A primary whose disk is slow decides itself (`slow-primary.ts`).
+ *
  * Nothing here affects safety: the log fences an earlier epoch whenever the promotion happens.
  */
 import { isStall, type FailoverCause, type StallCause } from '../../cluster/members/failover-history.js';
 import { phaseOf } from '../../cluster/members/program-phase.js';
-import type { VoterContact } from '../../cluster/members/program-status.js';
+import { hasFailure, type VoterContact } from '../../cluster/members/program-status.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { Epochs } from '../common/log-entries.js';
 import type { Member, MembersEvent } from './events.js';
@@ -36,7 +38,7 @@ const MAX_GRACE_MS = 60_000;
 const MIGRATION_GRACE_MS = 10_000;
 
 /** The share of the time without a stall that is subtracted from the sum. */
-const DECAY = 0.1;
+export const DECAY = 0.1;
 
 /**
  * The sum stops this far above the grace period, so a verdict expires a second after the primary has
@@ -51,7 +53,7 @@ const OVERSHOOT_MS = 100;
 const FUTILE_VERDICT_MS = 2_000;
 
 /** A longer gap between two polls is a pause of this process, which shows nothing about the primary. */
-const MAX_POLL_MS = 1_000;
+export const MAX_POLL_MS = 1_000;
 
 /** The link checks report a fault only after it has lasted this long. */
 const LINK_FAULT_MS = 3_000;
@@ -77,7 +79,7 @@ export interface ClusterSample {
   readonly leadership: 'self' | 'other' | 'none';
   /** Whether there are two voters, and a tiebreaker lets either continue alone. */
   readonly is_pair: boolean;
-  /** Whether the primary's port has accepted a connection in this epoch, and now refuses them. */
+  /** Whether the primary's port refuses connections, and no firewall is known to do that. */
   readonly is_refusing: boolean;
 }
 
@@ -99,7 +101,7 @@ export function primaryHealth(sample: ClusterSample, times: MonitorTimes): Prima
   const { report, idle_ms, is_isolated } = primary;
   if (idle_ms === undefined) return { type: 'stalled', cause: 'silent', lasted_ms: 0 };
   if (report?.session !== epochs.session) return { type: 'failed', cause: 'restarted' };
-  if (report.is_failing) return { type: 'failed', cause: is_isolated ? 'isolated' : 'failed' };
+  if (report.is_failing) return { type: 'failed', cause: failureCause(primary) };
   if (idle_ms > times.silence_ms) {
     // A firewall can refuse connections too, so a refusal counts only once the greetings have stopped.
     if (sample.is_refusing) return { type: 'failed', cause: 'exited' };
@@ -113,6 +115,12 @@ export function primaryHealth(sample: ClusterSample, times: MonitorTimes): Prima
   // nothing.
   const is_blocked = report.is_stalled === true || (is_pair && leadership === 'none');
   return is_blocked ? { type: 'stalled', cause: 'blocked', lasted_ms: 0 } : WORKING;
+}
+
+/** Why a primary reports `is_failing`. One that gives up because of its disk's speed names no failure. */
+function failureCause({ is_isolated, is_slow, report }: VoterContact): FailoverCause {
+  if (is_isolated) return 'isolated';
+  return is_slow && !hasFailure(report) ? 'slow' : 'failed';
 }
 
 /** The other voters from which messages arrive, including this node. */
@@ -129,14 +137,14 @@ function isOnlyOwnLinkBroken(sample: ClusterSample, times: MonitorTimes): boolea
   return activeOthers(sample, times).some(({ silent_peers }) => !silent_peers.includes(sample.epochs.node));
 }
 
-/**
- * Whether the other voters could commit without the primary. If their disks are slow, they may be what blocks
- * it.
- */
-function isReplaceable(sample: ClusterSample, times: MonitorTimes, health: PrimaryHealth): boolean {
-  const is_blocked = health.type === 'stalled' && health.cause === 'blocked';
+/** Whether the other voters could commit without the primary. */
+export function couldCommitWithout(
+  sample: ClusterSample,
+  times: MonitorTimes,
+  { needs_fast_disks }: { readonly needs_fast_disks: boolean },
+): boolean {
   const mayBlock = ({ is_slow, flush_ms }: VoterContact): boolean => is_slow || flush_ms >= BLOCKING_FLUSH_MS;
-  const able = activeOthers(sample, times).filter((voter) => !(is_blocked && mayBlock(voter)));
+  const able = activeOthers(sample, times).filter((voter) => !(needs_fast_disks && mayBlock(voter)));
   return able.length >= (sample.is_pair ? 1 : quorumSize(sample.voters.length));
 }
 
@@ -236,7 +244,9 @@ export class PrimaryMonitor {
     if (now_ms - this.#retained_ms > FUTILE_VERDICT_MS && hasStallEnded(this.#health, health)) {
       this.#stalled_ms = Math.min(this.#stalled_ms, limit_ms / 2);
     }
-    this.#count(now_ms, health, isReplaceable(sample, this.#times, health));
+    // If the disks of the others are slow, they may be what blocks the primary.
+    const needs_fast_disks = health.type === 'stalled' && health.cause === 'blocked';
+    this.#count(now_ms, health, couldCommitWithout(sample, this.#times, { needs_fast_disks }));
     this.#stalled_ms = Math.min(this.#stalled_ms, limit_ms + OVERSHOOT_MS);
     this.#health = health;
     this.has_seen_primary ||= health.type === 'working';

@@ -387,6 +387,16 @@ export class KeptDirectory implements KeptData {
     return openLocked(this.lock_path);
   }
 
+  /**
+   * Whether this cluster has left the directory, at a point of the log that this node has reached, and the user
+   * does not offer it for adoption.
+   */
+  get is_own(): boolean {
+    if (!this.#is_replicated || this.#options.is_source) return false;
+    const marker = forStatus(() => readDirectoryMarker(statePathOf(this.path)), undefined);
+    return marker !== undefined && this.#options.isOwn(marker);
+  }
+
   /** Throws if the directory cannot be used. */
   get #settings(): DirectorySettings {
     const { cluster, isOwn } = this.#options;
@@ -463,7 +473,7 @@ export class KeptDirectory implements KeptData {
   }
 
   /**
-   * Called every second. `is_replica`: the program runs elsewhere, and the local replica is caught up.
+   * Called every second. `is_replica`: the directory is to follow the local replica, which is caught up.
    * `needs_status` is false while only the databases are replicated.
    */
   async poll(

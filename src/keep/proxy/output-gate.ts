@@ -26,6 +26,12 @@ export class OutputGate {
     return this.#buffered.length === 0;
   }
 
+  /** How long the oldest output has been buffered; 0 if there is none. */
+  get longest_wait_ms(): number {
+    const [oldest] = this.#buffered;
+    return oldest === undefined ? 0 : performance.now() - oldest.at_ms;
+  }
+
   /** Returns the sequence number of the output. */
   add(send: () => void): number {
     const no = ++this.#last;

@@ -216,6 +216,11 @@ export class ProgramProxy {
     return this.#router.is_busy;
   }
 
+  /** The longest time for which the local program has been working on a request. */
+  get longest_unanswered_ms(): number {
+    return this.#router.longest_unanswered_ms;
+  }
+
   /** Whether a switchover is waiting for requests. */
   get is_draining(): boolean {
     return this.#awaited_drains > 0;
@@ -281,6 +286,13 @@ export class ProgramProxy {
     socket.on('close', () => this.#tunnels.delete(tunnel));
     if (this.#drains > 0) tunnel.drain();
     return () => tunnel.retire(this.#options.drain_ms);
+  }
+
+  /** Calls `onSuccess` if a tunnel to or from the node at `host` passes `Tunnel.probe`. */
+  probeTunnels(host: string, onSuccess: () => void): void {
+    for (const tunnel of [this.#router.tunnel, ...this.#tunnels]) {
+      if (tunnel?.remote_host === host) tunnel.probe(onSuccess);
+    }
   }
 
   /**

@@ -1,11 +1,11 @@
 /**
- * Times the responses on one connection to the program, for the status. It works for any protocol, because it
- * does not parse: a response is the output that follows a client's input. Pipelined requests can therefore
- * count as one.
+ * Times the responses on one connection to the program, for the status and for `SlowPrimary`. It works for any
+ * protocol, because it does not parse: a response is the output that follows a client's input. Pipelined
+ * requests can therefore count as one.
  *
  * A program often writes the headers and the body separately, and they can leave the output gate in different
  * replication cycles. A response is reported once, when the gate has released all of it that has arrived.
- * Later parts of a download or an event stream are not timed. No decision depends on these times.
+ * Later parts of a download or an event stream are not timed.
  */
 
 /**
@@ -13,6 +13,9 @@
  * gate.
  */
 export type OnResponse = (total_ms: number, delay_ms: number) => void;
+
+/** Input without a response for this long probably expects none, like an acknowledgement. */
+const MAX_UNANSWERED_MS = 60_000;
 
 interface Response {
   readonly request_ms: number;
@@ -33,6 +36,12 @@ export class ResponseTimer {
 
   noteInput(now_ms: number): void {
     this.#request_ms = now_ms;
+  }
+
+  /** How long the program has been working on a request; 0 if there is none. */
+  unanswered_ms(now_ms: number): number {
+    const waited_ms = now_ms - (this.#request_ms ?? now_ms);
+    return waited_ms > MAX_UNANSWERED_MS ? 0 : waited_ms;
   }
 
   /** Call for each part of the output. Returns the function that the gate must call in place of `send`. */

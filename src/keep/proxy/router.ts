@@ -113,7 +113,7 @@ export class Router {
   /** By front. */
   readonly #dials: (DialState | undefined)[] = [];
   /** The connections to the local program, and to the proxy port of the primary of `#epoch`. */
-  readonly #local = new Set<Channel>();
+  readonly #local = new Set<SocketChannel>();
   readonly #direct = new Set<Channel>();
   /** The latest epoch that has had an upstream. */
   #epoch = 0;
@@ -130,6 +130,17 @@ export class Router {
   /** Whether any client is connected to the local program. */
   get is_busy(): boolean {
     return this.#local.size > 0;
+  }
+
+  /** The longest time for which the local program has been working on a request. */
+  get longest_unanswered_ms(): number {
+    const now_ms = performance.now();
+    return [...this.#local].reduce((longest, channel) => Math.max(longest, channel.unanswered_ms(now_ms)), 0);
+  }
+
+  /** The tunnel to the primary, if it is open. */
+  get tunnel(): TunnelClient | undefined {
+    return this.#tunnel?.is_open === true ? this.#tunnel : undefined;
   }
 
   /** Whether a tunnel to the primary is open. It outlasts this node's membership. */

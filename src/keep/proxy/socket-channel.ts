@@ -115,6 +115,11 @@ export class SocketChannel extends Channel {
     return { channel, connected };
   }
 
+  /** See `ResponseTimer`. */
+  unanswered_ms(now_ms: number): number {
+    return this.#timer?.unanswered_ms(now_ms) ?? 0;
+  }
+
   /** Input that is still in the gate is never delivered. */
   abort(): void {
     this.#input = 'reset';

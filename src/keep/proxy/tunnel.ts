@@ -33,6 +33,7 @@
 import { isIP, type Socket } from 'node:net';
 import type { PortMapping } from '../../cluster/common/port-mappings.js';
 import { atEveryTick } from '../../common/ticks.js';
+import { plainHost } from '../../net/common/hosts.js';
 import { freeAfterWrite } from './buffer-pool.js';
 import { Channel, type ChannelInput } from './channel.js';
 import { Drain } from './drain.js';
@@ -80,6 +81,9 @@ const RESPONSE_TIMEOUT_MS = 5_000;
 /** A dead tunnel is closed after 10 to 12 s. That outlasts several retransmissions and a busy peer. */
 const PING_INTERVAL_MS = 2_000;
 export const MAX_SILENT_CHECKS = 5;
+
+/** A probe has this many Ping frames of the maximum size, so that it needs a full packet. */
+const PROBE_PINGS = 2;
 
 /** Describes a client connection that a node forwards to the primary. */
 export interface StreamRequest {
@@ -189,6 +193,7 @@ abstract class Tunnel {
   #silent_checks = 0;
   /** A peer ignores unknown frames, so its silence is a failure only if it has sent Ping or Pong before. */
   #supports_ping = false;
+  #onProbeSuccess: (() => void) | undefined;
   readonly #stopChecks = atEveryTick(PING_INTERVAL_MS, () => this.checkLiveness());
 
   readonly #max_silent_checks: number;
@@ -208,6 +213,21 @@ abstract class Tunnel {
 
   get is_closed(): boolean {
     return this.#socket.destroyed;
+  }
+
+  get remote_host(): string {
+    return plainHost(this.#socket.remoteAddress ?? '');
+  }
+
+  /**
+   * Tests this connection as the link checks test a new one, and calls `onSuccess` at the next Pong. That may
+   * respond to an earlier Ping, but only once: later ones are queued behind the padding.
+   */
+  probe(onSuccess: () => void): void {
+    this.#onProbeSuccess = onSuccess;
+    // Output that is already waiting needs full packets too, and is followed by the Ping of `checkLiveness`.
+    if (this.#socket.writableNeedDrain) return;
+    for (let i = 0; i < PROBE_PINGS; i++) this.send(Frame.Ping, 0, Buffer.alloc(MAX_CONTROL_BYTES));
   }
 
   /**
@@ -298,6 +318,10 @@ abstract class Tunnel {
     // Queued output also proves liveness, and a peer that does not read must not make the queue grow.
     else if (type === Frame.Ping && !this.#socket.writableNeedDrain) this.send(Frame.Pong);
     if (type === Frame.Ping || type === Frame.Pong) this.#supports_ping = true;
+    if (type === Frame.Pong) {
+      this.#onProbeSuccess?.();
+      this.#onProbeSuccess = undefined;
+    }
     this.onControl(type, id, payload);
   }
 }

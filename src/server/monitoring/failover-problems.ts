@@ -1,6 +1,6 @@
 /**
- * Explains where the program runs and why: recurring failovers, a slow service, and a primary far from the
- * others.
+ * Explains where the program runs and why: recurring failovers, a slow service, and a primary that is a last
+ * resort or far from the others.
  */
 import { durationText } from '../../core/types/duration.js';
 import {
@@ -10,6 +10,7 @@ import {
   secondsText,
   type Failover,
 } from '../../cluster/members/failover-history.js';
+import { commandsVia } from '../../cluster/members/commands.js';
 import type { MemberList } from '../../cluster/members/member-list.js';
 import { list as listed } from '../../cluster/members/plan.js';
 import { phaseOf } from '../../cluster/members/program-phase.js';
@@ -85,12 +86,33 @@ export function slowService({ members, leader, slow_members = [] }: MemberList):
   return [{ text, advice: 'If this persists, check the nodes’ load, disks and network.' }];
 }
 
-/** Returns a note if another member would serve much faster as the primary. */
+/** Returns a note if the program should run on another member. */
 export function placementNote(
-  { members }: MemberList,
+  list: MemberList,
   reports: Reports,
   primary: number | null,
+  has_key: boolean,
 ): string | undefined {
+  return lastResortNote(list, reports, has_key) ?? distanceNote(list, reports, primary);
+}
+
+/** Returns a note if the primary is a last resort, and an ordinary voter could replace it. */
+function lastResortNote({ members }: MemberList, reports: Reports, has_key: boolean): string | undefined {
+  const primary = members.find(({ runs_program }) => runs_program);
+  const other = members.find(({ id, role, last_resort }) => {
+    const { kept, ready } = reports.get(id) ?? {};
+    return role === 'voter' && last_resort !== true && kept !== undefined && ready === true;
+  });
+  if (primary?.last_resort !== true || other === undefined) return undefined;
+  const command = commandsVia(primary.address, has_key)(`move-program ${other.id}`);
+  return (
+    `The primary, node ${primary.id}, is a last resort, and node ${other.id} is ready. ` +
+    `The program does not move back by itself: run "${command}".`
+  );
+}
+
+/** Returns a note if another member would serve much faster as the primary. */
+function distanceNote({ members }: MemberList, reports: Reports, primary: number | null): string | undefined {
   const own_ms = reports.get(primary ?? 0)?.majority_round_trip_ms;
   const [nearest] = members
     .flatMap(({ id, address }) => {

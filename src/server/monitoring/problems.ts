@@ -213,7 +213,9 @@ function slowMembers({ members, slow_members = [] }: MemberList): Problem[] {
     const advice = ['Check its disk, and its limits on I/O, CPU time and memory.'];
     if (exclusion === 'too-slow') advice.push('A faster node leads in the meantime.');
     if (exclusion === 'too-slow' && runs_program) {
-      advice.push('The program stays on it; if it responds slowly, run "paxosd move-program".');
+      advice.push(
+        'The program moves if its requests keep waiting; to move it now, run "paxosd move-program".',
+      );
     }
     return { text: `Node ${id} cannot write to its disk in time.`, advice: advice.join(' ') };
   });
@@ -227,6 +229,8 @@ function describeLink({ member, peer, fault }: BrokenLink): string {
       return `Node ${peer} receives no UDP datagrams from node ${member}.`;
     case 'tcp':
       return `Node ${member} cannot send data to node ${peer} over TCP.`;
+    case 'connect':
+      return `Node ${member} cannot open new TCP connections to node ${peer}, although an established one works.`;
   }
 }
 

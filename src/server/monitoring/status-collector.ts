@@ -259,7 +259,7 @@ function keptView(
   } = reports.get(member ?? self)?.kept ?? own;
   const costly = directory?.costly ?? [];
   const failover = own.failovers?.at(-1);
-  const placement = placementNote(list, reports, member);
+  const placement = placementNote(list, reports, member, has_key);
   const untried = untriedNote(list, has_key);
   return {
     ...own,

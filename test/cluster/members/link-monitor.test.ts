@@ -6,6 +6,7 @@ import {
   type Pace,
 } from '../../../src/cluster/members/isolation.js';
 import { LinkMonitor } from '../../../src/cluster/members/link-monitor.js';
+import type { ProgramPhase } from '../../../src/cluster/members/program-phase.js';
 import type { AgentIndex } from '../../../src/core/types/ids.js';
 import { SeededRandom } from '../../support/random.js';
 
@@ -22,6 +23,8 @@ class Nodes {
   readonly unable = new Set<number>();
   drops: Drops = () => false;
   paces: Pace[] = [];
+  /** The other nodes have a working tunnel to a node whose program serves. */
+  phases: ProgramPhase[] = [];
   commit_indexes: number[] = [];
   exclusions = 0;
   #now_ms = 0;
@@ -39,6 +42,8 @@ class Nodes {
             if (!this.drops(self, peer, 'tcp')) onConnected();
             return () => undefined;
           },
+          probeTunnel: (_peer, onSuccess) => onSuccess(),
+          phaseOf: (voter) => this.phases[voter] ?? 'replica',
           pace: () => this.paces[self] ?? 'fast',
           canServe: (voter) => !this.unable.has(voter),
           onExclusion: (_, exclusion) => (this.exclusions += Number(exclusion !== undefined)),
@@ -101,6 +106,28 @@ describe('link checks', () => {
       }
     });
   }
+
+  it('report failed connections of a primary, and exclude it only once it stops serving', () => {
+    for (const fault of ['accepts no connection', 'cannot connect']) {
+      const nodes = new Nodes(3);
+      nodes.phases = ['serving'];
+      nodes.drops = FAULTS_OF_NODE_0[fault]!;
+      nodes.run(60_000);
+      expect(nodes.exclusions, fault).to.equal(0);
+      expect(nodes.monitors[1]!.broken.map((link) => link.fault)).to.eql(['connect', 'connect']);
+      nodes.phases = ['paused'];
+      nodes.run(8_400);
+      expect(nodes.excludedBy(1), fault).to.eql([0]);
+    }
+  });
+
+  it('exclude a replica that accepts no connection and opens none, although its tunnel works', () => {
+    const nodes = new Nodes(3);
+    nodes.phases = ['replica', 'serving'];
+    nodes.drops = (from, to, transport) => transport === 'tcp' && (from === 0 || to === 0);
+    nodes.run(8_400);
+    expect(nodes.excludedBy(1)).to.eql([0]);
+  });
 
   it('reject a commit index only if its sole source is excluded and accepts no connection', () => {
     const nodes = new Nodes(3);

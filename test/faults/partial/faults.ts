@@ -20,7 +20,7 @@ export interface Fault {
   readonly blocks_bucket?: true;
   /** Whether the node cannot even close the connections of its own clients. */
   readonly blocks_clients?: true;
-  /** Whether a primary keeps the program despite this fault, so that the service is slow. */
+  /** Whether a primary still serves, slowly, so that it gets longer than the grace period. */
   readonly slows_primary?: true;
   readonly needs_volume?: true;
   readonly needs_cgroups?: true;

@@ -24,6 +24,9 @@ const REPORT = process.env['FAULTS_REPORT'];
 const MAX_OUTAGE_MS = 15_000;
 const MAX_CLOSE_MS = 15_000;
 
+/** A slow primary gets up to six grace periods instead of one. */
+const SLOW_PRIMARY_EXTRA_MS = 25_000;
+
 /** An outage has ended only after several successful writes, so the measurement outlasts its limit. */
 const MEASURE_MS = 19_000;
 
@@ -57,7 +60,7 @@ function isHealthy(view: ClusterView): boolean {
 /** Checks that clients are served again, and that no connection hangs. */
 async function expectService(
   service: Service,
-  { title }: Cell,
+  { title, fault, role, mode }: Cell,
   healthy: readonly TestNode[],
   connections: readonly OpenConnection[],
 ): Promise<void> {
@@ -67,19 +70,14 @@ async function expectService(
   );
   closing.catch(() => undefined);
   if (REPORT !== undefined) {
-    // A slow primary stays, and would need minutes for the writes of the usual measurement.
-    const untilFirstWrite = async (): Promise<number> => {
-      await service.untilServed(healthy.slice(0, 1));
-      return Math.round(performance.now() - began_ms);
-    };
-    const stays = service.is_slow && CHECKOUT === undefined;
-    const outage_ms = await (stays ? untilFirstWrite() : service.measureOutage(healthy, MEASURE_MS));
+    const is_slow_primary = fault.slows_primary === true && role === 'leader' && mode !== '--app';
+    const extra_ms = is_slow_primary ? SLOW_PRIMARY_EXTRA_MS : 0;
+    const outage_ms = await service.measureOutage(healthy, MEASURE_MS + extra_ms);
     const close_ms = await Promise.race([closing, Promise.resolve(Infinity)]);
     appendFileSync(REPORT, `${JSON.stringify({ title, outage_ms, close_ms })}\n`);
     if (CHECKOUT !== undefined) return;
-    if (service.is_slow) return service.untilServed(healthy);
-    expect(outage_ms, 'the outage').to.be.at.most(MAX_OUTAGE_MS);
-    expect(close_ms, 'the time to close connections').to.be.at.most(MAX_CLOSE_MS);
+    expect(outage_ms, 'the outage').to.be.at.most(MAX_OUTAGE_MS + extra_ms);
+    expect(close_ms, 'the time to close connections').to.be.at.most(MAX_CLOSE_MS + extra_ms);
   }
   await service.untilServed(healthy);
   await closing;
@@ -121,14 +119,12 @@ async function runCell(service: Service, cell: Cell): Promise<void> {
   if (store && fault.blocks_bucket) store.fault = () => 'drop-request';
   all.note(`the fault of node ${id} begins at ${new Date().toISOString()}`);
   const repair = await fault.begin({ node: faulty, network, host: all.nodes.indexOf(faulty) });
-  service.is_slow = fault.slows_primary === true && role === 'leader' && service.mode !== '--app';
   try {
     await expectService(service, cell, healthy, connections);
     if (CHECKOUT !== undefined) return;
     await expectReported(service, id, healthy);
   } finally {
     await repair();
-    service.is_slow = false;
   }
   if (store) store.fault = () => undefined;
   await service.untilView(healthy[0]!, 'the recovery', (view) => isHealthy(view) || !faulty.running);

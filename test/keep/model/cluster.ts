@@ -1,16 +1,31 @@
 /**
  * A cluster in the replication model whose nodes decide on failovers as real ones do, with the default timeouts: from
- * greetings, through `PrimaryMonitor` and `RefusalProbe`. Elections, and the claim of a pair, are only delays.
+ * greetings, through `PrimaryMonitor`, `RefusalProbe`, `SlowPrimary`, `LastResortWait` and, behind a firewall,
+ * the link checks. Elections, and the claim of a pair, are only delays.
  */
-import type { ReplicationReport, VoterContact } from '../../../src/cluster/members/program-status.js';
+import { FailoverHistory } from '../../../src/cluster/members/failover-history.js';
+import { phaseOf } from '../../../src/cluster/members/program-phase.js';
+import {
+  rankOf,
+  type ReplicationReport,
+  type VoterContact,
+} from '../../../src/cluster/members/program-status.js';
 import { DEFAULT_TIMES } from '../../../src/core/state/state.js';
 import { clientId } from '../../../src/core/types/ids.js';
 import type { PortStatus } from '../../../src/driver/ports.js';
+import type { Member } from '../../../src/keep/primary/events.js';
+import { LastResortWait } from '../../../src/keep/primary/last-resort-wait.js';
 import { programCondition, servedEpoch } from '../../../src/keep/primary/own-report.js';
-import { membersEvent, PrimaryMonitor } from '../../../src/keep/primary/primary-monitor.js';
+import {
+  membersEvent,
+  PrimaryMonitor,
+  type ClusterSample,
+} from '../../../src/keep/primary/primary-monitor.js';
 import { RefusalProbe } from '../../../src/keep/primary/refusal-probe.js';
+import { DELAYED_MS, SlowPrimary } from '../../../src/keep/primary/slow-primary.js';
 import { isFailing } from '../../../src/keep/primary/state-machine.js';
 import { Counters } from '../../simulator/report/counters.js';
+import { LinkChecks, type Firewall } from '../../simulator/world/link-checks.js';
 import { Random } from '../../simulator/world/random.js';
 import { Schedule } from '../../simulator/world/schedule.js';
 import { Checker } from './checker.js';
@@ -29,12 +44,20 @@ const POLL_MS = 100;
 const LINK_DOWN_MS = 1_200;
 const SLOW_PACE_MS = 2_700;
 
+/** A node that has started needs this long, with a majority, to check its files. */
+const CHECK_MS = 3_000;
+
 type Greeting = Pick<VoterContact, 'report' | 'is_slow' | 'silent_peers'> & { readonly at_ms: number };
 
 /** The state of one process of a node. */
 interface Observer {
   readonly monitor: PrimaryMonitor;
   readonly probe: RefusalProbe;
+  readonly last_resort: LastResortWait;
+  /** For the last epoch in which it was the primary. */
+  slowness?: { readonly epoch: number; readonly policy: SlowPrimary };
+  /** How long it has been checking its files. */
+  checked_ms: number;
   readonly greetings: Map<number, Greeting>;
   greeted_ms: number;
   report: string;
@@ -64,9 +87,14 @@ export class ModelCluster implements World {
   /** Two nodes that cannot reach each other. */
   broken_link: readonly Node[] = [];
   is_network_down = false;
-  /** Since when the disks of all nodes have been slow. */
-  slow_since_ms = Infinity;
+  has_large_writes = false;
+  last_resort: Node | undefined;
   leader: Node | undefined;
+  /** The total time in which a client could not get a response within `DELAYED_MS`. */
+  waited_ms = 0;
+  /** Real nodes share these records in their greetings. */
+  readonly #failovers = new FailoverHistory();
+  #link_checks: LinkChecks | undefined;
   readonly #options: ClusterOptions;
   readonly #observers = new WeakMap<Incarnation, Observer>();
   /** When the leader could last send a heartbeat. */
@@ -114,6 +142,58 @@ export class ModelCluster implements World {
     return holds();
   }
 
+  hasGreeted(from: Node, to: Node): boolean {
+    return this.#observerOf(to).greetings.has(from.machine.index);
+  }
+
+  /** Runs the link checks behind `firewall` during `action`. They are too costly for the whole day. */
+  withFirewall(firewall: Firewall, action: () => void): void {
+    const witness = {};
+    this.#link_checks = new LinkChecks({
+      schedule: this.schedule,
+      nodes: this.#is_pair ? 2 : 3,
+      drops: firewall,
+      processOf: (index) => this.nodes[index]?.incarnation ?? witness,
+      phaseOf: (index) => (this.nodes[index] ? phaseOf(this.#reportOf(this.nodes[index])) : 'replica'),
+    });
+    action();
+    this.#link_checks.stop();
+    this.#link_checks = undefined;
+  }
+
+  get #is_pair(): boolean {
+    return this.#options.layout === 'a pair';
+  }
+
+  get #times() {
+    return { grace_ms: this.#options.grace_ms, silence_ms: leader_timeout_ms, heartbeat_ms };
+  }
+
+  #isIsolatedFor({ machine }: Node, voter: number): boolean {
+    if (this.#is_pair) return this.#link_checks?.faultOf(machine.index, voter) === 'tcp';
+    return this.#link_checks?.excludes(machine.index, voter) === true;
+  }
+
+  /** The others elect a leader without an isolated node. In a pair, that takes a claim, and so a verdict. */
+  #mayLead(node: Node): boolean {
+    const excludes = (other: Node): boolean =>
+      this.#isIsolatedFor(other, node.machine.index) &&
+      (!this.#is_pair || (node.is_blocked && this.#observerOf(other).monitor.verdict !== undefined));
+    return this.#isConnected(node) && !(this.#link_checks !== undefined && this.nodes.some(excludes));
+  }
+
+  /** With a witness or a tiebreaker, one node suffices. */
+  get #has_majority(): boolean {
+    const connected = this.nodes.filter((node) => this.#isConnected(node));
+    return connected.length >= this.nodes.length - 1;
+  }
+
+  get #is_prompt(): boolean {
+    const node = this.nodes[this.log.epochs.node];
+    if (node === undefined || !this.#isConnected(node) || node.is_blocked) return false;
+    return phaseOf(this.#reportOf(node)) === 'serving' && node.incarnation!.longest_wait_ms < DELAYED_MS;
+  }
+
   #isRunning(node: Node): boolean {
     return node.incarnation !== undefined && (node.machine.paused_until ?? 0) <= this.schedule.now_ms;
   }
@@ -125,6 +205,7 @@ export class ModelCluster implements World {
   #tick(): void {
     this.schedule.after(POLL_MS, () => this.#tick());
     this.#elect();
+    if (!this.#is_prompt) this.waited_ms += POLL_MS;
     const running = this.nodes.filter((node) => this.#isRunning(node));
     // After a pause, timers fire before the queued greetings are read.
     for (const node of running) this.#poll(node);
@@ -133,14 +214,15 @@ export class ModelCluster implements World {
 
   #elect(): void {
     const { now_ms } = this.schedule;
-    const has_leader = this.leader !== undefined && this.#isConnected(this.leader);
+    if (!this.#has_majority && !this.is_network_down) this.leader = undefined;
+    const has_leader = this.leader !== undefined && this.#mayLead(this.leader);
     this.log.is_unavailable = !has_leader;
     if (has_leader) this.#heartbeat_ms = now_ms;
     if (now_ms - this.#heartbeat_ms <= leader_timeout_ms) return;
-    const connected = this.nodes.filter((node) => this.#isConnected(node));
+    const connected = this.#has_majority ? this.nodes.filter((node) => this.#mayLead(node)) : [];
     const mayClaim = (node: Node): boolean =>
       node === this.primary || this.#observerOf(node).monitor.verdict !== undefined;
-    const needs_claim = this.#options.layout === 'a pair' && connected.length === 1;
+    const needs_claim = this.#is_pair && connected.length === 1;
     const candidates = needs_claim ? connected.filter(mayClaim) : connected;
     this.leader = candidates.length === 0 ? undefined : this.random.pick(candidates);
   }
@@ -148,15 +230,16 @@ export class ModelCluster implements World {
   #observerOf({ incarnation }: Node): Observer {
     let observer = this.#observers.get(incarnation!);
     if (observer === undefined) {
-      const times = { grace_ms: this.#options.grace_ms, silence_ms: leader_timeout_ms, heartbeat_ms };
       const probe = new RefusalProbe((index, onAnswer) => {
         const answer = this.#portOf(this.nodes[index]!);
         const event = this.schedule.after(answer === 'unknown' ? 1_000 : 1, () => onAnswer(answer));
         return () => (event.cancelled = true);
       });
       observer = {
-        monitor: new PrimaryMonitor(times),
+        monitor: new PrimaryMonitor(this.#times),
         probe,
+        last_resort: new LastResortWait(),
+        checked_ms: 0,
         greetings: new Map(),
         greeted_ms: 0,
         report: '',
@@ -173,13 +256,17 @@ export class ModelCluster implements World {
 
   #reportOf(node: Node): ReplicationReport {
     const { state, session, program } = node.incarnation!;
+    const { slowness, checked_ms } = this.#observerOf(node);
     const is_serving = program?.is_ready === true && state.primary?.stage === 'running';
+    const is_too_slow = slowness?.epoch === state.primary?.epoch && slowness?.policy.needs_failover === true;
     return {
       session: clientId(session),
       runs: servedEpoch(state, is_serving, this.leader !== undefined && this.#isConnected(node)),
       fronts: '',
       file: '',
-      is_failing: isFailing(state),
+      is_failing: isFailing(state) || is_too_slow,
+      ...(checked_ms < CHECK_MS && { problem: 'it is checking its files', is_warning: true }),
+      ...(node === this.last_resort && { is_last_resort: true }),
       health: programCondition(state, is_serving ? 'listening' : undefined),
       ...(state.primary?.is_stalled === true && { is_stalled: true }),
     };
@@ -193,7 +280,7 @@ export class ModelCluster implements World {
     return {
       at_ms: now_ms,
       report: this.#reportOf(node),
-      is_slow: now_ms - this.slow_since_ms >= SLOW_PACE_MS,
+      is_slow: now_ms - node.slow_since_ms >= SLOW_PACE_MS,
       silent_peers: silent.map(([peer]) => peer),
     };
   }
@@ -223,14 +310,16 @@ export class ModelCluster implements World {
       const silent_peers = this.nodes
         .filter((one) => !this.#isConnected(one))
         .map(({ machine }) => machine.index);
-      all.push(this.#isConnected(node) ? { ...own, report: undefined, silent_peers } : undefined);
+      all.push(
+        this.#isConnected(node) ? { ...own, report: undefined, is_slow: false, silent_peers } : undefined,
+      );
     }
     return all.map((greeting, index) => ({
       node: index,
       report: greeting?.report,
       idle_ms: greeting && now_ms - greeting.at_ms,
       is_rejected: false,
-      is_isolated: false,
+      is_isolated: this.#isIsolatedFor(node, index),
       is_slow: greeting?.is_slow === true,
       flush_ms: 0,
       silent_peers: greeting?.silent_peers ?? [],
@@ -239,30 +328,71 @@ export class ModelCluster implements World {
 
   #poll(node: Node): void {
     const { now_ms } = this.schedule;
-    const { monitor, probe } = this.#observerOf(node);
+    const observer = this.#observerOf(node);
+    const { monitor, probe, last_resort } = observer;
     const { epochs } = node.incarnation!.state;
     const { index } = node.machine;
     const voters = this.#contactsOf(node);
     const reachable = voters.filter(({ idle_ms = Infinity }) => idle_ms <= leader_timeout_ms);
-    const is_reachable = reachable.some((voter) => voter.node === epochs.node);
-    probe.poll(now_ms, epochs.epoch, epochs.node === index ? undefined : epochs.node, !is_reachable);
+    const is_reachable = reachable.some((voter) => voter.node === epochs.node && !voter.is_isolated);
+    const idle_ms = voters[epochs.node]?.idle_ms ?? Infinity;
+    const primary = { node: epochs.node, idle_ms, is_silent: idle_ms > leader_timeout_ms };
+    probe.poll(now_ms, epochs.epoch, epochs.node === index ? undefined : primary);
 
     const leads = this.leader === node;
     const knows_leader = this.leader !== undefined && this.#isConnected(node);
-    monitor.poll(now_ms, {
+    if (knows_leader) observer.checked_ms += POLL_MS;
+    const sample: ClusterSample = {
       epochs,
       voters,
       leadership: leads ? 'self' : knows_leader ? 'other' : 'none',
-      is_pair: this.#options.layout === 'a pair',
+      is_pair: this.#is_pair,
       is_refusing: probe.is_refusing,
-    });
-    const eligible = reachable
-      .toSorted((a, b) => Number(b.node === index) - Number(a.node === index))
-      .flatMap(({ node: id, report }) =>
-        report?.is_failing === false ? [{ node: id, session: report.session }] : [],
-      );
-    node.handle(
-      membersEvent(leads, eligible, epochs, { is_replaced: monitor.verdict !== undefined, is_reachable }),
-    );
+    };
+    monitor.poll(now_ms, sample);
+    const eligible = eligibleAmong(reachable, index);
+    const verdict = { is_replaced: monitor.verdict !== undefined, is_reachable };
+    const event = membersEvent(leads, eligible, epochs, verdict);
+
+    if (!this.#has_majority) last_resort.noteLostMajority();
+    if (reachable.some(({ report }) => report?.runs === epochs.epoch)) last_resort.noteService();
+    const is_last_resort = this.last_resort && event.eligible[0]?.node === this.last_resort.machine.index;
+    const waits = leads && is_last_resort === true && last_resort.isWaiting(now_ms);
+    node.handle(waits ? { ...event, awaits_primary: true } : event);
+    this.#pollSlowness(node, sample, eligible);
   }
+
+  #pollSlowness(node: Node, sample: ClusterSample, eligible: readonly Member[]): void {
+    const observer = this.#observerOf(node);
+    const incarnation = node.incarnation!;
+    const { primary } = incarnation.state;
+    if (primary === undefined) return;
+    const { epoch } = primary;
+    if (observer.slowness?.epoch !== epoch) {
+      observer.slowness = { epoch, policy: new SlowPrimary(this.#times) };
+    }
+    const to = observer.slowness.policy.poll(this.schedule.now_ms, sample, {
+      primary,
+      eligible,
+      is_serving: incarnation.program?.is_ready === true,
+      longestWait_ms: () => incarnation.longest_wait_ms,
+      failovers: this.#failovers.records,
+    });
+    if (to === undefined) return;
+    const from = node.machine.index;
+    this.#failovers.add({ epoch: epoch + 1, from, to: to.node, cause: 'slow', at_ms: 0, waited_ms: 0 });
+    node.handle({ type: 'move', to: { ...to, is_failover: true } });
+  }
+}
+
+/** As `Candidates.eligible` on the node `self`. */
+function eligibleAmong(reachable: readonly VoterContact[], self: number): Member[] {
+  return reachable
+    .flatMap(({ node, report, is_isolated }) =>
+      report?.is_failing === false && (!is_isolated || node === self) ? [{ node, report }] : [],
+    )
+    .toSorted(
+      (a, b) => rankOf(a.report) - rankOf(b.report) || Number(b.node === self) - Number(a.node === self),
+    )
+    .map(({ node, report }) => ({ node, session: report.session }));
 }

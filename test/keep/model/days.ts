@@ -1,8 +1,13 @@
 /**
  * Replays a seeded day of the faults that ordinary machines have, and checks what each costs. The quiet time between
- * two faults is shortened to a minute, after which the nodes have forgotten any stall.
+ * two faults is shortened to a minute, after which the nodes have forgotten any stall. There are two oracles:
+ *
+ * 1. The program restarts exactly as often as the fault needs, so never for a stall below the grace period.
+ * 2. No fault of one machine makes clients wait for longer than `MAX_WAIT_MS` plus the program's start.
  */
 import { DEFAULT_GRACE_MS } from '../../../src/keep/primary/primary-monitor.js';
+import { SLOW_GRACE_PERIODS, SWITCHOVER_GRACE_PERIODS } from '../../../src/keep/primary/slow-primary.js';
+import type { Firewall, Transport } from '../../simulator/world/link-checks.js';
 import { ModelCluster, type ClusterOptions } from './cluster.js';
 import type { Node } from './node.js';
 
@@ -17,6 +22,15 @@ const PROMOTION_MS = 1_500;
 
 /** Once the program has started, a client sees a new commit within this time. */
 const COMMIT_MS = 15_000;
+
+/** The bound of the manual: the limits of `SlowPrimary`, and the time to detect a slow disk and to promote. */
+const MAX_WAIT_MS = (SLOW_GRACE_PERIODS + SWITCHOVER_GRACE_PERIODS) * DEFAULT_GRACE_MS + 5_000;
+
+/** The link checks exclude a node after 7.5 s, and its stall then needs another 2 s to reach the limit. */
+const ISOLATION_MS = 11_000;
+
+/** A lasting fault outlasts `MAX_WAIT_MS`, so that a primary that stays fails the second oracle. */
+const LASTING_MS = 120_000;
 
 type Fault = (cluster: ModelCluster) => void;
 
@@ -35,13 +49,53 @@ function briefly({ random }: ModelCluster): number {
   return random.between(200, MAX_BRIEF_MS);
 }
 
+function replicaOf({ nodes, primary }: ModelCluster): Node {
+  return nodes.find((node) => node !== primary)!;
+}
+
+/** Slows down the disks of `nodes` during `action`. */
+function withSlowDisks(
+  cluster: ModelCluster,
+  nodes: readonly Node[],
+  flush_ms: number,
+  action: () => void,
+): void {
+  for (const node of nodes) Object.assign(node, { flush_ms, slow_since_ms: cluster.schedule.now_ms });
+  action();
+  for (const node of nodes) Object.assign(node, { flush_ms: 0, slow_since_ms: Infinity });
+}
+
+/** Drops one kind of packet to and from the primary. */
+function around({ primary }: ModelCluster, dropped: Transport): Firewall {
+  const { index } = primary.machine;
+  return (from, to, transport) => transport === dropped && (from === index || to === index);
+}
+
+/** The primary commits nothing, and its large chunk is no stall, so only the link checks can replace it. */
+function blockPrimary(cluster: ModelCluster, dropped: Transport): void {
+  const { primary } = cluster;
+  cluster.has_large_writes = true;
+  cluster.withFirewall(around(cluster, dropped), () => {
+    primary.is_blocked = true;
+    expectPromotion(cluster, ISOLATION_MS);
+    primary.is_blocked = false;
+  });
+}
+
+/** These concern several machines, so no failover could shorten the wait. */
+const SHARED = [
+  'each machine pauses for 1.2 s every 15 s',
+  'the whole network fails',
+  'all flushes are slow',
+  'overload slows each machine in turn',
+];
+
 /** None of these may restart the program. */
 const HARMLESS: Readonly<Record<string, Fault>> = {
   'the primary pauses': (cluster) => pause(cluster, cluster.primary, briefly(cluster)),
   'the primary loses its links': (cluster) => cut(cluster, cluster.primary, briefly(cluster)),
   'a replica pauses': (cluster) => {
-    const replica = cluster.nodes.find((node) => node !== cluster.primary)!;
-    pause(cluster, replica, cluster.random.between(200, 30_000));
+    pause(cluster, replicaOf(cluster), cluster.random.between(200, 30_000));
   },
   'each machine pauses for 1.2 s every 15 s': (cluster) => {
     for (let round = 0; round < 5; round++) {
@@ -67,13 +121,25 @@ const HARMLESS: Readonly<Record<string, Fault>> = {
     cluster.leader = replica;
   },
   'all flushes are slow': (cluster) => {
-    cluster.slow_since_ms = cluster.schedule.now_ms;
-    cluster.log.flush_ms = cluster.random.between(300, 2_000);
-    cluster.advance(40_000);
-    cluster.log.flush_ms = 0;
-    cluster.advance(4_000);
-    cluster.slow_since_ms = Infinity;
+    const flush_ms = cluster.random.between(300, 2_000);
+    withSlowDisks(cluster, cluster.nodes, flush_ms, () => {
+      cluster.log.flush_ms = flush_ms;
+      cluster.advance(40_000);
+      cluster.log.flush_ms = 0;
+      cluster.advance(4_000);
+    });
   },
+  'overload slows each machine in turn': (cluster) => {
+    for (let round = 0; round < 3; round++) {
+      for (const node of cluster.nodes) withSlowDisks(cluster, [node], 1_000, () => cluster.advance(7_000));
+    }
+  },
+  "the primary's disk is slow, but no response waits for it": (cluster) => {
+    cluster.has_large_writes = false;
+    withSlowDisks(cluster, [cluster.primary], 6_000, () => cluster.advance(LASTING_MS));
+  },
+  'only new connections to and from the primary fail': (cluster) =>
+    cluster.withFirewall(around(cluster, 'syn'), () => cluster.advance(20_000)),
 };
 
 function expectPromotion(cluster: ModelCluster, timeout_ms: number): void {
@@ -91,6 +157,25 @@ const FATAL: Readonly<Record<string, Fault>> = {
     expectPromotion(cluster, PROMOTION_MS);
     primary.start();
   },
+  'the primary is killed as soon as the next leader has restarted': (cluster) => {
+    const { primary } = cluster;
+    const replica = replicaOf(cluster);
+    replica.die(false);
+    replica.start();
+    cluster.advanceUntil(() => cluster.hasGreeted(primary, replica), 1_000);
+    primary.die(false);
+    cluster.leader = replica;
+    expectPromotion(cluster, PROMOTION_MS);
+    primary.start();
+  },
+  "the primary's disk is slow, and responses wait for it": (cluster) => {
+    cluster.has_large_writes = true;
+    const flush_ms = cluster.random.pick([2_000, 3_000, 6_000, 9_000]);
+    withSlowDisks(cluster, [cluster.primary], flush_ms, () => cluster.advance(LASTING_MS + cluster.start_ms));
+  },
+  'a large write needs a new connection to the primary, which fails': (cluster) =>
+    blockPrimary(cluster, 'syn'),
+  'all connections of the primary fail': (cluster) => blockPrimary(cluster, 'tcp'),
   'the primary loses power, and its successor pauses': (cluster) => {
     const { primary } = cluster;
     cluster.powerless.add(primary);
@@ -111,7 +196,7 @@ const FATAL: Readonly<Record<string, Fault>> = {
   },
 };
 
-export const DAY_FAULTS = [...Object.keys(HARMLESS), ...Object.keys(FATAL)];
+const DAY_FAULTS = [...Object.keys(HARMLESS), ...Object.keys(FATAL)];
 
 function expectService(cluster: ModelCluster, timeout_ms: number, when: string): void {
   const { checker } = cluster;
@@ -120,22 +205,29 @@ function expectService(cluster: ModelCluster, timeout_ms: number, when: string):
   checker.expect(is_served, 'liveness', () => `no client saw a new commit within ${timeout_ms} ms ${when}`);
 }
 
-/** Returns the names of the faults. Throws a `Violation` if one breaks a rule or costs more than it may. */
-export function runDay(options: ClusterOptions): string[] {
+/** Each of the `faults` occurs at least once. Throws a `Violation` if one breaks a rule or costs more than it may. */
+export function runDay(options: ClusterOptions, faults = DAY_FAULTS): void {
   const cluster = new ModelCluster(options);
   const { checker, random, start_ms } = cluster;
-  const names = Array.from({ length: FAULTS_PER_DAY }, () => random.pick(DAY_FAULTS));
+  const names = Array.from({ length: FAULTS_PER_DAY }, (_, i) => faults[i] ?? random.pick(faults))
+    .map((name) => ({ name, order: random.between(0, 1) }))
+    .toSorted((a, b) => a.order - b.order)
+    .map(({ name }) => name);
   expectService(cluster, start_ms + COMMIT_MS, 'after the first start');
   for (const name of names) {
     cluster.advance(QUIET_MS + random.between(0, 200));
+    cluster.has_large_writes = random.chance(0.5);
     const { epoch } = checker;
+    const before_ms = cluster.waited_ms;
     const restarts = name in FATAL ? 1 : 0;
     (FATAL[name] ?? HARMLESS[name])!(cluster);
     expectService(cluster, restarts * start_ms + COMMIT_MS, `after "${name}"`);
     cluster.advance(PROMOTION_MS);
+    const waited_ms = cluster.waited_ms - before_ms;
+    const is_bounded = SHARED.includes(name) || waited_ms <= MAX_WAIT_MS + restarts * start_ms;
+    checker.expect(is_bounded, 'wait', () => `"${name}" made clients wait for ${waited_ms} ms`);
     const actual = checker.epoch - epoch;
     checker.expect(actual === restarts, 'restarts', () => `"${name}" restarted the program ${actual} times`);
   }
   if (checker.false_assertion !== undefined) throw checker.false_assertion;
-  return names;
 }

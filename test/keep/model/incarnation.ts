@@ -13,6 +13,8 @@ import type { ProgramEffect, ProgramEvent, ProgramTimer } from '../../../src/kee
 
 export interface World extends Environment {
   readonly log: Log;
+  /** Whether the program's changes are so large that they are logged as attachments. */
+  readonly has_large_writes?: boolean;
   nextSession(): number;
 }
 
@@ -21,15 +23,20 @@ export interface NodeState {
   readonly machine: Machine;
   readonly replica: ModelReplica;
   readonly is_cut: boolean;
+  readonly is_blocked: boolean;
+  readonly flush_ms: number;
 }
 
 /** Anything shorter is a rounding error of the virtual time. */
 const MIN_PAUSE_MS = 1e-6;
 
+/** A capture waits this long for the local replica, and then reports a partial cut. */
+const APPLY_MS = 50;
+
 /** Output that was read from the program and is buffered. */
 interface Waiting {
   readonly no: number;
-
+  readonly at_ms: number;
   readonly message: Message;
 }
 
@@ -58,6 +65,8 @@ export class Incarnation {
   #confirmed_until = 0;
   /** Whether the last capture found the program idle. */
   #is_idle = false;
+  /** When the local replica will have the last changeset. */
+  #applied_ms = 0;
 
   constructor(
     private readonly world: World,
@@ -68,7 +77,13 @@ export class Incarnation {
   }
 
   get is_cut(): boolean {
-    return this.node.is_cut;
+    return this.node.is_cut || this.node.is_blocked;
+  }
+
+  /** How long the oldest output has been buffered. */
+  get longest_wait_ms(): number {
+    const { now_ms } = this.world.schedule;
+    return now_ms - (this.#waiting[0]?.at_ms ?? now_ms);
   }
 
   /** Ends the process. The program exits after a delay, which is sometimes long. */
@@ -161,6 +176,11 @@ export class Incarnation {
       }
       case 'confirmed':
         this.#confirmed = this.#found.upto;
+        // The other voters suffice for a commit, but the local replica reads an attachment only after its file
+        // and its directory are flushed.
+        if (this.world.has_large_writes === true) {
+          this.#applied_ms = this.world.schedule.now_ms + 2 * this.node.flush_ms;
+        }
         return;
       case 'release':
         return this.#release(effect.upto);
@@ -273,7 +293,7 @@ export class Incarnation {
       if (message === undefined) return;
       const no = ++this.#output;
       const bytes = message.is_end ? 0 : 100;
-      this.#waiting.push({ no, message });
+      this.#waiting.push({ no, at_ms: this.world.schedule.now_ms, message });
       this.handle({ type: 'output', no, bytes });
     }
   }
@@ -301,6 +321,13 @@ export class Incarnation {
     const { random } = this.world;
     const { commits } = this.node.machine.file;
     this.#is_idle = false;
+    if (this.world.schedule.now_ms < this.#applied_ms) {
+      this.#captured = -1;
+      this.later(APPLY_MS, () =>
+        this.handle({ type: 'captured', request_id, chunks: 0, is_latest: false, is_partial: true }),
+      );
+      return;
+    }
     if (this.state.primary?.stage === 'running' && random.chance(0.05)) {
       this.world.counters.add('captures that were blocked');
       this.later(random.between(0, 20), () =>
@@ -327,9 +354,17 @@ export class Incarnation {
     this.#is_idle = upto === this.#confirmed && this.#waiting.length === 0;
     if (this.#is_idle) this.#watch();
     const report = (chunks: number): void => {
+      const is_large = this.world.has_large_writes === true;
       const isLatest = (): boolean => this.node.machine.file.commits.length === upto;
       this.later(random.between(0, 0.3), () =>
-        this.handle({ type: 'captured', request_id, chunks, is_latest: isLatest(), is_idle: this.#is_idle }),
+        this.handle({
+          type: 'captured',
+          request_id,
+          chunks,
+          is_latest: isLatest(),
+          is_idle: this.#is_idle,
+          is_large,
+        }),
       );
     };
     if (upto === this.#confirmed) return report(0);

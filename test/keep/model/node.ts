@@ -6,6 +6,11 @@ import type { ProgramEvent } from '../../../src/keep/primary/events.js';
 /** A machine and its node, which can crash and restart from its disk. */
 export class Node {
   is_cut = false;
+  /** Whether its requests do not reach the log, although its greetings arrive. */
+  is_blocked = false;
+  /** How long a flush takes on its disk, and since when that has been slow. */
+  flush_ms = 0;
+  slow_since_ms = Infinity;
   /** The replica applies nothing until this time. */
   stalls_until = 0;
   readonly replica = new ModelReplica();

@@ -32,6 +32,14 @@ describe('the response timer', () => {
     expect(program_times_ms).to.deep.equal([]);
   });
 
+  it('knows how long a request has waited for the program, until it probably expects no response', () => {
+    expect(timer.unanswered_ms(5_000)).to.equal(0);
+    timer.noteInput(1_000);
+    expect([timer.unanswered_ms(5_000), timer.unanswered_ms(100_000)]).to.deep.equal([4_000, 0]);
+    output('headers');
+    expect(timer.unanswered_ms(5_000)).to.equal(0);
+  });
+
   it('reports overlapping responses separately', () => {
     timer.noteInput(0);
     const releaseFirst = output('first');

@@ -87,6 +87,27 @@ describe('proxy: liveness of a tunnel', () => {
     expect(link.broken).to.eql([false, false]);
   });
 
+  it('passes a probe from either end only if a full packet arrives', async () => {
+    link = new Link();
+    await nextTurn();
+    const passed: string[] = [];
+    const probe = async (): Promise<void> => {
+      link.client.probe(() => passed.push('client'));
+      link.server.probe(() => passed.push('server'));
+      await nextTurn();
+    };
+    await probe();
+    expect(passed.splice(0)).to.have.members(['client', 'server']);
+    let bytes = 0;
+    link.isLost = (side, chunk) => {
+      if (side === 0) bytes += chunk.length;
+      return side === 0;
+    };
+    await probe();
+    expect(passed).to.eql([]);
+    expect(bytes).to.be.above(1_500);
+  });
+
   it('sends nothing and stays open without streams', async () => {
     link = new Link();
     await nextTurn();

@@ -77,13 +77,33 @@ describe('problems of the failovers', () => {
     expect(slowService(listOf({ slow_members: [1, 3] }))[0]?.text).to.include('slow disk on nodes 1 and 3');
   });
 
+  it('names the switchover away from a last resort, while an ordinary voter is ready', () => {
+    const note = (last_resorts: number[], ready: number[]): string | undefined => {
+      const members = listOf().members.map((member) => ({
+        ...member,
+        ...(member.id === 3 && { runs_program: true as const }),
+        ...(last_resorts.includes(member.id) && { last_resort: true as const }),
+      }));
+      const reports = members.map(
+        ({ id }) => [id, { kept: {}, ready: ready.includes(id) } as SelfReport] as const,
+      );
+      return placementNote(listOf({ members }), new Map(reports), 3, false);
+    };
+    expect(note([3], [2, 3])).to.match(/node 3, is a last resort, .*"paxosd move-program 2\b/);
+    expect([note([3], [3]), note([2, 3], [2, 3]), note([1], [1, 2, 3])]).to.eql([
+      undefined,
+      undefined,
+      undefined,
+    ]);
+  });
+
   it('suggests --last-resort only for a primary that is much farther from a majority', () => {
     const note = (...round_trips_ms: number[]): string | undefined => {
       const reports = round_trips_ms.map(
         (majority_round_trip_ms, i) =>
           [i + 1, { kept: {}, ready: true, majority_round_trip_ms } as SelfReport] as const,
       );
-      return placementNote(listOf(), new Map(reports), 3);
+      return placementNote(listOf(), new Map(reports), 3, false);
     };
     expect(note(2, 1, 150))
       .to.include('move-program 10.0.0.2:7001')

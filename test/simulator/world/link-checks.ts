@@ -1,5 +1,7 @@
 /** Runs the real `LinkMonitor` of every node in virtual time, for the simulator and the replication model. */
 import { LinkMonitor } from '../../../src/cluster/members/link-monitor.js';
+import type { ProgramPhase } from '../../../src/cluster/members/program-phase.js';
+import type { LinkFault } from '../../../src/cluster/members/isolation.js';
 import { agentIndex } from '../../../src/core/types/ids.js';
 import type { Schedule } from './schedule.js';
 
@@ -9,7 +11,8 @@ const LEADER_TIMEOUT_MS = 400;
 /** The others must have replaced a node behind a firewall after this time. */
 export const REPLACEMENT_MS = 10_000;
 
-export type Transport = 'udp' | 'tcp';
+/** A new connection needs both `syn` and `tcp`, and an established one only `tcp`. */
+export type Transport = 'udp' | 'tcp' | 'syn';
 
 /** Whether packets from one node to another are dropped. */
 export type Firewall = (from: number, to: number, transport: Transport) => boolean;
@@ -30,6 +33,8 @@ export interface LinkChecksOptions {
   /** Identifies the node's current process; undefined while it is down or paused. */
   readonly processOf: (node: number) => object | undefined;
   readonly onOwnExclusion?: (node: number, is_excluded: boolean) => void;
+  /** The phase of a managed program on the node. Every other node has a tunnel to the one that serves. */
+  readonly phaseOf?: (node: number) => ProgramPhase;
 }
 
 interface ProcessState {
@@ -42,6 +47,7 @@ export class LinkChecks {
   readonly #states = new WeakMap<object, ProcessState>();
   readonly #voters;
   #count = 0;
+  #is_stopped = false;
 
   constructor(private readonly options: LinkChecksOptions) {
     const { nodes, schedule } = options;
@@ -55,8 +61,18 @@ export class LinkChecks {
     return this.#stateOf(node)?.monitor.isExcluded(agentIndex(voter)) === true;
   }
 
+  /** The fault that `node` has found in its link to `peer`. */
+  faultOf(node: number, peer: number): LinkFault | undefined {
+    return this.#stateOf(node)?.monitor.checksOf(agentIndex(peer)).own_fault;
+  }
+
+  stop(): void {
+    this.#is_stopped = true;
+  }
+
   #greet(from: number): void {
     const { schedule, drops } = this.options;
+    if (this.#is_stopped) return;
     schedule.after(GREETING_INTERVAL_MS, () => this.#greet(from));
     const sender = this.#stateOf(from);
     if (sender === undefined) return;
@@ -80,16 +96,22 @@ export class LinkChecks {
   }
 
   #newMonitor(node: number): LinkMonitor {
-    const { schedule, drops, processOf, onOwnExclusion } = this.options;
+    const { schedule, drops, processOf, onOwnExclusion, phaseOf } = this.options;
+    const carriesTcp = (peer: number): boolean =>
+      processOf(peer) !== undefined && !drops(node, peer, 'tcp') && !drops(peer, node, 'tcp');
     return new LinkMonitor({
       self: agentIndex(node),
       voters: () => this.#voters,
       leader_timeout_ms: LEADER_TIMEOUT_MS,
       heartbeat_ms: GREETING_INTERVAL_MS,
       probe: (peer, _is_padded, onSuccess) => {
-        if (processOf(peer) && !drops(node, peer, 'tcp') && !drops(peer, node, 'tcp')) onSuccess();
+        if (carriesTcp(peer) && !drops(node, peer, 'syn')) onSuccess();
         return () => undefined;
       },
+      probeTunnel: (peer, onSuccess) => {
+        if (carriesTcp(peer)) onSuccess();
+      },
+      ...(phaseOf && { phaseOf }),
       pace: () => 'fast',
       canServe: () => true,
       onExclusion: (voter, exclusion) => {

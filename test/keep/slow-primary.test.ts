@@ -1,0 +1,101 @@
+import { expect } from 'chai';
+import type { VoterContact } from '../../src/cluster/members/program-status.js';
+import { clientId } from '../../src/core/types/ids.js';
+import { SlowPrimary } from '../../src/keep/primary/slow-primary.js';
+
+const POLL_MS = 500;
+const REPORT = { session: clientId(7), runs: 0, fronts: '', file: '', is_failing: false };
+
+/** The differences from a cluster of three in which only the primary, node 1, is slow, and requests wait. */
+interface Situation {
+  readonly wait_ms?: number;
+  readonly is_paused?: boolean;
+  readonly is_pair?: boolean;
+  /** By node, from the primary on. */
+  readonly voters?: readonly Partial<VoterContact>[];
+  readonly eligible?: readonly number[];
+  /** The epochs that a move for slowness has begun. The current one is 3. */
+  readonly moves?: readonly number[];
+}
+
+class Primary {
+  readonly policy = new SlowPrimary({ grace_ms: 5_000, silence_ms: 400, heartbeat_ms: 200 });
+  #now_ms = 0;
+
+  /** Returns the time until the switchover and its target; undefined if there is none within `ms`. */
+  run(ms: number, situation: Situation = {}): [after_ms: number, to: number] | undefined {
+    const {
+      wait_ms = 3_000,
+      is_paused = false,
+      is_pair = false,
+      eligible = [1, 2, 3],
+      moves = [],
+    } = situation;
+    const voters = (is_pair ? [1, 2] : [1, 2, 3]).map((node) => ({
+      ...{ node, report: REPORT, idle_ms: 0, is_rejected: false, is_isolated: false, silent_peers: [] },
+      ...{ is_slow: node === 1, flush_ms: 0, ...situation.voters?.[node - 1] },
+    }));
+    const epochs = { epoch: 3, node: 1, session: 7 };
+    const cluster = { epochs, voters, leadership: 'other', is_pair, is_refusing: false } as const;
+    for (let elapsed_ms = POLL_MS; elapsed_ms <= ms; elapsed_ms += POLL_MS) {
+      this.#now_ms += POLL_MS;
+      const to = this.policy.poll(this.#now_ms, cluster, {
+        primary: { stage: 'running', is_paused },
+        is_serving: true,
+        longestWait_ms: () => wait_ms,
+        eligible: eligible.map((node) => ({ node, session: 7 })),
+        failovers: moves.map((epoch) => ({ epoch, from: 2, to: 1, cause: 'slow', at_ms: 0, waited_ms: 0 })),
+      });
+      if (to !== undefined) return [elapsed_ms, to.node];
+    }
+    return undefined;
+  }
+}
+
+const FAILED = { report: { ...REPORT, problem: 'its port is in use' } };
+
+describe('keep, a slow primary', () => {
+  for (const [title, situation, expected] of [
+    ['requests wait', {}, [19_500, 2]],
+    ['requests wait in a pair', { is_pair: true }, [19_500, 2]],
+    ['its program stays paused', { wait_ms: 0, is_paused: true }, [20_500, 2]],
+    ['the program would fail on the first candidate', { voters: [{}, FAILED] }, [19_500, 3]],
+    ['the program has just moved for the same reason', { moves: [3] }, [199_500, 2]],
+    ['an earlier epoch began for the same reason', { moves: [2] }, [19_500, 2]],
+  ] as const) {
+    it(`switches over after ${expected[0]} ms if ${title}`, () => {
+      expect(new Primary().run(600_000, situation)).to.eql(expected);
+    });
+  }
+
+  for (const [title, situation] of [
+    ['requests are served promptly', { wait_ms: 900 }],
+    ['requests wait, but its disk is fast', { voters: [{ is_slow: false }] }],
+    ['another disk of every majority is slow', { voters: [{}, {}, { is_slow: true }] }],
+    ['another voter reports a long flush', { voters: [{}, {}, { flush_ms: 3_000 }] }],
+    ['another voter is down', { voters: [{}, {}, { idle_ms: 5_000 }] }],
+    ['no other node is eligible', { eligible: [1] }],
+    ['the program would fail elsewhere', { voters: [{}, FAILED, FAILED] }],
+  ] as const) {
+    it(`stays if ${title}`, () => expect(new Primary().run(600_000, situation)).to.equal(undefined));
+  }
+
+  it('forgets rare delays, and an earlier move once it has served promptly for a minute', () => {
+    const primary = new Primary();
+    for (let i = 0; i < 10; i++) {
+      expect(primary.run(5_000, { moves: [3] })).to.equal(undefined);
+      primary.run(120_000, { moves: [3], wait_ms: 0 });
+    }
+    expect(primary.run(60_000, { moves: [3] })).to.eql([19_500, 2]);
+  });
+
+  it('asks for a failover if the switchover takes two grace periods, while there is a successor', () => {
+    const primary = new Primary();
+    primary.run(60_000);
+    const after = (ms: number, situation?: Situation): boolean => {
+      expect(primary.run(ms, situation), 'a second switchover').to.equal(undefined);
+      return primary.policy.needs_failover;
+    };
+    expect([after(9_500), after(500), after(500, { eligible: [] })]).to.eql([false, true, false]);
+  });
+});
