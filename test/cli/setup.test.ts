@@ -50,6 +50,7 @@ const NEW_MACHINE: Machine = {
   users: new Set(),
   data_directory: 'empty',
   keep: CHOICES.keep,
+  is_keep_empty: false,
   is_enabled: false,
   original: undefined,
   peers: [PEER],
@@ -110,6 +111,14 @@ describe('paxosd setup', function () {
         [],
       );
       expect(files[1]!.text).to.include('ReadWritePaths=/var/lib/shop\n').and.include('CAP_NET_BIND_SERVICE');
+    });
+
+    it('a new owner for an empty replicated directory', () => {
+      const keep = '/var/lib/shop';
+      const machine = { keep, is_keep_empty: true, owners: new Map([[keep, 'root']]) };
+      expect(plan('create', installationOfProgram('shop', { ...CHOICES, keep }, []), machine)).to.include(
+        `install -d -o shop -g shop -m 750 ${keep}`,
+      );
     });
 
     it('the retirement of a service before its cluster exists', () => {

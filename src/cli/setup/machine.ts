@@ -3,6 +3,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import { pathExists, readWholeText } from '../../common/file-io.js';
+import { FILE_SYSTEM_ENTRIES } from '../../common/file-system-entries.js';
 import { formatAddress, type Address } from '../../index.js';
 import { HARMLESS_NAMES } from '../../journal/identity.js';
 import { isWithin } from '../../keep/fs/paths.js';
@@ -30,6 +31,8 @@ export interface Machine {
   readonly users: ReadonlySet<string>;
   readonly data_directory: 'empty' | 'initialized' | 'other-files';
   readonly keep: string | undefined;
+  /** The replicated directory has no files, apart from those of a new file system. */
+  readonly is_keep_empty: boolean;
   readonly is_enabled: boolean;
   /** The unit that the node replaces. */
   readonly original: OriginalUnit | undefined;
@@ -85,6 +88,7 @@ export async function inspectMachine(installation: Installation, flags: StartFla
   if (typeof own === 'string') throw new CommandFailure(`cannot determine this node's address: ${own}`);
   const data_directory = stateOf(pathsFor(name).data);
   const original = replaces === undefined ? undefined : await originalUnit(replaces);
+  const keep = keepDirectoryOf(flags, working_directory);
   // The node's own ports are in use once it has started.
   const is_new = data_directory !== 'initialized';
   return {
@@ -92,7 +96,8 @@ export async function inspectMachine(installation: Installation, flags: StartFla
     owners,
     users,
     data_directory,
-    keep: keepDirectoryOf(flags, working_directory),
+    keep,
+    is_keep_empty: keep === undefined || hasOnly(keep, FILE_SYSTEM_ENTRIES),
     is_enabled: (await readProperties(`paxosd@${name}.service`))['UnitFileState'] === 'enabled',
     original,
     peers: own.others,
@@ -111,8 +116,11 @@ async function isUser(user: string): Promise<boolean> {
 
 function stateOf(directory: string): Machine['data_directory'] {
   if (hasIdentity(directory)) return 'initialized';
-  const names = pathExists(directory) ? readdirSync(directory) : [];
-  return names.every((name) => HARMLESS_NAMES.includes(name)) ? 'empty' : 'other-files';
+  return hasOnly(directory, HARMLESS_NAMES) ? 'empty' : 'other-files';
+}
+
+function hasOnly(directory: string, names: readonly string[]): boolean {
+  return !pathExists(directory) || readdirSync(directory).every((name) => names.includes(name));
 }
 
 async function originalUnit(id: string): Promise<OriginalUnit> {

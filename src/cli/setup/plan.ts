@@ -67,9 +67,18 @@ function hasTemplateDefaults({ name, user, working_directory, replaces }: Instal
   return replaces === undefined && user === name && working_directory === homeOf(name);
 }
 
-function userSteps(installation: Installation, { users, owners }: Machine): Step[] {
-  const { user, working_directory: home, directories } = installation;
-  const created = directories.filter(({ path }) => !owners.has(path)).map(directoryStep);
+/** An empty replicated directory, such as a new mount point, gets its owner as if it were missing. */
+function directoriesToInstall({ directories }: Installation, machine: Machine): Directory[] {
+  const { owners, keep, is_keep_empty } = machine;
+  return directories.filter(
+    ({ path, user }) => !owners.has(path) || (path === keep && is_keep_empty && owners.get(path) !== user),
+  );
+}
+
+function userSteps(installation: Installation, machine: Machine): Step[] {
+  const { users, owners } = machine;
+  const { user, working_directory: home } = installation;
+  const created = directoriesToInstall(installation, machine).map(directoryStep);
   if (!hasTemplateDefaults(installation)) return created;
   return [
     ...(users.has(user) ? [] : [command('useradd', '--system', '--user-group', '--home-dir', home, user)]),
@@ -121,14 +130,14 @@ function ownerObstacles(installation: Installation, machine: Machine): string[] 
   const { users, owners, keep, data_directory } = machine;
   if (data_directory === 'initialized') return [];
   const has_defaults = hasTemplateDefaults(installation);
-  const needed = [user, ...directories.filter(({ path }) => !owners.has(path)).map((one) => one.user)];
+  const needed = [user, ...directoriesToInstall(installation, machine).map((one) => one.user)];
   const obstacles = [...new Set(needed)]
     .filter((one) => !users.has(one) && !(has_defaults && one === user))
     .map((one) => `The user ${one} does not exist. Install the program's package, or create the user.`);
   const wanted = directories.find(({ path }) => path === keep);
   if (wanted === undefined || (has_defaults && isWithin(wanted.path, home))) return obstacles;
   const owner = owners.get(wanted.path) ?? wanted.user;
-  if (user === 'root' || owner === wanted.user) return obstacles;
+  if (user === 'root' || owner === wanted.user || machine.is_keep_empty) return obstacles;
   const create = users.has(wanted.user) ? '' : `useradd --system --user-group ${wanted.user} && `;
   const chown = commandLine(['chown', '-R', `${wanted.user}:`, wanted.path]);
   return [
