@@ -151,6 +151,7 @@ type FaultName = keyof typeof FAULTS;
 async function run({ start }: World, mode: KeepMode, plan: readonly FaultName[]): Promise<void> {
   const { all, network } = await start({ nodes: 3, starting: [], default_times: true });
   const program = await ProgramCluster.start(all, mode);
+  for (const machine of program.machines) await machine.untilReady();
   const work = program.load();
   const random = new SeededRandom(SEED);
   await work.more(BETWEEN);

@@ -160,18 +160,40 @@ export class ProgramCluster {
     });
   }
 
-  /** Stops the load, and checks that its history is linearizable and that all replicas are equal and valid. */
+  /**
+   * Stops the load, and checks that its history is linearizable, that the program has every acknowledged write, and
+   * that all replicas are equal and valid.
+   */
   async expectConsistent(work: Load): Promise<void> {
     await work.more(1);
     await work.stop();
     await work.readAll();
     await expectLinearizable(work.history);
+    await this.#expectAllWrites(work);
     await this.all.settled();
     await this.#untilEqual();
     const { node, databases } = await this.primary();
     const { kept } = await node.until('the program in the status', (status) => status.kept !== undefined);
     expect(kept!.directory === undefined ? '--keep FILE' : '--keep DIR').to.equal(this.mode);
     for (const database of databases) this.#expectValid(database);
+  }
+
+  /** A history cannot show the loss of a write whose key was written again before any client read it. */
+  async #expectAllWrites({ history }: Load): Promise<void> {
+    const puts = history.operations.filter((one) => one.op === 'put' && one.return !== undefined);
+    expect(puts, 'the acknowledged writes').not.to.be.empty;
+    const client = new HttpClient(
+      this.machines.map(({ url }) => url),
+      1,
+    );
+    for (const key of new Set(puts.map((put) => put.key))) {
+      const response = await eventually(`the values of the key ${key}`, () =>
+        client.request(JSON.stringify({ op: 'values', key })).catch(() => undefined),
+      );
+      const stored = new Set(JSON.parse(response.value) as string[]);
+      const lost = puts.filter((put) => put.key === key && !stored.has(put.value)).map(({ value }) => value);
+      expect(lost, `the lost writes of the key ${key}`).to.eql([]);
+    }
   }
 
   async #untilEqual(): Promise<void> {

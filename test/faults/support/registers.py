@@ -2,6 +2,8 @@
 
 If PATH is a directory, the keys are divided among four stores that write in different ways, because paxosd captures
 each of them differently. Otherwise PATH is the only database.
+
+A store also retains every value that was put. The "values" request lists those of a key.
 """
 
 import contextlib
@@ -10,6 +12,7 @@ import os
 import sqlite3
 import sys
 import threading
+import uuid
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -52,12 +55,15 @@ class Database:
         row = self.connection().execute("select value from registers where key = ?", (key,)).fetchone()
         return None if row is None else row[0]
 
+    def values(self, key):
+        return [value for (value,) in self.connection().execute("select value from visits where key = ?", (key,))]
+
     def fill(self, size):
         self.connection().execute("insert or replace into ballast values (1, randomblob(?))", (size,))
 
 
 class ReplacedFiles:
-    """A file for each key. A write renames a temporary file over it."""
+    """A file for each key. A write renames a temporary file over it, and leaves a copy in a new file."""
 
     def __init__(self, directory):
         self.directory = directory
@@ -69,12 +75,18 @@ class ReplacedFiles:
         temporary.replace(self.directory / name)
 
     def put(self, key, value):
+        copies = self.directory / f"{key}.values"
+        copies.mkdir(exist_ok=True)
+        (copies / uuid.uuid4().hex).write_text(value)
         self.replace(key, value.encode())
 
     def get(self, key):
         with contextlib.suppress(FileNotFoundError):
             return (self.directory / key).read_text()
         return None
+
+    def values(self, key):
+        return [path.read_text() for path in self.directory.glob(f"{key}.values/*")]
 
     def fill(self, size):
         self.replace("ballast", os.urandom(size))
@@ -96,11 +108,16 @@ class AppendedFiles:
         self.append(key, f"\n{json.dumps(value)}".encode())
 
     def get(self, key):
+        values = self.values(key)
+        return values[-1] if values else None
+
+    def values(self, key):
+        values = []
         with contextlib.suppress(FileNotFoundError):
-            for line in reversed((self.directory / key).read_text().splitlines()):
+            for line in (self.directory / key).read_text().splitlines():
                 with contextlib.suppress(json.JSONDecodeError):
-                    return json.loads(line)
-        return None
+                    values.append(json.loads(line))
+        return values
 
     def fill(self, size):
         (self.directory / "ballast").unlink(missing_ok=True)
@@ -130,6 +147,8 @@ def answer(request):
     if request["op"] == "put":
         store.put(key, request["value"])
         return {"ok": True, "value": request["value"]}
+    if request["op"] == "values":
+        return store.values(key)
     if request["op"] == "fill":
         store.fill(request["bytes"])
         return {"ok": True}
