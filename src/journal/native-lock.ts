@@ -83,8 +83,9 @@ export function unsupportedPlatform(requirement: string): JournalError {
 }
 
 function load(): NativeExtensions {
-  if (!['linux', 'darwin'].includes(process.platform))
+  if (!['linux', 'darwin'].includes(process.platform)) {
     throw unsupportedPlatform('Nodes run on Linux and macOS');
+  }
   try {
     return require(PACKAGE) as NativeExtensions;
   } catch (error) {

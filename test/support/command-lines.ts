@@ -1,5 +1,6 @@
 import { CommanderError, type Command } from 'commander';
 import { split } from 'shlex';
+import { withImpliedCluster } from '../../src/cli/commands/cluster.js';
 import { createProgram } from '../../src/cli/program.js';
 
 /** Sample values for placeholders. */
@@ -32,7 +33,7 @@ export async function usageErrorOf(line: string, is_complete: boolean): Promise<
     .filter((word) => word !== '');
   const is_fragment = !is_complete || line.includes('…');
   try {
-    await program.parseAsync(words, { from: 'user' });
+    await program.parseAsync(withImpliedCluster(words), { from: 'user' });
     return undefined;
   } catch (error) {
     if (
