@@ -11,7 +11,7 @@ import type { ClusterDescription, ClusterLineage } from '../../server/backup/pro
 import type { Archive } from './archive.js';
 import type { Timeline } from './layout.js';
 import { readCatalog, type Catalog } from './restore-point.js';
-import { isComplete, lastWriter, replaces } from './succession.js';
+import { isComplete, lastWriter, replaces, writerOf } from './succession.js';
 
 /** `own` and `note` describe the asking node. This only reads the store. */
 export async function findSuccessor(
@@ -28,9 +28,10 @@ export async function findSuccessor(
   for (const history of catalog.latest) {
     const writer = await lastWriter(archive, history);
     if (!isOtherRebuilt(writer)) continue;
-    // A predecessor that was started again is among the latest too, but it began earlier in the log.
+    // A predecessor that was started again is among the latest too. It normally began earlier in the log.
     const is_replaced = noted in (history.timeline.info?.replaces ?? {});
-    if (firstEntryOf(writer) > firstEntryOf(own) || is_replaced) return describe(history.timeline, writer);
+    if (firstEntryOf(writer) <= firstEntryOf(own) && !is_replaced) continue;
+    if (!(await hasReplaced(archive, catalog, own, writer))) return describe(history.timeline, writer);
   }
   for (const timeline of unfinishedReplacements(catalog, noted)) {
     if (isOtherRebuilt(timeline.info)) return describe(timeline, timeline.info);
@@ -42,6 +43,22 @@ export async function findSuccessor(
 function firstEntryOf({ cluster, before }: ClusterLineage): number {
   // `before` is empty if the log had no name yet.
   return cluster === undefined ? -1 : (before.at(-1)?.entry ?? 0);
+}
+
+/** Whether the restore of `own` has replaced `writer`, possibly with a state from before that cluster began. */
+async function hasReplaced(
+  archive: Archive,
+  { timelines, histories }: Catalog,
+  own: ClusterLineage,
+  writer: ClusterLineage,
+): Promise<boolean> {
+  const replaced = timelines.flatMap(({ info }) =>
+    info?.origin === own.origin && info.reason === 'restored' ? Object.keys(info.replaces ?? {}) : [],
+  );
+  for (const history of histories.filter(({ timeline }) => replaced.includes(timeline.id))) {
+    if ((await writerOf(archive, history)) === writer.origin) return true;
+  }
+  return false;
 }
 
 /**

@@ -74,6 +74,20 @@ describe('continuous backup: the successor of a cluster', () => {
     expect([await successorOf(second), await successorOf(third)]).to.deep.equal([third.timeline, undefined]);
   });
 
+  it('is never a replaced cluster that uploads again, although that began later in the log', async () => {
+    const second = await restore(old);
+    await second.upload('c');
+    const third = await restore(old, { at_ms: first_ms });
+    await third.upload('d');
+    second.restartUploader();
+    await second.upload('x');
+    expect([await successorOf(second), await successorOf(third)]).to.deep.equal([third.timeline, undefined]);
+
+    const fourth = await restore(third, { name: second.timeline! });
+    await fourth.upload('e');
+    expect([await successorOf(third), await successorOf(fourth)]).to.deep.equal([fourth.timeline, undefined]);
+  });
+
   it('is found during its first upload, unless the old cluster has continued since', async () => {
     const restored = await restore(old, { at_ms: first_ms });
     store.fault = (operation, key) => (operation === 'put' && key.includes('/log/') ? 'refused' : undefined);
