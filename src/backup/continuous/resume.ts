@@ -216,9 +216,12 @@ function firstTimeline({ store }: Archive, catalog: Catalog, { timeline, is_stor
     );
   }
   if (hasBackup(catalog)) {
+    // The remaining timelines may be this cluster's older ones, and a restore would then discard writes.
+    const remedy = is_stored
+      ? `This cluster's timeline ${timeline} is missing there. Choose another --backup-to for a new backup`
+      : 'Run "paxosd restore" to use that backup, or choose another --backup-to';
     throw new Error(
-      `${store.url} contains the backup of another cluster, which this one will not replace. ` +
-        'Run "paxosd restore" to use that backup, or choose another --backup-to',
+      `${store.url} contains the backup of another cluster, which this one will not replace. ${remedy}`,
     );
   }
   return { reason: is_stored ? 'damaged' : 'first', parent: undefined, rivals: [] };

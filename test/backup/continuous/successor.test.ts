@@ -109,4 +109,18 @@ describe('continuous backup: the successor of a cluster', () => {
     await old.upload('c');
     expect((await old.restore()).values).to.deep.equal(['a', 'b', 'c']);
   });
+
+  it('leaves no advice to restore an older timeline once it is moved out of the store', async () => {
+    old.was_interrupted = true;
+    old.restartUploader();
+    await old.upload('c');
+    old.first = (await old.save()).entry;
+    await old.upload('d');
+    const copy = await restore(old);
+    await copy.upload('test');
+    for (const key of store.keys(copy.timeline!)) store.objects.delete(key);
+    old.restartUploader();
+    const failure = await old.upload('e').catch(String);
+    expect(failure).to.include(`timeline ${old.timeline} is missing`).and.not.include('paxosd restore');
+  });
 });
