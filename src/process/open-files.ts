@@ -5,6 +5,7 @@
 import { constants, type BigIntStats } from 'node:fs';
 import { lstat, readdir, stat } from 'node:fs/promises';
 import { hasCode } from '../common/errors.js';
+import { readWholeText } from '../common/file-io.js';
 import { allProcesses, processInfo } from './processes.js';
 
 const LAST_STANDARD_STREAM = 2;
@@ -37,6 +38,13 @@ interface Descriptor {
 /** Identifies a file, whichever name or mount a process has used to open it. */
 export function fileId({ dev, ino }: BigIntStats): string {
   return `${dev}:${ino}`;
+}
+
+/** Whether the file was opened with `O_APPEND`. Rejects if it has been closed. */
+export async function isAppending({ link }: WritableFile): Promise<boolean> {
+  const info = await readWholeText(link.replace('/fd/', '/fdinfo/'));
+  const [, flags = '0'] = /^flags:\s+(\d+)/m.exec(info) ?? [];
+  return (Number.parseInt(flags, 8) & constants.O_APPEND) !== 0;
 }
 
 /** Returns the files of a running session leader, such as a supervised process, and of its session. */

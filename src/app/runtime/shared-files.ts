@@ -17,7 +17,7 @@
  */
 import { readlink } from 'node:fs/promises';
 import type { Log } from '../../common/logging.js';
-import { openFilesOfAll, openFilesOfSession } from '../../process/open-files.js';
+import { isAppending, openFilesOfAll, openFilesOfSession } from '../../process/open-files.js';
 import { hasTag } from '../../process/process-tags.js';
 import { allProcesses } from '../../process/processes.js';
 import { APP_MARK } from './runner/app-run.js';
@@ -27,9 +27,13 @@ const CHECK_INTERVAL_MS = 2000;
 
 const REMEDY = 'Give the application of each node its own files';
 
+/** Logs and caches. Runtimes such as Deno keep a cache of compiled code open in all their processes. */
+const INCIDENTAL_FILE = /\.log$|^\/var\/(cache|log)\/|\/\.cache\//;
+
 /**
  * Returns the path of a data file that the application `pid` shares with another node's; undefined if none is
- * visible. A log file is open only for writing, and reference data has not been modified after `since_ms`.
+ * visible. A log is open only for writing or in append mode, or has a typical name. Reference data has not
+ * been modified after `since_ms`.
  */
 export async function findSharedFile(pid: number, since_ms: number): Promise<string | undefined> {
   const { pids = [], files = [] } = (await openFilesOfSession(pid)) ?? {};
@@ -37,8 +41,10 @@ export async function findSharedFile(pid: number, since_ms: number): Promise<str
   if (data_files.length === 0) return undefined;
   for (const other of allProcesses().filter((one) => !pids.includes(one) && hasTag(one, APP_MARK))) {
     const theirs = (await openFilesOfAll([other]))?.files ?? [];
-    const shared = data_files.find(({ id }) => theirs.some((file) => file.id === id));
-    if (shared !== undefined) return readlink(shared.link);
+    for (const shared of data_files.filter(({ id }) => theirs.some((file) => file.id === id))) {
+      const path = await readlink(shared.link);
+      if (!INCIDENTAL_FILE.test(path) && !(await isAppending(shared))) return path;
+    }
   }
   return undefined;
 }

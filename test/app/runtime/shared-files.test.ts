@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { realpathSync } from 'node:fs';
-import { join } from 'node:path';
+import { closeSync, mkdirSync, openSync, realpathSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { APP_MARK } from '../../../src/app/runtime/runner/app-run.js';
 import { findSharedFile, SharedFileGuard } from '../../../src/app/runtime/shared-files.js';
@@ -87,6 +87,27 @@ describe('a standby that shares files with the active version', () => {
       expect(await findSharedFile(standby, 0)).to.equal(join(realpathSync(directory()), 'bank.db'));
       expect(await findSharedFile(standby, Date.now() + 60_000), 'reference data').to.equal(undefined);
     });
+
+    for (const [name, flags] of [
+      ['requests.txt', 'a+'],
+      ['app.log', 'w+'],
+      ['.cache/runtime/code.db', 'w+'],
+    ] as const) {
+      it(`is not a log or a cache that is open for reading too: ${name} in mode ${flags}`, async () => {
+        const path = join(directory(), name);
+        mkdirSync(dirname(path), { recursive: true });
+        const fd = openSync(path, flags);
+        const inheriting = async (): Promise<number> => {
+          const words = [APP_MARK, 'sh', '-c', 'echo; read -r line'];
+          const child = spawn('env', words, { detached: true, stdio: ['pipe', 'pipe', 'ignore', fd] });
+          children.push(child);
+          await once(child.stdout!, 'data');
+          return child.pid!;
+        };
+        const [, standby] = await Promise.all([inheriting(), inheriting()]).finally(() => closeSync(fd));
+        expect(await findSharedFile(standby, 0)).to.equal(undefined);
+      });
+    }
 
     it('is not a shared log file, or a database that only a tool has open too', async () => {
       await opening('>>', 'app.log');
