@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { appendFile, copyFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Client } from '../../clients/typescript/index.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
@@ -112,6 +114,41 @@ describe('integration: mistakes of an application', function () {
     expect(await service.status()).to.include('while the file was still open, so the snapshots');
     await service.restart();
     await service.write();
+  });
+
+  /** Starts a copy of the program, and then changes that copy, as the first step of an upgrade does. */
+  async function startAndReplace(mode: string): Promise<Service> {
+    const all = await cluster({
+      nodes: 1,
+      starting: [],
+      app: `python3 -S app.py ${mode}`,
+      flags: ['--snapshot-log-bytes', String(SNAPSHOT_LOG_BYTES)],
+    });
+    const program = join(all.directory, 'app.py');
+    await copyFile(`${PROJECT}test/integration/buffering_app.py`, program);
+    await all.start();
+    const service = new Service(all);
+    await service.write();
+    await service.node.until('an active version', ({ deciding }) => typeof deciding === 'string');
+    await appendFile(program, '# the next version\n');
+    return service;
+  }
+
+  it('does not end the active version for a test after its files have been replaced', async () => {
+    const service = await startAndReplace('flushes');
+    await service.writeUntil('snapshot');
+    await service.write();
+    expect(
+      ['snapshot-test', 'app-started', 'snapshot-doubtful'].map((code) => service.logged(code)),
+    ).to.deep.equal([0, 1, 1]);
+  });
+
+  it('tests the final snapshot of a node whose application files have been replaced', async () => {
+    const service = await startAndReplace('buffers');
+    for (let writes = 0; writes < 20; writes++) await service.write('x');
+    await service.node.process.end('SIGTERM');
+    expect(service.node.output).to.include('changed a snapshot file after');
+    expect(service.logged('snapshot')).to.equal(0);
   });
 
   it('compacts the log for a stateless application, and reports its empty snapshots', async () => {

@@ -363,8 +363,8 @@ export const PROTOCOL_MUTANTS = {
     'A standby version saves its state.',
     [
       'app/runtime/application',
-      'return is_ready && saves',
-      'if ($on) return is_ready && saves && this.answers.difference === undefined; $&',
+      'return !this.is_standby && this.answers.difference === undefined',
+      'if ($on) return this.answers.difference === undefined; $&',
     ],
   ],
   unknown_is_alike: [

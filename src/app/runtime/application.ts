@@ -148,6 +148,7 @@ export class Application {
   /** The entry of a snapshot that its next run loads only if there is no other way to start. */
   #doubted: Entry | undefined;
   #leads = false;
+  #is_node_stopping = false;
   /** The application does not run while this has an element; see `hold`. */
   readonly #holds = new Set<object>();
   #wants_time: boolean | undefined;
@@ -630,6 +631,19 @@ export class Application {
     };
   }
 
+  /** Call when the node shuts down and accepts no further request, before its final snapshot. */
+  beforeFinalSnapshot(): void {
+    this.#is_node_stopping = true;
+  }
+
+  /**
+   * False if the program's files have been replaced and clients may still need the running version, which
+   * could then not be started again.
+   */
+  async mayRestart(): Promise<boolean> {
+    return this.#is_node_stopping || !(await this.#program.versions.isReplaced());
+  }
+
   /**
    * Closes the application's connection and lets it exit by itself, because a signal would discard its
    * buffered output. Resolves when it has exited. The next run avoids the snapshot of the entry `doubted`.
@@ -699,8 +713,12 @@ export class Application {
     const { state, saves = false, busy, next } = this.#process?.status ?? {};
     const lacks = (this.#source?.committed() ?? 0) - (next ?? 0);
     const is_ready = state === 'connected' && busy === undefined && lacks < MAX_LACKING_ENTRIES;
-    // An incorrect state must not reach other nodes.
-    return is_ready && saves && !this.is_standby && this.answers.difference === undefined;
+    return is_ready && saves && this.#has_active_state;
+  }
+
+  /** Any other state must not be saved, because it would reach other nodes. */
+  get #has_active_state(): boolean {
+    return !this.is_standby && this.answers.difference === undefined;
   }
 
   /**
@@ -709,6 +727,10 @@ export class Application {
    * entries include a client's request.
    */
   save(entry: Entry, file: string, has_writes = true): Promise<readonly PendingAction[]> {
+    // The application may have restarted as another version since the caller checked `can_save`.
+    if (!this.#has_active_state) {
+      return Promise.reject(new Error('the application does not have the state of the active version'));
+    }
     const request = (path: string): Promise<readonly PendingAction[]> => this.#requestSave(entry, path);
     const saves = (path: string): Promise<readonly PendingAction[]> =>
       this.#snapshot_check?.save({ entry, file: path, has_writes }, () => request(path)) ?? request(path);

@@ -23,6 +23,8 @@
  * - The log is compacted up to a snapshot when the next one is complete, so the previous snapshot is checked
  *   before the next is accepted.
  * - The test never replaces a correct state in memory by one from the file in question.
+ * - The test is omitted if the restart would run another version while clients need this one. The responses
+ *   since the snapshot would then block the new version, and no node could serve.
  * - What is known about an application applies to its version, and ends when the node exits.
  */
 import type { BigIntStats } from 'node:fs';
@@ -83,6 +85,8 @@ export interface CheckedApp {
   readonly pid: number | undefined;
   /** Lets it save its current state to a file that will not be used. */
   saveUnchecked(file: string): Promise<unknown>;
+  /** False if a restart would end a version that clients still need. */
+  mayRestart(): Promise<boolean>;
   /** Resolves when the process has exited. The next one rebuilds its state without the snapshot `doubted`. */
   restartWithoutSignal(doubted: Entry): Promise<void>;
 }
@@ -198,7 +202,7 @@ export class SnapshotCheck {
     }
     if (access === 'open' && is_empty && has_writes) return 'open-empty';
     if (access === 'open' && findings.has_fallen_back) return 'open-unloadable';
-    if (access !== 'closed' && !findings.is_tested) {
+    if (access !== 'closed' && !findings.is_tested && (await this.app.mayRestart())) {
       if (await this.#changesInTest(request, before, access)) return 'changed';
       // An application that has not written anything yet has passed no test.
       findings.is_tested = has_writes || !is_empty;

@@ -100,7 +100,7 @@ export interface VersionsOptions extends Pick<FinalSnapshotOptions, 'watchProgre
     | 'stopBefore'
     | 'is_stopped'
   > &
-    Partial<Pick<Application, 'shared_files'>>;
+    Partial<Pick<Application, 'shared_files' | 'beforeFinalSnapshot'>>;
   readonly snapshots: Pick<
     NodeSnapshots,
     'kept' | 'newest' | 'state_bytes' | 'copy' | 'can_save' | 'saveNow' | 'saveBefore'
@@ -190,7 +190,7 @@ export class Versions {
    * `has_tiebreaker`: the other of two voters can continue alone.
    */
   async beforeStop(has_tiebreaker = false): Promise<void> {
-    const { state, snapshots, log } = this.#options;
+    const { state, application, snapshots, log } = this.#options;
     const is_pair = this.#voters.filter(({ is_witness }) => is_witness !== true).length === 2;
     this.#is_yielding = is_pair && (has_tiebreaker || countWitnesses(this.#voters) > 0);
     await this.#wait(SHUTDOWN_STEP_MS, this.#cutover.beforeStop());
@@ -206,6 +206,7 @@ export class Versions {
       // Drain first: a response sent after the snapshot would have to be reproduced by the new version.
       await this.#cutover.rest(SHUTDOWN_PEERS_MS);
       if (snapshots.newest >= state.learner.committed) return;
+      application.beforeFinalSnapshot?.();
       const saved = snapshots.saveNow().then(
         () => undefined,
         (error: unknown) => {

@@ -126,22 +126,23 @@ describe('Application', () => {
     }
   });
 
-  /** Whether an application of version `old` can save its state while the given version is active. */
-  function canSave(active_version: string): boolean {
+  /** Starts an application of version `old` while the given version is active. */
+  function startedBeside(active_version: string): Application {
     const driver = { dispatch: () => undefined } as unknown as Dispatcher;
     const log = new MemoryLog().add('a');
     const application = new Application({
       ...{ command: 'kvapp', version: 'old', place: 'all', hang_ms: 1000, log: () => undefined },
       run: ({ callbacks }) => {
         const status = { state: 'connected', saves: true, busy: undefined, next: entry(1), done: entry(1) };
-        return { status, wake: () => undefined, start: () => callbacks.onAttached(entry(0), false) } as never;
+        const start = (): void => callbacks.onAttached(entry(0), false);
+        return { status, wake: () => undefined, start, save: () => Promise.resolve([]) } as never;
       },
       after: () => () => undefined,
     });
     const logged = { active_version: { version: active_version, at: entry(0) }, skips: [] };
     application.attach(log, driver, () => log.committed(), logged);
     application.start();
-    return application.can_save;
+    return application;
   }
 
   type Step = readonly [index: number, request: string] | 'restart';
@@ -206,9 +207,15 @@ describe('Application', () => {
   });
 
   itWithMutants('does not save the state of a standby version', () => {
-    expect(canSave('old')).to.equal(true);
-    expect(canSave('new')).to.equal(false);
-    expect(withMutant('waiting_saves', () => canSave('new'))).to.equal(true);
+    expect(startedBeside('old').can_save).to.equal(true);
+    expect(startedBeside('new').can_save).to.equal(false);
+    expect(withMutant('waiting_saves', () => startedBeside('new').can_save)).to.equal(true);
+  });
+
+  it('refuses to save a standby, as when the leader restarts as the new version during a cutover', async () => {
+    expect(await startedBeside('old').save(entry(1), 'state')).to.deep.equal([]);
+    const outcome = await startedBeside('new').save(entry(1), 'state').then(String, String);
+    expect(outcome).to.include('does not have the state of the active version');
   });
 });
 

@@ -32,6 +32,10 @@ class FakeApp {
     return writeFile(file, '', { flag: 'wx' });
   }
 
+  mayRestart(): Promise<boolean> {
+    return Promise.resolve(true);
+  }
+
   restartWithoutSignal(): Promise<void> {
     if (this.buffered !== '') appendFileSync(this.file, this.buffered);
     this.restarts++;

@@ -123,6 +123,11 @@ export class VersionWatch {
     return false;
   }
 
+  /** Returns whether the next start would run another version than the last one did. */
+  async isReplaced(): Promise<boolean> {
+    return !this.#is_self_modifying && (await this.#find())?.version !== this.#started;
+  }
+
   #set(version: string | undefined): void {
     if (version === this.#version) return;
     const before = this.#version;
