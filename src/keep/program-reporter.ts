@@ -144,7 +144,7 @@ export class ProgramReporter {
   /** Sends this node's state to the other members, if it has changed. */
   publish(): void {
     const { state, peers, epoch } = this.#view();
-    const { stats, data, program, failures } = this.#components;
+    const { stats, data, program, proxy, failures } = this.#components;
     this.#updateServing();
     if (hasFailed(state) && !this.#is_serving) failures.onRepeatedExits(stats.problem);
     peers?.publish({
@@ -157,6 +157,7 @@ export class ProgramReporter {
       pid: epoch?.health?.listener ?? program.pid,
       health: programCondition(state, epoch?.health?.condition),
       ...(state.primary?.is_stalled === true && { is_stalled: true }),
+      ...(this.#is_serving && !proxy.has_local_dial_failed && { reaches_program: true }),
       ...(this.#options.is_last_resort && { is_last_resort: true }),
       ...(!this.#first_run.has_served && { is_untried: true }),
     });

@@ -4,8 +4,7 @@
  *
  * UDP needs no further message: each greeting echoes the counter of the last greeting that its sender
  * received, so a changing echo shows a round trip. TCP is tested with a short connection (`link-probe.ts`).
- * If that fails, the proxy tunnel is tested too, because a full connection-tracking table or a new firewall
- * rule may stop only new connections.
+ * If that fails, the proxy tunnel is tested too, because a new firewall rule may stop only new connections.
  *
  * A crash, a pause or an overload must not look like a faulty link. The time without a success is therefore
  * counted only while both nodes are running: each tick of this node and each greeting of the peer vouches for

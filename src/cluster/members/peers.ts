@@ -262,7 +262,14 @@ export class Peers {
         return route === undefined ? () => undefined : probeLink(here, route.address, is_padded, onSuccess);
       },
       probeTunnel: this.#options.probeTunnel,
-      phaseOf: (voter) => phaseOf((voter === self ? this.keeps : this.#reported.get(voter)?.keeps) ?? {}),
+      phaseOf: (voter) => {
+        const keeps = voter === self ? this.keeps : this.#reported.get(voter)?.keeps;
+        const phase = phaseOf(keeps ?? {});
+        // The cause of failed connections between nodes, such as a lack of file descriptors, often stops those
+        // to the program too. The tunnels then still respond to probes, but serve no new client. Releases up
+        // to 0.7.0 do not report this, so their tunnels never count.
+        return phase === 'replica' || keeps?.reaches_program === true ? phase : 'unavailable';
+      },
       pace: () => this.#options.pace.pace,
       canServe: (voter) => {
         const { ineligible, keeps } =

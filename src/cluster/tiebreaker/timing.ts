@@ -138,6 +138,7 @@ export function isContested({ checks }: PeerState): boolean {
 /** Why a demoted peer would impair the service again as a voter. */
 export function whyNotRecovered({ checks }: PeerState): string | undefined {
   if (checks?.peer_fault === 'tcp') return 'it cannot send data to the leader over TCP';
+  if (checks?.peer_fault === 'connect') return 'it cannot open new TCP connections to the leader';
   if (checks?.peer_fault !== undefined) {
     return 'UDP does not work in both directions between it and the leader';
   }

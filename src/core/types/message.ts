@@ -160,6 +160,8 @@ const KEEPS = {
   ignore: optional(TEXT),
   /** On the primary: the log has accepted none of its requests for 2 s, although it is not uploading. */
   is_stalled: optional(FLAG),
+  /** On the primary: its program accepts clients, and the last attempt to connect to it has not failed. */
+  reaches_program: optional(FLAG),
   /** The member was started with `--last-resort`. */
   is_last_resort: optional(FLAG),
   /** The latest failovers that the member knows of, separated by commas. */

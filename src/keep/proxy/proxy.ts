@@ -221,6 +221,11 @@ export class ProgramProxy {
     return this.#router.longest_unanswered_ms;
   }
 
+  /** See `Router`. */
+  get has_local_dial_failed(): boolean {
+    return this.#router.has_local_dial_failed;
+  }
+
   /** Whether a switchover is waiting for requests. */
   get is_draining(): boolean {
     return this.#awaited_drains > 0;

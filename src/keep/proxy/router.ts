@@ -109,6 +109,8 @@ export class Router {
   readonly local_drain = new Drain();
   /** When a tunnel to the current primary was last open. */
   tunnel_open_ms = -Infinity;
+  /** Whether the last attempt of this epoch to connect to the local program has failed. */
+  has_local_dial_failed = false;
   readonly #options: RouterOptions;
   /** By front. */
   readonly #dials: (DialState | undefined)[] = [];
@@ -270,6 +272,7 @@ export class Router {
     this.#has_tunnel_failed = false;
     this.tunnel_open_ms = -Infinity;
     this.#dials.length = 0;
+    this.has_local_dial_failed = false;
     tunnel?.close();
     for (const channel of [...this.#direct]) channel.drop();
   }
@@ -314,7 +317,9 @@ export class Router {
     const channels = type === 'here' ? this.#local : this.#direct;
     channels.add(channel);
     channel.onClosed(() => channels.delete(channel));
-    state.is_reachable = (await connected) && this.#isCurrent(front, upstream);
+    const is_connected = await connected;
+    if (type === 'here' && epoch === this.#epoch) this.has_local_dial_failed = !is_connected;
+    state.is_reachable = is_connected && this.#isCurrent(front, upstream);
     pid = this.#options.listenerOf(front);
     if (state.is_reachable) return channel;
     channel.reset();

@@ -57,6 +57,14 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'drops incoming UDP': { begin: firewall('incoming', 'udp') },
   'drops new incoming connections': { begin: firewall('incoming', 'syn') },
   'drops new outgoing connections': { begin: firewall('outgoing', 'syn'), blocks_bucket: true },
+  // As with a full connection-tracking table, the node cannot connect to its own program either.
+  'drops new incoming and local connections': {
+    async begin({ network, host }) {
+      await network.firewall(host, 'incoming', 'syn');
+      const healLoopback = await network.firewallLoopback(host, 'syn');
+      return () => Promise.all([network.heal(), healLoopback()]);
+    },
+  },
   'has a wrong MTU': { begin: firewall('incoming', 'large'), blocks_bucket: true },
   'loses its address': {
     async begin({ network, host }) {

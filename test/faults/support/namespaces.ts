@@ -130,6 +130,14 @@ export class Network {
     );
   }
 
+  /** Drops one kind of traffic within a host. Resolves to the function that ends the fault. */
+  async firewallLoopback(host: number, traffic: Traffic): Promise<() => Promise<void>> {
+    const { within } = this.hosts[host]!;
+    await tc(['qdisc', 'add', 'dev', 'lo', 'clsact'], within);
+    await filter('lo', 'ingress', firewallProgram(traffic, OUTSIDE_ADDRESS), within);
+    return () => tc(['qdisc', 'del', 'dev', 'lo', 'clsact'], within);
+  }
+
   /** Connects or disconnects a host at the bridge. */
   async plug(host: number, state: 'up' | 'down'): Promise<void> {
     await ip(`link set ${portOf(host)} ${state}`);
@@ -178,7 +186,7 @@ export class Network {
     await this.#within(host, 'link set lo up');
     await this.#within(host, `addr add ${addressOf(host)}/24 dev eth0`);
     await this.#within(host, 'link set eth0 up');
-    await run('tc', ['qdisc', 'add', 'dev', port, 'clsact'], { timeout: IP_TIMEOUT_MS });
+    await tc(['qdisc', 'add', 'dev', port, 'clsact']);
   }
 
   #indices(): number[] {
@@ -235,7 +243,18 @@ async function ip(...commands: readonly string[]): Promise<void> {
   for (const command of commands) await run('ip', command.split(' '), { timeout: IP_TIMEOUT_MS });
 }
 
-async function filter(port: string, direction: 'ingress' | 'egress', program: string): Promise<void> {
+/** `within` is the command prefix that enters a host's namespace. */
+async function tc(words: readonly string[], within: readonly string[] = []): Promise<void> {
+  const [file = '', ...args] = [...within, 'tc', ...words];
+  await run(file, args, { timeout: IP_TIMEOUT_MS });
+}
+
+async function filter(
+  port: string,
+  direction: 'ingress' | 'egress',
+  program: string,
+  within: readonly string[] = [],
+): Promise<void> {
   const words = ['filter', 'replace', 'dev', port, direction, 'pref', '1', 'handle', '1'];
-  await run('tc', [...words, 'bpf', 'da', 'bytecode', program], { timeout: IP_TIMEOUT_MS });
+  await tc([...words, 'bpf', 'da', 'bytecode', program], within);
 }

@@ -219,6 +219,22 @@ describe('the proxy in TCP mode', () => {
     expect([await text, entry.proxy.problem]).to.deep.equal(['hello', undefined]);
   });
 
+  it('reports that the primary cannot connect to its program, although the tunnel works, until it can', async () => {
+    const [port = 0] = await freePorts(1);
+    const { primary, entry } = await rig.cluster('through a tunnel', port);
+    const failures = (): boolean[] => [primary, entry].map(({ proxy }) => proxy.has_local_dial_failed);
+    expect(failures()).to.eql([false, false]);
+    const text = firstText(rig.client(entry));
+    await eventually('a failed attempt', () => primary.proxy.has_local_dial_failed || undefined);
+    expect(failures()).to.eql([true, false]);
+    await rig.listen(
+      createServer((socket) => socket.write('hello')),
+      port,
+    );
+    expect(await text).to.equal('hello');
+    expect(failures()).to.eql([false, false]);
+  });
+
   it('closes a tunnel that sends an invalid frame', async () => {
     const { primary } = await rig.cluster('on the primary', await greeter('hello'));
     const frames = ['02 000000000001 000002 7b7d', '02 000000000001 000001 7b', '04 000000000001 ffffff'];
