@@ -75,15 +75,19 @@ function isRemoved(path: string): Promise<boolean> {
   );
 }
 
-/**
- * Removes the remains of an interrupted initialisation, and returns whether `names` were only that. Such a
- * directory has no identity and no record, so it has never voted.
- */
+/** Removes the remains of an interrupted initialisation, and returns whether `names` were only that. */
 export async function removeUnfinished(directory: string, names: readonly string[]): Promise<boolean> {
-  if (!mayBeUnfinished(names)) return false;
-  if (names.includes('journal') && !(await isBlank(journalPath(directory)))) return false;
+  if (!(await isUnfinished(directory, names))) return false;
   for (const name of names) await rm(join(directory, name), { recursive: true });
   return true;
+}
+
+/**
+ * Whether `names` are only the remains of an interrupted initialisation. Such a directory has no identity and
+ * no record, so it has never voted.
+ */
+export async function isUnfinished(directory: string, names: readonly string[]): Promise<boolean> {
+  return mayBeUnfinished(names) && (!names.includes('journal') || (await isBlank(journalPath(directory))));
 }
 
 /** Whether these names could be the remains of an interrupted initialisation. */

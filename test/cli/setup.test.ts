@@ -1,21 +1,33 @@
 import { once } from 'node:events';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import type { StartFlags } from '../../src/cli/commands/start.js';
 import { pathsFor } from '../../src/cli/derive/files.js';
+import { preStartCommand } from '../../src/cli/derive/preparation.js';
 import { serviceOf } from '../../src/cli/derive/service.js';
+import { summaryOf } from '../../src/cli/setup/command.js';
 import {
   installationOfProgram,
   installationOfService,
   type Choices,
   type Installation,
 } from '../../src/cli/setup/installation.js';
-import { missingFiles, portsInUse, type Machine, type OriginalUnit } from '../../src/cli/setup/machine.js';
+import {
+  missingFiles,
+  originalUnit,
+  portsInUse,
+  stateOf,
+  unsupportedDirectory,
+  type Machine,
+  type OriginalUnit,
+} from '../../src/cli/setup/machine.js';
 import { describeStep, planOf, type Purpose } from '../../src/cli/setup/plan.js';
 import { obstacleIn, whyNotRunning } from '../../src/cli/setup/readiness.js';
-import { decodeInstallation, encodeInstallation } from '../../src/cli/setup/transfer.js';
+import { decodeInstallation, encodeInstallation, requiredFiles } from '../../src/cli/setup/transfer.js';
 import type { ShownView } from '../../src/cli/terminal/status-details.js';
+import { initialise } from '../../src/index.js';
+import { identityPath, journalPath } from '../../src/journal/segment.js';
 import type { MemberView } from '../../src/server/monitoring/cluster-view.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { MAIN, unitWith } from './services.js';
@@ -64,6 +76,7 @@ const RUNNING: OriginalUnit = {
   is_local: false,
   is_retired: false,
   dependents: [],
+  starters: [],
 };
 const WITH_SERVICE = { users: new Set(['shop']), original: RUNNING };
 const WITH_FILES = { files: new Map(PROGRAM.files.map(({ path, text }) => [path, text])) };
@@ -191,6 +204,39 @@ describe('paxosd setup', function () {
       });
     }
 
+    // With the new key, the nodes of the earlier cluster would start again, and serve its outdated data.
+    it("another cluster's key for an installed node, even after the node's own was moved away", async () => {
+      const imported = { ...PROGRAM, files: [...PROGRAM.files, KEY] };
+      const errorWith = (files: Machine['files']): Promise<string> =>
+        errorOf(() => plan('join', imported, { files, data_directory: 'initialized' }));
+      expect(await errorWith(WITH_FILES.files)).to.include(`${PATHS.key} is missing`);
+      expect(await errorWith(new Map([...WITH_FILES.files, [PATHS.key, 'earlier']])))
+        .to.include('systemctl disable --now paxosd@shop')
+        .and.include(`move ${PATHS.data} away`);
+    });
+
+    it('a service that cannot be masked, while another unit would start it', async () => {
+      const planFor = (directory: string, relations: Record<string, string>): string[] => {
+        const properties = { FragmentPath: `${directory}/systemd/system/shop.service`, ...relations };
+        return plan('create', SERVICE, {
+          ...WITH_SERVICE,
+          original: originalUnit('shop.service', properties),
+        });
+      };
+      const relations = { WantedBy: 'multi-user.target web.service', TriggeredBy: 'shop.path' };
+      expect(await errorOf(() => planFor('/etc', relations))).to.include('again: web.service, shop.path.');
+      expect(planFor('/lib', relations)).to.include(INIT);
+      expect(planFor('/etc', { WantedBy: 'multi-user.target' })).to.include(INIT);
+    });
+
+    it('a directory that the node would refuse after the service has stopped', () => {
+      const flags = { dataDir: '', keep: ['/dev/'] };
+      expect(unsupportedDirectory(flags, '/').join()).to.include('is a mount point inside /dev');
+      expect(unsupportedDirectory({ ...flags, keepIgnore: ['*'] }, '/')).to.eql([]);
+      expect(unsupportedDirectory({ ...flags, keep: ['/dev/shop.db'] }, '/')).to.eql([]);
+      expect(unsupportedDirectory({ ...flags, keep: [path('new/data/')] }, '/')).to.eql([]);
+    });
+
     it('a directory that is shared, hidden or a file', async () => {
       const errorFor = (keep: string): Promise<string> =>
         errorOf(() => installationOfProgram('shop', { ...CHOICES, keep }, []));
@@ -267,6 +313,31 @@ describe('paxosd setup', function () {
         .to.include(expected)
         .and.not.include('hunter2');
     }
+  });
+
+  it('continues after an interrupted initialization, but not on a journal with records', async () => {
+    const directory = path('node');
+    await initialise(directory, { self: PEER, agents: [PEER] });
+    expect(await stateOf(directory)).to.equal('initialized');
+    rmSync(identityPath(directory));
+    expect(await stateOf(directory)).to.equal('empty');
+    const segment = `${journalPath(directory)}/${readdirSync(journalPath(directory))[0]}`;
+    writeFileSync(segment, 'header\nrecord\n');
+    expect(await stateOf(directory)).to.equal('other-files');
+  });
+
+  it('warns before it enables a node whose program may have run without it', () => {
+    const installed = { ...NEW_MACHINE, data_directory: 'initialized' } as const;
+    expect(summaryOf('create', installed)).to.include('are set aside');
+    expect(summaryOf('create', { ...installed, is_enabled: true })).to.not.include('set aside');
+  });
+
+  it("requires the scripts of a service's ExecStartPre on the other machines", () => {
+    writeFileSync(path('my script'), '');
+    const command = { ignores_failure: false, expands_variables: true, is_privileged: false };
+    const preStart = preStartCommand([{ ...command, words: [path('my script'), '$MODE'] }]);
+    const flags = { dataDir: '', preStart, run: `sh -c "shop # it's a comment"` };
+    expect(requiredFiles(flags, {}, path())).to.include(path('my script'));
   });
 
   it('names a missing program or file, unless it is replicated', async () => {

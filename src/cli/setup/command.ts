@@ -212,9 +212,13 @@ async function install(
   print(`\n${summaryText(view, [], (text) => asTyped(text, undefined))}\n${conclusionOf(name, join, view)}`);
 }
 
-function summaryOf(purpose: Purpose, { data_directory, keep, original }: Machine): string {
+export function summaryOf(purpose: Purpose, { data_directory, keep, original, is_enabled }: Machine): string {
   if (data_directory === 'initialized') {
-    return 'The node is already installed. Start it, unless it is running.';
+    const changes =
+      keep === undefined || is_enabled
+        ? ''
+        : ` If the program has run without the node, its changes in ${keep} are set aside, and replaced with the cluster's files.`;
+    return `The node is already installed. Start it, unless it is running.${changes}`;
   }
   if (purpose === 'join') {
     const data =

@@ -6,7 +6,11 @@ import { pathExists, readWholeText } from '../../common/file-io.js';
 import { FILE_SYSTEM_ENTRIES } from '../../common/file-system-entries.js';
 import { formatAddress, type Address } from '../../index.js';
 import { HARMLESS_NAMES } from '../../journal/identity.js';
-import { isWithin } from '../../keep/fs/paths.js';
+import { isUnfinished } from '../../journal/unfinished.js';
+import { IgnoreRules } from '../../keep/fs/ignore.js';
+import { isWithin, toBytePath } from '../../keep/fs/paths.js';
+import { isDirectory, whyUnsupported } from '../../keep/program/keep-paths.js';
+import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { findProgram } from '../../process/app-command.js';
 import { splitWords } from '../../process/shell-words.js';
 import { hasIdentity, requireBindable, runningNodes } from '../commands/join.js';
@@ -14,7 +18,7 @@ import { ownAddress } from '../commands/own-address.js';
 import type { StartFlags } from '../commands/start.js';
 import { pathsFor } from '../derive/files.js';
 import { nameOf } from '../derive/running-process.js';
-import { dependentsOf, outputOf, readProperties } from '../derive/unit.js';
+import { dependentsOf, listIn, outputOf, readProperties, type Properties } from '../derive/unit.js';
 import { CommandFailure } from '../terminal/failure.js';
 import type { Installation } from './installation.js';
 import { keepDirectoryOf } from './transfer.js';
@@ -39,7 +43,7 @@ export interface Machine {
   /** The other nodes of the `join` list, and those of them that respond. */
   readonly peers: readonly Address[];
   readonly running_peers: readonly Address[];
-  /** The missing programs and files, and the ports that are in use, each with a remedy. */
+  /** Missing programs and files, an unsupported directory, and ports that are in use, each with a remedy. */
   readonly obstacles: readonly string[];
 }
 
@@ -51,6 +55,8 @@ export interface OriginalUnit {
   /** It is masked, or local and disabled. */
   readonly is_retired: boolean;
   readonly dependents: readonly string[];
+  /** The units that start it even if it is disabled. */
+  readonly starters: readonly string[];
 }
 
 /** Throws unless this process can install a node that `paxosd@.service` runs. */
@@ -86,8 +92,9 @@ export async function inspectMachine(installation: Installation, flags: StartFla
   }
   const own = await ownAddress(flags);
   if (typeof own === 'string') throw new CommandFailure(`cannot determine this node's address: ${own}`);
-  const data_directory = stateOf(pathsFor(name).data);
-  const original = replaces === undefined ? undefined : await originalUnit(replaces);
+  const data_directory = await stateOf(pathsFor(name).data);
+  const original =
+    replaces === undefined ? undefined : originalUnit(replaces, await readProperties(replaces));
   const keep = keepDirectoryOf(flags, working_directory);
   // The node's own ports are in use once it has started.
   const is_new = data_directory !== 'initialized';
@@ -97,13 +104,14 @@ export async function inspectMachine(installation: Installation, flags: StartFla
     users,
     data_directory,
     keep,
-    is_keep_empty: keep === undefined || hasOnly(keep, FILE_SYSTEM_ENTRIES),
+    is_keep_empty: keep === undefined || namesIn(keep, FILE_SYSTEM_ENTRIES).length === 0,
     is_enabled: (await readProperties(`paxosd@${name}.service`))['UnitFileState'] === 'enabled',
     original,
     peers: own.others,
     running_peers: is_new ? await runningNodes(own.others) : [],
     obstacles: [
       ...(await missingFiles(installation, flags)),
+      ...unsupportedDirectory(flags, working_directory),
       ...(is_new ? await portsInUse(own.listen, flags, original?.is_running === true) : []),
     ],
   };
@@ -114,17 +122,17 @@ async function isUser(user: string): Promise<boolean> {
   return /^\d+$/.test(user) || (await outputOf('getent', 'passwd', user).catch(() => '')) !== '';
 }
 
-function stateOf(directory: string): Machine['data_directory'] {
+/** The remains of an interrupted initialization count as empty, because the next one removes them. */
+export async function stateOf(directory: string): Promise<Machine['data_directory']> {
   if (hasIdentity(directory)) return 'initialized';
-  return hasOnly(directory, HARMLESS_NAMES) ? 'empty' : 'other-files';
+  return (await isUnfinished(directory, namesIn(directory, HARMLESS_NAMES))) ? 'empty' : 'other-files';
 }
 
-function hasOnly(directory: string, names: readonly string[]): boolean {
-  return !pathExists(directory) || readdirSync(directory).every((name) => names.includes(name));
+function namesIn(directory: string, except: readonly string[]): string[] {
+  return pathExists(directory) ? readdirSync(directory).filter((name) => !except.includes(name)) : [];
 }
 
-async function originalUnit(id: string): Promise<OriginalUnit> {
-  const properties = await readProperties(id);
+export function originalUnit(id: string, properties: Properties): OriginalUnit {
   const { ActiveState = '', FragmentPath, LoadState, UnitFileState } = properties;
   const is_masked = LoadState === 'masked';
   const is_local = !is_masked && FragmentPath === `/etc/systemd/system/${id}`;
@@ -134,6 +142,10 @@ async function originalUnit(id: string): Promise<OriginalUnit> {
     is_local,
     is_retired: is_masked || (is_local && UnitFileState !== 'enabled'),
     dependents: dependentsOf({ properties }),
+    // Disabling the unit removes it from its targets.
+    starters: ['WantedBy', 'UpheldBy', 'TriggeredBy']
+      .flatMap((relation) => listIn(properties, relation))
+      .filter((unit) => !unit.endsWith('.target')),
   };
 }
 
@@ -167,6 +179,19 @@ export async function missingFiles(installation: Installation, flags: StartFlags
     );
   }
   return obstacles;
+}
+
+/** The node checks this too, but only after the service that it replaces has been stopped. */
+export function unsupportedDirectory(flags: StartFlags, working_directory: string): string[] {
+  const { keep: paths = [], keepIgnore = [] } = flags;
+  const keep = keepDirectoryOf(flags, working_directory);
+  // The restrictions do not apply to `--keep FILE`.
+  if (keep === undefined || !paths.some((path) => resolve(working_directory, path) === keep)) return [];
+  const rules = new IgnoreRules(keepIgnore);
+  const isIgnored = (path: string): boolean =>
+    rules.matches(toBytePath(path), () => isDirectory(`${keep}/${path}`));
+  const cause = whyUnsupported(resolveLinks(keep), isIgnored);
+  return cause === undefined ? [] : [`${cause}.`];
 }
 
 /** While the service that is replaced runs, it has the program's ports. */

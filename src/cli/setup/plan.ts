@@ -104,20 +104,30 @@ function retirementSteps(original: OriginalUnit | undefined): Step[] {
 }
 
 function fileObstacles({ name, files }: Installation, machine: Machine): string[] {
-  const { config, data } = pathsFor(name);
-  const obstacles = files
+  const { config, key, data } = pathsFor(name);
+  const paths = files.map(({ path }) => path);
+  const different = files
     .filter(({ path, text }) => settingsIn(machine.files.get(path) ?? text) !== settingsIn(text))
-    .map(({ path }) => `${path} exists with other contents. If no node needs it, move it away.`);
-  if (machine.data_directory === 'other-files') {
-    obstacles.push(`${data} has files, but is not the data directory of a node. Move them away.`);
-  }
-  if (machine.data_directory === 'initialized' && !machine.files.has(config)) {
-    obstacles.push(
-      `${data} belongs to an earlier node, whose configuration ${config} is missing. Restore that file, or choose ` +
-        'another name.',
+    .map(({ path }) => path);
+  if (machine.data_directory !== 'initialized') {
+    const obstacles = different.map(
+      (path) => `${path} exists with other contents. If no node needs it, move it away.`,
     );
+    if (machine.data_directory === 'empty') return obstacles;
+    return [...obstacles, `${data} has files, but is not the data directory of a node. Move them away.`];
   }
-  return obstacles;
+  // With the files of a new cluster, the members of an earlier one would start again and serve outdated data.
+  const missing = paths.filter((path) => [config, key].includes(path) && !machine.files.has(path));
+  const findings = [
+    ...different.map((path) => `${path} exists with other contents`),
+    ...missing.map((path) => `${path} is missing`),
+  ];
+  if (findings.length === 0) return [];
+  return [
+    `${data} belongs to an earlier node, and ${findings.join(', and ')}. If that node is a member of this ` +
+      `cluster, correct its files by hand. If its cluster is no longer in use, run "systemctl disable --now paxosd@${name}", ` +
+      `and move ${data} away together with those files. Otherwise choose another name.`,
+  ];
 }
 
 /** The comments of a derived file name a pid, which may change before the set-up is repeated. */
@@ -149,7 +159,7 @@ function ownerObstacles(installation: Installation, machine: Machine): string[] 
 
 function serviceObstacles({ name }: Installation, { original, data_directory }: Machine): string[] {
   if (original === undefined) return [];
-  const { id, is_running, is_retired, dependents } = original;
+  const { id, is_running, is_local, is_retired, dependents, starters } = original;
   if (data_directory === 'initialized') {
     if (is_retired && !is_running) return [];
     return [
@@ -157,11 +167,21 @@ function serviceObstacles({ name }: Installation, { original, data_directory }: 
         'cluster\'s. See "Returning to the original service" in docs/existing-service.md.',
     ];
   }
-  if (dependents.length === 0) return [];
-  return [
-    `These units depend on ${id}, and would stop with it: ${dependents.join(', ')}. Replace that name with ` +
-      `paxosd@${name}.service in "${commandLine(['systemctl', 'edit', '--full', ...dependents])}".`,
-  ];
+  const replaceIn = (units: readonly string[]): string =>
+    `Replace that name with paxosd@${name}.service in "${commandLine(['systemctl', 'edit', '--full', ...units])}"`;
+  const obstacles: string[] = [];
+  if (dependents.length > 0) {
+    obstacles.push(
+      `These units depend on ${id}, and would stop with it: ${dependents.join(', ')}. ${replaceIn(dependents)}.`,
+    );
+  }
+  if (is_local && starters.length > 0) {
+    obstacles.push(
+      `${id} is in /etc, so it cannot be masked, and these units would start it again: ${starters.join(', ')}. ` +
+        `${replaceIn(starters)}, or remove those units.`,
+    );
+  }
+  return obstacles;
 }
 
 function clusterObstacles(purpose: Purpose, { peers, running_peers }: Machine): string[] {

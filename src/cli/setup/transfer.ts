@@ -94,15 +94,28 @@ async function describeDirectory(path: string, node_user: string): Promise<Direc
  * A replica never runs the program, so it would lack a script or a configuration file unnoticed until a
  * failover. The files that the commands name on this machine reveal the usual cases.
  */
-function requiredFiles(flags: StartFlags, unit: Properties, working_directory: string): string[] {
+export function requiredFiles(flags: StartFlags, unit: Properties, working_directory: string): string[] {
   const { run, app, preStart, healthCommand, backupKey, tlsCert, tlsKey } = flags as StartFlags &
     Partial<Record<'tlsCert' | 'tlsKey', string>>;
-  const words = [run, app, preStart, healthCommand].flatMap((command) => splitWords(command ?? ''));
+  const words = [run, app, preStart, healthCommand].flatMap((command) => wordsOf(command ?? ''));
   const paths = [...words.map((word) => word.replace(/^[\w-]+=/, '')), backupKey, tlsCert, tlsKey]
     .map((word) => resolve(working_directory, word ?? ''))
     .filter((path) => isAccessible(path) && statSync(path).isFile() && !isIncidental(path));
   const environment = environmentFilesOf({ properties: unit }).filter((path) => !path.startsWith('-'));
   return [...new Set([...paths, ...environment])];
+}
+
+/** Includes the words of a script for `sh -c`, which is the form of a derived `pre-start`. */
+function wordsOf(command: string): string[] {
+  const words = splitWords(command);
+  const [program = '', option = '', script = ''] = words;
+  if (!/^(ba)?sh$/.test(basename(program)) || !/^-\w*c$/.test(option)) return words;
+  try {
+    return [program, ...splitWords(script), ...words.slice(3)];
+  } catch {
+    // A comment or a here-document can have an unpaired quote.
+    return words;
+  }
 }
 
 export function encodeInstallation(installation: Installation): string {
