@@ -11,6 +11,7 @@ describe('the examples of HTTP mode', () => {
       /front.mode.*\bhttp\b/i.test(text),
     );
     expect(examples).to.have.length.above(5);
-    expect(examples.filter((text) => !/front.retry:? reads/i.test(text))).to.eql([]);
+    // `paxosd setup` adds the setting itself.
+    expect(examples.filter((text) => !/front.retry:? reads|paxosd setup /i.test(text))).to.eql([]);
   });
 });
