@@ -172,7 +172,7 @@ describe('codec: entry and value at the top level and in the request', () => {
       expect(refused(JSON.stringify({ type: 7, request: { no: 3, [name]: 'v' } }))).to.deep.equal({
         ok: false,
         code: 'malformed',
-        text: `request.value is missing, and "request.${name}" is not a field; rename it to request.value`,
+        text: `request.value is missing or empty, and "request.${name}" is not a field; rename it to request.value`,
         request: { id: 0, no: 3, noset: false },
       });
     }

@@ -16,7 +16,7 @@ export function findNearMiss(type: MessageType, wire: WireObject): string | unde
   const misplaced = is_request ? nearMissInRequest(wire) : nearMissIn(wire);
   if (misplaced === undefined) return undefined;
   const expected = is_request ? 'request.value' : 'value';
-  return `${expected} is missing, and ${quoteInput(misplaced)} is not a field; rename it to ${expected}`;
+  return `${expected} is missing or empty, and ${quoteInput(misplaced)} is not a field; rename it to ${expected}`;
 }
 
 /**

@@ -290,12 +290,13 @@ describe('the application process (spec.md, "Applications")', () => {
     ['number', 'value must be a string, got 42'],
     ['pretty', 'a newline inside an object: send each object on one line'],
     ['latin-1', 'invalid UTF-8'],
-    ['capital', 'an object without "type" is ignored (field names are lowercase: type, entry, value)'],
+    ['capital', 'type is missing, and "Type" is not a field; write all field names in lower case'],
+    ['untyped', 'an object without "type" is ignored (field names are lowercase: type, entry, value)'],
   ] as const) {
     it(`has an invalid response (${value}) reported with the cause, and the next one accepted`, async () => {
       const harness = play('wrong', ['a', value], { hang_ms: 100 });
       await harness.until(() => harness.kinds().includes('hanging 1'));
-      if (value !== 'capital') {
+      if (value !== 'untyped') {
         expect(harness.lines).to.include(
           `app-refused: the application sent an invalid message (malformed): ${why}`,
         );

@@ -69,6 +69,7 @@ const PROGRAMS: Readonly<Record<string, string>> = {
         case 'number': return send({ ...right, value: 42 });
         case 'pretty': return socket.write(JSON.stringify(right, undefined, 2) + '\\n');
         case 'latin-1': return socket.write(Buffer.from(JSON.stringify({ ...right, value: 'caf\u00e9' }) + '\\n', 'latin1'));
+        case 'untyped': return send({ entry, value });
         case 'capital': return send({ Type: 14, Entry: entry, Value: value });
         default: answer(entry, 'right');
       }
