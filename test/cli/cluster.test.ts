@@ -1,7 +1,7 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, symlink } from 'node:fs/promises';
+import { mkdir, readdir, symlink, writeFile } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
@@ -266,6 +266,17 @@ describe('paxosd cluster', function () {
         expect(await readdir(path())).to.deep.equal(['kvapp']);
       });
     }
+
+    it('opens no port before a node does, for scripts that wait for the port', async () => {
+      const preload = `require('node:net').Server.prototype.listen = () => process.exit(99);`;
+      await writeFile(path('no-listen.cjs'), preload);
+      // The nodes do not inherit this option.
+      const [node = '', ...words] = command();
+      const cluster = new Program('cluster', [node, '--require', './no-listen.cjs', ...words], {
+        cwd: path(),
+      });
+      await waitForOutput(cluster, /^Created the data directories/m).finally(() => cluster.end('SIGTERM'));
+    });
 
     it("leaves a directory data alone that is not a cluster's", async () => {
       await mkdir(path('data/photos'), { recursive: true });

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
-import { createServer } from 'node:net';
 import { hasCode } from '../../common/errors.js';
 import { formatAddress, type Address } from '../../index.js';
 import { newUdpSocket } from '../../net/agents/udp-socket.js';
+import { probePort } from '../../net/common/probe-port.js';
 import { CommandFailure } from '../terminal/failure.js';
 import type { NodePlan } from './cluster-layout.js';
 
@@ -32,25 +32,17 @@ function inUse(address: Address, remedy: string): CommandFailure {
   );
 }
 
-async function isTcpInUse({ address, port }: Address): Promise<boolean> {
-  const server = createServer((socket) => socket.destroy()).listen(Number(port), address);
-  const is_in_use = await failsAsInUse(once(server, 'listening'));
-  await new Promise((resolve) => void server.close(resolve));
-  return is_in_use;
+/** Connects instead of listening, because a script that waits for the port would take a listener for the node. */
+async function isTcpInUse(address: Address): Promise<boolean> {
+  return (await new Promise((resolve) => void probePort(address, address, resolve))) === 'listens';
 }
 
 async function isUdpInUse(address: Address): Promise<boolean> {
   const socket = newUdpSocket(address);
-  const listening = once(socket, 'listening');
-  socket.bind(Number(address.port), address.address);
-  const is_in_use = await failsAsInUse(listening);
-  await new Promise<void>((resolve) => void socket.close(resolve));
-  return is_in_use;
-}
-
-function failsAsInUse(listening: Promise<unknown>): Promise<boolean> {
-  return listening.then(
+  const is_in_use = once(socket, 'listening').then(
     () => false,
     (error: unknown) => hasCode(error, 'EADDRINUSE'),
   );
+  socket.bind(Number(address.port), address.address);
+  return is_in_use.finally(() => new Promise<void>((resolve) => void socket.close(resolve)));
 }
