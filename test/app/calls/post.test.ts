@@ -174,8 +174,8 @@ describe('a call that posts to a URL', () => {
     handler = (response) => response.end(Buffer.from([0xff, 0xfe]));
     expect(await post(posting())).to.eql({ outcome: 'done', status: '200 OK', answer: undefined });
     handler = (response) => {
-      const more = (): void => {
-        if (!response.destroyed) response.write(Buffer.alloc(65_536, 'x'), more);
+      const more = (error?: Error | null): void => {
+        if (!error && !response.destroyed) response.write(Buffer.alloc(65_536, 'x'), more);
       };
       more();
     };
