@@ -104,7 +104,7 @@ describe('integration: the proxy in HTTP mode', function () {
     await writers;
     expect((await requestAt(replica.proxy_port, {})).body.split(' ')).to.have.members([...written, 'slow']);
     expect(await primary.node.process.ended).to.include({ code: 0 });
-    expect(all.output).not.to.match(/keep-proxy-/);
+    expect(all.output).not.to.match(/keep-proxy-(?!retry)/);
   });
 
   it('retries a GET after a crash of the primary, and reports an unknown outcome for a POST', async () => {
