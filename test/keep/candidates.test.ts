@@ -219,6 +219,14 @@ describe('keep, candidates for primary', () => {
     members[1] = member(2, { is_failing: true });
     expect(waitsAt(running, 0), 'an ordinary failover').to.equal(false);
 
+    members[1] = member(2, { runs: 3 });
+    const alone = newCandidates();
+    alone.followPrimary(epochs);
+    members[1] = member(2, { runs: 3, is_failing: true, idle_ms: 150 });
+    expect(waitsAt(alone, 0), 'the majority may have ended with the primary').to.equal(true);
+    members[1] = member(2, { is_failing: true, idle_ms: 50 });
+    expect(waitsAt(alone, 100), 'a majority has been seen since').to.equal(false);
+
     members[1] = member(2, { idle_ms: 2_000 });
     peers.is_pair = true;
     expect(waitsAt(running, 1_000), 'the survivor of a pair').to.equal(false);

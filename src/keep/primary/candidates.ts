@@ -57,6 +57,8 @@ export class Candidates {
   /** The last message that named the primary. */
   #primary = '';
   readonly #last_resort = new LastResortWait();
+  /** When `PrimaryMonitor` reached its current verdict; undefined if it has none. */
+  #replaced_ms: number | undefined;
   /** When the primary was last seen copying its directory in a migration. */
   copying_ms = -Infinity;
   readonly legacy: MixedCluster;
@@ -90,6 +92,7 @@ export class Candidates {
     const event = membersEvent(leads, this.eligible(epochs), epochs, { is_replaced, is_reachable });
     const needs_successor = leads && is_replaced && contentsOf(epochs) !== 'empty';
     this.#failover.note(needs_successor ? this.#describeCandidates() : undefined);
+    this.#replaced_ms = is_replaced ? (this.#replaced_ms ?? performance.now()) : undefined;
     // The survivor of a pair has no majority in an ordinary failover.
     if (!this.has_majority && !this.#peers.is_pair) this.#last_resort.noteLostMajority();
     return leads && this.#awaitsOtherThan(event.eligible[0]) ? { ...event, awaits_primary: true } : event;
@@ -106,13 +109,25 @@ export class Candidates {
 
   #awaitsOtherThan(best: Member | undefined): boolean {
     const is_last_resort = this.#peers.members.find(({ node }) => node === best?.node)?.is_last_resort;
-    return is_last_resort === true && this.#last_resort.isWaiting(performance.now());
+    if (is_last_resort !== true) return false;
+    const now_ms = performance.now();
+    if (this.#last_resort.isWaiting(now_ms)) return true;
+    // The primary may have taken the majority with it. A promotion that is proposed before this node notices
+    // would be chosen when the better members return, so a majority must have been seen since the failure.
+    const replaced_ms = this.#replaced_ms;
+    return (
+      replaced_ms !== undefined && !this.#peers.is_pair && !this.#hasMajorityWithin(now_ms - replaced_ms)
+    );
   }
 
   /** Whether enough voters are up for the log to respond. */
   get has_majority(): boolean {
+    return this.#hasMajorityWithin(GONE_MS);
+  }
+
+  #hasMajorityWithin(recent_ms: number): boolean {
     const { members, voters, witnesses } = this.#peers;
-    const up = members.filter(({ role, idle_ms }) => role === 'voter' && idle_ms <= GONE_MS);
+    const up = members.filter(({ role, idle_ms }) => role === 'voter' && idle_ms <= recent_ms);
     return (
       up.length + witnesses.filter(({ is_present }) => is_present).length >=
       quorumSize(voters + witnesses.length)
