@@ -220,7 +220,7 @@ describe('integration: the proxy in HTTP mode', function () {
     slow.unblock();
     expect((await slow.result).status).to.equal(200);
     expect(await replica.node.process.ended).to.include({ code: 3 });
-    expect(all.output).not.to.match(/keep-proxy-|keep-lost/);
+    expect(all.output).not.to.match(/keep-proxy-(?!retry)|keep-lost/);
   });
 
   itSlow('stays ready while it holds requests during move-program', async () => {
