@@ -54,7 +54,7 @@ async function importDatabase(trial: Trial, file: string): Promise<void> {
   await trial.beginElection();
   const first = trial.condition === 'lagging' ? replica : primary;
   await trial.command(commandAt(first), {
-    remedies: [onPrimary(trial, /primary|is not running/, commandAt)],
+    remedies: [onPrimary(trial, /primary|is not running|Start the node/, commandAt)],
   });
 }
 
