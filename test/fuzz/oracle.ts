@@ -47,8 +47,9 @@ function expected(parsed: unknown, message: Message, name: string): unknown {
     case 'roundvalue':
       return roundValueOf(own(parsed, 'roundvalue'));
     case 'value': {
-      const inside = message.type === MessageType.ClientRequest ? own(request, 'value') : undefined;
-      return inside !== undefined && inside !== '' ? inside : (own(parsed, 'value') ?? '');
+      const inside = message.type === MessageType.ClientRequest ? ['value', 'val'] : [];
+      const copies = [...inside.map((field) => own(request, field)), own(parsed, 'value')];
+      return copies.find((copy) => copy !== undefined && copy !== '') ?? '';
     }
     default:
       return plainOf(parsed, message, name);
