@@ -226,6 +226,17 @@ describePages('pages: laboratory', function () {
     }
   });
 
+  it('follows a link although the page records its previous position at the same moment', async () => {
+    await page.goto(`${served.url}#lesson=duel&at=1`);
+    await page.waitForFunction(() => document.querySelector('nav select')?.value === 'duel');
+    await page.evaluate(`{
+      const previous = location.href;
+      location.hash = '#lesson=hole&at=1';
+      history.replaceState(null, '', previous);
+    }`);
+    await page.waitForFunction(() => document.querySelector('nav select')?.value === 'hole');
+  });
+
   it('opens a link and a scenario that release 0.7.0 has shared', async () => {
     await page.goto(`${served.url}${shared('link.txt').trim()}`);
     await page.getByRole('article', { name: 'Node 2' }).getByText('down').waitFor();

@@ -181,9 +181,8 @@ function useAddress(
   const written = useRef('');
   const [is_ready, setReady] = useState(false);
   useEffect(() => {
-    const read = (): void => {
-      if (location.href === written.current) return;
-      readLink(location.hash)
+    const read = (address: string): void => {
+      readLink(new URL(address).hash)
         .then((place) => {
           if (place !== undefined) open(place);
         })
@@ -192,9 +191,11 @@ function useAddress(
         )
         .finally(() => setReady(true));
     };
-    read();
-    addEventListener('hashchange', read);
-    return () => removeEventListener('hashchange', read);
+    if (location.href !== written.current) read(location.href);
+    // The event is queued, so the effect below may have replaced the new address in `location` by now.
+    const follow = ({ newURL }: HashChangeEvent): void => read(newURL);
+    addEventListener('hashchange', follow);
+    return () => removeEventListener('hashchange', follow);
   }, [open, showError]);
   const { at } = view;
   useEffect(() => {
