@@ -6,7 +6,7 @@ import { round } from '../../src/core/types/ids.js';
 import { firstMembers } from '../../src/core/types/membership.js';
 import { decree } from '../journal/support.js';
 import { usePair } from '../keep/directory/support.js';
-import { withDatabases } from '../keep/filter/support.js';
+import { withDatabases } from '../keep/databases/support.js';
 import { crashInCommit, useSqlite } from '../keep/support.js';
 import { addresses } from '../support/make.js';
 import { needsPython } from '../support/python.js';

@@ -18,7 +18,7 @@ import { findService, problemIn, serviceOf } from '../../src/cli/derive/service.
 import { SANDBOX_FILTERS, SANDBOX_SWITCHES } from '../../src/cli/derive/unit-settings.js';
 import { assignmentsIn } from '../../src/cli/derive/unit.js';
 import { splitWords } from '../../src/process/shell-words.js';
-import { readText } from '../docs/markdown.js';
+import { readText } from '../project/docs/markdown.js';
 import { useDiskSweeps } from '../journal/disk-sweep.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { Program } from '../support/process.js';

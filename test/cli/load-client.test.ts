@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { LoadClient } from '../../tools/load/client.js';
 import { putTemplate } from '../../tools/load/lines.js';
-import { FakeNode } from '../clients/fake-node.js';
+import { FakeNode } from '../project/clients/fake-node.js';
 
 describe('a load generator client', () => {
   it('opens a new session when its session has expired', async () => {

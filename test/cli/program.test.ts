@@ -4,7 +4,7 @@ import { withImpliedCluster } from '../../src/cli/commands/cluster.js';
 import { COMMAND_GROUPS, FLAG_GROUPS } from '../../src/cli/manual/groups.js';
 import { createProgram } from '../../src/cli/program.js';
 import { VERSION } from '../../src/index.js';
-import { readText } from '../docs/markdown.js';
+import { readText } from '../project/docs/markdown.js';
 
 interface Parsed {
   readonly error: unknown;

@@ -33,7 +33,7 @@ import { freePorts } from '../support/cluster-ports.js';
 import { MAIN, unitWith } from './services.js';
 import { run, useSandbox } from './support.js';
 
-/** test/package runs the command itself, under systemd. */
+/** test/system/package runs the command itself, under systemd. */
 
 const PEER = { address: '10.0.0.2', port: '7001' };
 const PATHS = pathsFor('shop');

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import type { Event } from '../../src/core/types/event.js';
 import { withMutant } from '../../tools/mutants/switches.js';
-import { Random } from '../simulator/world/random.js';
-import { Schedule } from '../simulator/world/schedule.js';
+import { Random } from '../system/simulator/world/random.js';
+import { Schedule } from '../system/simulator/world/schedule.js';
 import { EVERY } from '../support/depth.js';
 import { acceptRequest, agent, decree } from '../support/make.js';
 import { itWithMutants, loadMutantTests } from '../support/mutants.js';

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { namesOf, withMutant } from '../../tools/mutants/switches.js';
-import { Counters } from '../simulator/report/counters.js';
+import { Counters } from '../system/simulator/report/counters.js';
 import { ENOUGH_SEEDS, run, unseen, type Options } from './model/run.js';
 import { EVERY } from '../support/depth.js';
 import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 import { REPLICATION_MUTANTS } from '../../tools/mutants/replication.js';
-import { FIREWALLS, NO_FIREWALL } from '../simulator/world/link-checks.js';
+import { FIREWALLS, NO_FIREWALL } from '../system/simulator/world/link-checks.js';
 
 type Mutant = keyof typeof REPLICATION_MUTANTS;
 

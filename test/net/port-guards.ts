@@ -5,7 +5,7 @@ import { MESSAGE_NAMES, MessageType } from '../../src/core/types/message.js';
 import type { Role } from '../../src/keys/roles.js';
 import type { ClientListener, ListenerOptions } from '../../src/net/clients/client-listener.js';
 import { NO_REQUEST } from '../../src/core/types/decree.js';
-import { schemaFileOf } from '../schema/files.js';
+import { schemaFileOf } from '../project/schema/files.js';
 import { urlOf } from '../support/project.js';
 import { tokenFor, type Callers, type LineClient, type TestGuard } from './guarded-port.js';
 

@@ -13,7 +13,7 @@ import { pack, type Packed } from '../../src/recording/pack.js';
 import { StepRecorder } from '../../tools/replay/step-recorder.js';
 import { readRecording, RecordingError, RecordingWriter, writeRecording } from '../../src/recording/text.js';
 import { unpack } from '../../src/recording/unpack.js';
-import { generatePlan } from '../simulator/generate-plan.js';
+import { generatePlan } from '../system/simulator/generate-plan.js';
 import { anyMessage } from '../wire/arbitraries.js';
 import { ORIGIN, record, replayAll, textOf } from './support.js';
 

@@ -7,8 +7,8 @@ import { addressOf, type Recording } from '../../src/recording/recording.js';
 import { Replay } from '../../tools/replay/replay.js';
 import { StepRecorder } from '../../tools/replay/step-recorder.js';
 import { RecordingWriter } from '../../src/recording/text.js';
-import type { Plan } from '../simulator/world/plan.js';
-import { simulate } from '../simulator/simulation.js';
+import type { Plan } from '../system/simulator/world/plan.js';
+import { simulate } from '../system/simulator/simulation.js';
 
 export const ORIGIN = {
   release: '1.2.3',

@@ -2,11 +2,14 @@
  * Divides the test files between `npm test` and `npm run test:system`. Every file is in exactly one part: that of its
  * longest path in `PARTS`, or the quick part if none matches. A new file therefore needs no entry to be run.
  */
-import { filesBelow } from '../codebase/source-files.js';
+import { filesBelow } from '../project/codebase/source-files.js';
 
 export type Part = 'quick' | 'system';
 
 const ENDING = '.test.ts';
+
+/** The directories of `test` that group other subjects than `src` (test/README.md). */
+export const GROUPS = ['system', 'tools', 'project'];
 
 /**
  * Directories and files, relative to `test` and without the ending. A file belongs in the system part if it needs
@@ -15,34 +18,28 @@ const ENDING = '.test.ts';
 export const PARTS: Readonly<Record<string, Part>> = {
   // Real nodes, other languages and external programs.
   backup: 'system',
-  bench: 'system',
+  'project/bench': 'system',
   cli: 'system',
-  clients: 'system',
-  conform: 'system',
-  examples: 'system',
-  faults: 'system',
-  monitoring: 'system',
-  mutants: 'system',
-  operations: 'system',
-  package: 'system',
+  system: 'system',
+  'project/clients': 'system',
+  'tools/conform': 'system',
+  'project/examples': 'system',
+  'tools/mutants': 'system',
   pages: 'system',
-  platforms: 'system',
-  procedures: 'system',
-  soak: 'system',
-  'codebase/linters': 'system',
+  'project/codebase/linters': 'system',
 
-  // The real failovers of `npm test`.
-  integration: 'system',
-  'integration/failover': 'quick',
-  'integration/keep-failover': 'quick',
+  // The real failovers of `npm test`, and a short simulation.
+  'system/simulator/command': 'quick',
+  'system/integration/failover': 'quick',
+  'system/integration/keep-failover': 'quick',
 
   // These pages are executed. The other tests of the documentation only read it.
-  'docs/bank': 'system',
-  'docs/gateway': 'system',
-  'docs/quick-starts': 'system',
-  'docs/readme': 'system',
-  'docs/recipes': 'system',
-  'docs/tutorials': 'system',
+  'project/docs/bank': 'system',
+  'project/docs/gateway': 'system',
+  'project/docs/quick-starts': 'system',
+  'project/docs/readme': 'system',
+  'project/docs/recipes': 'system',
+  'project/docs/tutorials': 'system',
 
   // Most tests of replication write SQLite databases with Python.
   keep: 'system',
@@ -80,22 +77,26 @@ export const PARTS: Readonly<Record<string, Part>> = {
   // Sweeps, searches and large inputs.
   'cluster/tiebreaker/claim': 'system',
   'core/long-campaign': 'system',
-  fuzz: 'system',
   'journal/crash': 'system',
   'journal/damage': 'system',
   'journal/entry-index': 'system',
   'journal/system-faults': 'system',
   'net/fetch-log': 'system',
   'server/recorder': 'system',
-  simulator: 'system',
-  'simulator/command': 'quick',
   'snapshots/sparse-objects': 'system',
   'snapshots/system-faults': 'system',
   'wire/malformed-input': 'system',
 };
 
 /** These start first, so that no worker begins a long file when the others have nothing left to do. */
-const LONG_RUNNING = ['clients/transcript', 'faults', 'integration', 'mutants', 'operations', 'simulator'];
+const LONG_RUNNING = [
+  'project/clients/transcript',
+  'system/faults',
+  'system/integration',
+  'tools/mutants',
+  'system/operations',
+  'system/simulator',
+];
 
 /** The names of all test files, such as `core/sessions`, with the long ones first. */
 export function allTestFiles(): string[] {
@@ -135,10 +136,16 @@ export function isWithin(name: string, path: string): boolean {
   return name === path || name.startsWith(`${path}/`);
 }
 
-/** Lists the top-level directories of some test files, each with its share of files, as in "keep (20 of 70 files)". */
+/** The directory by which a test file is counted: `keep` for `keep/proxy/http`, and `system/faults` within a group. */
+export function directoryOf(name: string): string {
+  const segments = name.split('/');
+  return segments.slice(0, GROUPS.includes(segments[0] ?? '') ? 2 : 1).join('/');
+}
+
+/** Lists the directories of some test files, each with its share of files, as in "keep (20 of 70 files)". */
 export function summarize(names: readonly string[]): string[] {
   const all = allTestFiles();
-  const directories = new Set(names.map((name) => name.split('/')[0] ?? ''));
+  const directories = new Set(names.map(directoryOf));
   return [...directories].sort().map((directory) => {
     const countIn = (files: readonly string[]): number =>
       files.filter((name) => isWithin(name, directory)).length;

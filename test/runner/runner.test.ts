@@ -1,15 +1,20 @@
 import { expect } from 'chai';
-import { writeFileSync } from 'node:fs';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROJECT, runToEnd } from '../support/process.js';
 import { reasonIn } from '../support/skipping.js';
 import { useTempDirectory } from '../support/temp-directory.js';
-import { allTestFiles, filesOfPart, isWithin, partOf, PARTS, selectFiles } from './parts.js';
+import { allTestFiles, filesOfPart, GROUPS, isWithin, partOf, PARTS, selectFiles } from './parts.js';
 
 describe('the test runner', () => {
   it('puts every test file in exactly one part', () => {
-    expect(allTestFiles()).to.include.members(['runner/runner', 'faults/disks']);
+    expect(allTestFiles()).to.include.members(['runner/runner', 'system/faults/disks']);
     expect([...filesOfPart('quick'), ...filesOfPart('system')].sort()).to.deep.equal(allTestFiles().sort());
+  });
+
+  it('has no directory at the top of test except the mirrors of src, the groups and its own', () => {
+    const allowed = [...readdirSync(`${PROJECT}src`), ...GROUPS, 'runner', 'support', 'README.md'];
+    expect(readdirSync(`${PROJECT}test`).filter((name) => !allowed.includes(name))).to.deep.equal([]);
   });
 
   it('takes the part of the longest matching path, or else the quick one', () => {
@@ -32,11 +37,16 @@ describe('the test runner', () => {
   });
 
   it('names the omitted tests after a selection, and fails if Mocha does', async () => {
-    const command = [process.execPath, 'dist/test/runner/main.js', 'unit', 'test/codebase/bundle.test.ts'];
+    const command = [
+      process.execPath,
+      'dist/test/runner/main.js',
+      'unit',
+      'test/project/codebase/bundle.test.ts',
+    ];
     const env = { INIT_CWD: PROJECT, FAULTS: undefined };
     const passed = await runToEnd(command, { env });
     expect(passed.code, passed.stderr).to.equal(0);
-    expect(passed.stdout).to.include('npm run test:faults -- test/codebase/bundle.test.ts');
+    expect(passed.stdout).to.include('npm run test:faults -- test/project/codebase/bundle.test.ts');
     const failed = await runToEnd([...command, '--require', './missing.js'], { env });
     expect(failed.code).to.equal(1);
   });
@@ -57,7 +67,12 @@ describe('a slow test', () => {
       slowRows({ first: 1, second: 2 });
       globalThis.it?.('loads the file', () => void execFileSync(process.execPath, ['${file}']));`,
     );
-    const command = [process.execPath, 'dist/test/runner/main.js', 'unit', 'test/codebase/patterns.test.ts'];
+    const command = [
+      process.execPath,
+      'dist/test/runner/main.js',
+      'unit',
+      'test/project/codebase/patterns.test.ts',
+    ];
     const env = { INIT_CWD: PROJECT, FAULTS: undefined };
     const options = ['--spec', file, '--parallel', '--jobs', '2'];
     const { code, stdout } = await runToEnd([...command, ...options], { env });

@@ -1,7 +1,7 @@
 import type { AgentState } from '../../src/core/state/state.js';
-import { PRESETS, type Bounds } from '../simulator/model-checker/bounds.js';
-import { ModelChecker, type Result } from '../simulator/model-checker/model-checker.js';
-import { SHIPPED } from '../simulator/model-checker/protocol.js';
+import { PRESETS, type Bounds } from '../system/simulator/model-checker/bounds.js';
+import { ModelChecker, type Result } from '../system/simulator/model-checker/model-checker.js';
+import { SHIPPED } from '../system/simulator/model-checker/protocol.js';
 
 type Agents = readonly AgentState[];
 

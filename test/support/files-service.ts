@@ -20,7 +20,7 @@ export class FilesMachine extends ProgramMachine {
   readonly path = join(this.directory, 'files');
 
   get command(): string[] {
-    return ['python3', `${PROJECT}test/integration/files_server.py`, `${this.port}`, this.path];
+    return ['python3', `${PROJECT}test/system/integration/files_server.py`, `${this.port}`, this.path];
   }
 
   /** The flags with `--keep DIR/ --keep DIR/data.db`. Release 0.5.0 then holds the database open in WAL mode. */

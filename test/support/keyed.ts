@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { firstGroup } from './patterns.js';
 
 /**
- * With PAXOSD_KEY_FILE and PAXOSD_CLIENT set, as in `test/integration/with-key.test.ts`, all test nodes have a key and
+ * With PAXOSD_KEY_FILE and PAXOSD_CLIENT set, as in `test/system/integration/with-key.test.ts`, all test nodes have a key and
  * clients must present a token. Returns the token for raw clients.
  */
 export function testToken(): string | undefined {

@@ -1,5 +1,6 @@
 import { relative } from 'node:path';
 import Mocha from 'mocha';
+import { directoryOf } from '../runner/parts.js';
 import { PROJECT } from './project.js';
 import { reasonIn } from './skipping.js';
 
@@ -69,10 +70,6 @@ export default class DirectoryReporter extends Mocha.reporters.Base {
     print(`\n\n  ${title}:`);
     for (const [group, ms] of slowest) print(`\n${clock(ms)} ${group}`);
   }
-}
-
-function directoryOf(file: string): string {
-  return file.split('/')[0] ?? '';
 }
 
 /** Formats a duration as minutes and seconds, aligned to the right. */

@@ -8,7 +8,7 @@ export class SqlMachine extends ProgramMachine {
   readonly path = join(this.directory, 'data.db');
 
   get command(): string[] {
-    return ['python3', `${PROJECT}test/integration/sql_server.py`, `${this.port}`, this.path];
+    return ['python3', `${PROJECT}test/system/integration/sql_server.py`, `${this.port}`, this.path];
   }
 
   /** Sets Python code that the program executes before it listens. */

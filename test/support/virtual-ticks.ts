@@ -1,6 +1,6 @@
 import { Ticks } from '../../src/common/ticks.js';
 import type { After } from '../../src/driver/ports.js';
-import { Schedule } from '../simulator/world/schedule.js';
+import { Schedule } from '../system/simulator/world/schedule.js';
 
 /** Timers and ticks in virtual time. */
 export class VirtualTicks {

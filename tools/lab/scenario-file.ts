@@ -15,7 +15,7 @@ export interface ScenarioFile {
 /** A paragraph with this prefix asks the reader to trigger the next command. */
 const YOURS = 'Your turn: ';
 
-/** Parses a scenario (test/scenarios/README.md), ignoring its stored transcripts. */
+/** Parses a scenario (test/tools/scenarios/README.md), ignoring its stored transcripts. */
 export function parseScenarioFile(text: string): ScenarioFile {
   const steps: Step[] = [];
   let paragraphs: string[] = [];

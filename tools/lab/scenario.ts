@@ -35,7 +35,7 @@ export type Passed =
 
 /**
  * A cluster driven entirely by commands, which fire timers and deliver messages one at a time (see
- * test/scenarios/README.md). Each command returns its transcript lines.
+ * test/tools/scenarios/README.md). Each command returns its transcript lines.
  */
 export class Scenario {
   #checker = new SafetyChecker(0);

@@ -316,7 +316,7 @@ const CALL = { name: TEXT, value: TEXT, until_ms: optional(counter()) };
 
 /**
  * The single definition of every message and its fields, in wire order. Types, validation, writers and
- * readers are derived from it (`field.ts`), and test/schema checks the JSON Schemas against it.
+ * readers are derived from it (`field.ts`), and test/project/schema checks the JSON Schemas against it.
  */
 export const MESSAGES = {
   /**

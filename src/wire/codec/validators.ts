@@ -5,7 +5,7 @@ import type { WireObject } from './normalise.js';
 
 /**
  * The JSON Schemas of `schema/`, compiled at build time (scripts/compile-schemas.js).
- * test/schema/agreement.test.ts keeps them consistent with `src/core/types/message.ts`, so every field of a
+ * test/project/schema/agreement.test.ts keeps them consistent with `src/core/types/message.ts`, so every field of a
  * validated message has its described type.
  */
 export type Validator = ValidateFunction<WireObject>;

@@ -4,7 +4,7 @@ import { entry, round, type Entry } from '../../../src/core/types/ids.js';
 import { systemEntryOf } from '../../../src/core/types/system-entry.js';
 import { PendingActions } from '../../../src/net/log/pending-actions.js';
 import { AlarmScheduler } from '../../../src/app/time/alarm-scheduler.js';
-import { Schedule } from '../../simulator/world/schedule.js';
+import { Schedule } from '../../system/simulator/world/schedule.js';
 
 /** A leader whose application receives the logged alarms when the test calls `deliver`. */
 class Leader {

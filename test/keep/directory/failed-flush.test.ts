@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { disk } from '../../../src/journal/storage.js';
 import { flushFiles } from '../../../src/keep/store/flush.js';
 import { eventually } from '../../support/process.js';
-import { withDatabases } from '../filter/support.js';
+import { withDatabases } from '../databases/support.js';
 import { usePair, type Machine, type Pair } from './support.js';
 
 describe('keep, directory: a failed flush', () => {

@@ -8,7 +8,7 @@ import { encodeRecords } from '../../../src/keep/store/records.js';
 import { linkTarget } from '../../../src/process/processes.js';
 import { needsPython } from '../../support/python.js';
 import { useSystemFaults } from '../../support/system-faults.js';
-import { databaseOf, promote, query, withDatabases } from '../filter/support.js';
+import { databaseOf, promote, query, withDatabases } from '../databases/support.js';
 import { useSqlite } from '../support.js';
 import { describeTree, usePair, type Pair } from './support.js';
 

@@ -24,7 +24,7 @@ import { F_SETLEASE } from '../../../src/keep/fs/file-system.js';
 import { eventually } from '../../support/process.js';
 import { needsPython } from '../../support/python.js';
 import { itUnless, lacksPrograms } from '../../support/skipping.js';
-import { query, withDatabases } from '../filter/support.js';
+import { query, withDatabases } from '../databases/support.js';
 import { useSqlite, type SqlProgram } from '../support.js';
 import { usePair, type Machine, type Pair } from './support.js';
 

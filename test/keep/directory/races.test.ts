@@ -12,7 +12,7 @@ import { needsPython } from '../../support/python.js';
 import { startProgram } from './stepped-program.js';
 import { usePair, type Pair } from './support.js';
 import { useFixedWalIndexStamp } from './wal-index-stamp.js';
-import { databaseOf, promote, withDatabases } from '../filter/support.js';
+import { databaseOf, promote, withDatabases } from '../databases/support.js';
 
 /** Occupies the thread, so that the capture's slice or request ends. */
 function spend(ms: number): void {

@@ -10,7 +10,7 @@ import { EVERY } from '../../support/depth.js';
 import { needsPython } from '../../support/python.js';
 import { useSystemFaults } from '../../support/system-faults.js';
 import { listStore } from '../capture/listing.js';
-import { databaseOf, promote, query, withDatabases } from '../filter/support.js';
+import { databaseOf, promote, query, withDatabases } from '../databases/support.js';
 import { useSqlite } from '../support.js';
 import { describeTree, Pair, type Machine } from './support.js';
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { needsPython } from '../../support/python.js';
-import { query } from '../filter/support.js';
+import { query } from '../databases/support.js';
 import { useSqlite } from '../support.js';
 import { describeTree, usePair } from './support.js';
 

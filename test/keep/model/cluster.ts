@@ -24,10 +24,10 @@ import {
 import { RefusalProbe } from '../../../src/keep/primary/refusal-probe.js';
 import { DELAYED_MS, SlowPrimary } from '../../../src/keep/primary/slow-primary.js';
 import { isFailing } from '../../../src/keep/primary/state-machine.js';
-import { Counters } from '../../simulator/report/counters.js';
-import { LinkChecks, type Firewall } from '../../simulator/world/link-checks.js';
-import { Random } from '../../simulator/world/random.js';
-import { Schedule } from '../../simulator/world/schedule.js';
+import { Counters } from '../../system/simulator/report/counters.js';
+import { LinkChecks, type Firewall } from '../../system/simulator/world/link-checks.js';
+import { Random } from '../../system/simulator/world/random.js';
+import { Schedule } from '../../system/simulator/world/schedule.js';
 import { Checker } from './checker.js';
 import type { Incarnation, World } from './incarnation.js';
 import { Log } from './log.js';

@@ -7,7 +7,7 @@
  */
 import { DEFAULT_GRACE_MS } from '../../../src/keep/primary/primary-monitor.js';
 import { SLOW_GRACE_PERIODS, SWITCHOVER_GRACE_PERIODS } from '../../../src/keep/primary/slow-primary.js';
-import type { Firewall, Transport } from '../../simulator/world/link-checks.js';
+import type { Firewall, Transport } from '../../system/simulator/world/link-checks.js';
 import { ModelCluster, type ClusterOptions } from './cluster.js';
 import type { Node } from './node.js';
 

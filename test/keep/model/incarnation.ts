@@ -1,7 +1,7 @@
 import { assertStep, priorStateOf } from '../../../src/keep/primary/invariants.js';
 import { parseResponse, formatChunk } from '../../../src/keep/common/log-entries.js';
 import { mutants } from '../../../tools/mutants/switches.js';
-import type { ScheduledEvent } from '../../simulator/world/schedule.js';
+import type { ScheduledEvent } from '../../system/simulator/world/schedule.js';
 import type { ModelReplica } from './replica.js';
 import { Violation, writeChange, type Message } from './checker.js';
 import type { Log } from './log.js';

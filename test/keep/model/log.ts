@@ -6,9 +6,9 @@ import {
   type Epochs,
 } from '../../../src/keep/common/log-entries.js';
 import type { Checker } from './checker.js';
-import type { Counters } from '../../simulator/report/counters.js';
-import type { Random } from '../../simulator/world/random.js';
-import type { Schedule } from '../../simulator/world/schedule.js';
+import type { Counters } from '../../system/simulator/report/counters.js';
+import type { Random } from '../../system/simulator/world/random.js';
+import type { Schedule } from '../../system/simulator/world/schedule.js';
 
 export interface Entry {
   readonly value: string;

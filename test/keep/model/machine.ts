@@ -1,6 +1,6 @@
-import type { Counters } from '../../simulator/report/counters.js';
-import type { Random } from '../../simulator/world/random.js';
-import type { Schedule } from '../../simulator/world/schedule.js';
+import type { Counters } from '../../system/simulator/report/counters.js';
+import type { Random } from '../../system/simulator/world/random.js';
+import type { Schedule } from '../../system/simulator/world/schedule.js';
 import type { Commit, Checker, Message } from './checker.js';
 
 /** A database file. A program that has it open keeps using it after it is replaced. */

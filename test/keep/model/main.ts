@@ -1,8 +1,8 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { IS_INSTRUMENTED, namesOf, withMutant, type Mutant } from '../../../tools/mutants/switches.js';
 import { instrumentedUrl } from '../../support/mutants.js';
-import { commit } from '../../simulator/commit.js';
-import { Counters } from '../../simulator/report/counters.js';
+import { commit } from '../../system/simulator/commit.js';
+import { Counters } from '../../system/simulator/report/counters.js';
 import { run, unseen, type Result } from './run.js';
 import { REPLICATION_MUTANTS } from '../../../tools/mutants/replication.js';
 

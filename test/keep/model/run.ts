@@ -1,6 +1,6 @@
-import { Counters } from '../../simulator/report/counters.js';
-import { Random } from '../../simulator/world/random.js';
-import { Schedule } from '../../simulator/world/schedule.js';
+import { Counters } from '../../system/simulator/report/counters.js';
+import { Random } from '../../system/simulator/world/random.js';
+import { Schedule } from '../../system/simulator/world/schedule.js';
 import { Checker, Violation } from './checker.js';
 import { Log } from './log.js';
 import type { Machine, Program } from './machine.js';
@@ -8,7 +8,12 @@ import type { Incarnation, World } from './incarnation.js';
 import { Node } from './node.js';
 import { isFailing } from '../../../src/keep/primary/state-machine.js';
 import type { Member } from '../../../src/keep/primary/events.js';
-import { LinkChecks, NO_FIREWALL, REPLACEMENT_MS, type Firewall } from '../../simulator/world/link-checks.js';
+import {
+  LinkChecks,
+  NO_FIREWALL,
+  REPLACEMENT_MS,
+  type Firewall,
+} from '../../system/simulator/world/link-checks.js';
 
 export interface Result {
   readonly seed: number;

@@ -5,7 +5,7 @@
 import { lstatSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { hasCode } from '../../../src/common/errors.js';
-import { poll } from '../../operations/harness/violation.js';
+import { poll } from '../../system/operations/harness/violation.js';
 import { OWNED_PATHS, type Deployment } from './deployment.js';
 import { DATABASES, type Database, type OperatorMachine } from './machine.js';
 import { requireProgress, Violation } from './violation.js';

@@ -1,4 +1,4 @@
-import { poll } from '../../operations/harness/violation.js';
+import { poll } from '../../system/operations/harness/violation.js';
 import { WAIT_TIMEOUT_MS } from '../../support/process.js';
 
 /** docs/design/testing.md, "Careless operator test", describes each. */

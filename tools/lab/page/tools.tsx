@@ -110,7 +110,7 @@ function Share({ bench, onClose }: DialogProps<Workbench>): JSX.Element {
         Copy the link
       </button>
       <label>
-        A scenario that you can open again or save as a test in test/scenarios
+        A scenario that you can open again or save as a test in test/tools/scenarios
         <textarea readOnly rows={10} value={scenario} />
       </label>
       <button type="button" onClick={() => copy('The scenario', scenario)}>
@@ -130,8 +130,8 @@ function Open({ bench, onClose }: DialogProps): JSX.Element {
   return (
     <Dialog title="Open a scenario or a recording" onClose={onClose}>
       <p>
-        You can open a shared scenario, a file from test/scenarios, a counterexample of the model checker (npm
-        run explore -- --store FILE), or a recording.
+        You can open a shared scenario, a file from test/tools/scenarios, a counterexample of the model
+        checker (npm run explore -- --store FILE), or a recording.
       </p>
       <label>
         A file

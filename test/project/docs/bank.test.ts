@@ -1,0 +1,67 @@
+import { expect } from 'chai';
+import { spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { itWith } from '../../support/it-with.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
+import { codeBlocks, readText } from './markdown.js';
+
+/** A mock SDK that lets the test call the program's functions. */
+const MOCK_SDK = `
+import os, signal, sqlite3, sys
+
+class Interrupted(sqlite3.Connection):
+    """The process is killed when half of a database is copied."""
+    def backup(self, target, **_):
+        def on_progress(_, remaining, total):
+            if remaining < total / 2:
+                os.kill(os.getpid(), signal.SIGKILL)
+        super().backup(target, pages=1, progress=on_progress)
+
+class Request:
+    entry = 0
+
+def run_app(handle, save, load, first):
+    def deposit(value):
+        Request.entry += 1
+        return handle(value, Request)
+    mode = sys.argv[1]
+    Request.entry = first + 10000 * (mode == "balance")
+    if mode == "fill":
+        for name in "abcdefgh":
+            deposit(name * 9000 + " 1")
+        print(deposit("ann 1"))
+        save("state")
+        print(deposit("ann 5"))
+    if mode == "interrupted":
+        connect = sqlite3.connect
+        sqlite3.connect = lambda path: connect(path, factory=Interrupted)
+    if mode in ("load", "interrupted"):
+        load("state")
+    if mode == "balance":
+        print(deposit("ann 0"))
+`;
+
+describe('docs, the database of docs/applications.md', () => {
+  const directory = useTempDirectory();
+
+  itWith('python3')('stays intact when loading a snapshot is interrupted', () => {
+    const program = codeBlocks(readText('docs/applications.md'), 'python').find((text) =>
+      text.includes('bank.db'),
+    );
+    writeFileSync(join(directory(), 'bank.py'), program ?? '');
+    writeFileSync(join(directory(), 'paxosd_client.py'), MOCK_SDK);
+    const run = (mode: string): string => {
+      const { stdout, stderr, signal } = spawnSync('python3', ['-B', 'bank.py', mode], {
+        cwd: directory(),
+        encoding: 'utf8',
+      });
+      return signal ?? stdout.trim() + stderr;
+    };
+    expect(run('fill')).to.equal('ann has 1\nann has 6');
+    expect(run('interrupted')).to.equal('SIGKILL');
+    expect(run('balance')).to.equal('ann has 6');
+    expect(run('load')).to.equal('');
+    expect(run('balance')).to.equal('ann has 1');
+  });
+});

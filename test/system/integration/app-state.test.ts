@@ -1,0 +1,142 @@
+import { expect } from 'chai';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Client } from '../../../clients/typescript/index.js';
+import { PYTHON } from '../../project/clients/languages.js';
+import { codeBlocks, readText } from '../../project/docs/markdown.js';
+import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
+import { eventually, PROJECT } from '../../support/process.js';
+import { itUnless } from '../../support/skipping.js';
+
+/** Returns the program in docs/applications.md that contains `text`. */
+function programWith(text: string): string {
+  const programs = codeBlocks(readText('docs/applications.md'), 'python');
+  return programs.find((program) => program.includes(text)) ?? expect.fail(`no program has ${text}`);
+}
+
+async function lastAnswer(client: Client): Promise<{ answer: number }> {
+  return { answer: Number((await client.request('x')).value) };
+}
+
+/** The guide promises short programs. */
+function linesOf(program: string): number {
+  return program.split('\n').filter((line) => line.trim() !== '').length;
+}
+
+describe('integration: the applications of docs/applications.md', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const cluster = useClusters();
+  const withPython = itUnless(PYTHON.missing);
+
+  withPython(
+    'the bank example applies each deposit once across a failover and an application restart',
+    async () => {
+      const program = programWith('bank.db');
+      const all = await cluster({
+        nodes: 3,
+        starting: [],
+        app: 'python3 -B bank.py',
+        env: { PYTHONPATH: `${PROJECT}clients/python` },
+      });
+      // All nodes run in this directory, so each application opens the database of its predecessor.
+      await writeFile(join(all.directory, 'bank.py'), program);
+      await all.start();
+      const client = all.client();
+      const deposit = async (value: string): Promise<string> => (await client.request(value)).value;
+      expect(await deposit('ann 100')).to.equal('ann has 100');
+      expect(await deposit('ann all')).to.equal('usage: NAME AMOUNT');
+      await (await all.leader()).kill();
+      expect(await deposit('ann 100')).to.equal('ann has 200');
+      const leader = await all.leader();
+      const { app } = await leader.until('its application', (status) => status.app.state === 'connected');
+      if (!('pid' in app) || app.pid === undefined) expect.fail('the status has no pid of the application');
+      process.kill(app.pid, 'SIGKILL');
+      await leader.process.logged('app-exited');
+      expect(await deposit('ann 100')).to.equal('ann has 300');
+    },
+  );
+
+  withPython(
+    'a standby of the bank example cannot overwrite the database of the active version',
+    async () => {
+      const program = programWith('bank.db');
+      const all = await cluster({ nodes: 3, starting: [], env: { PYTHONPATH: `${PROJECT}clients/python` } });
+      const own = join(all.directory, 'own');
+      await mkdir(own);
+      await writeFile(join(all.directory, 'bank.py'), program);
+      // This version charges a fee, which shows whether it has touched the database.
+      const next = program.replace('(int(amount), name)', '(int(amount) - 1, name)');
+      expect(next).to.not.equal(program);
+      for (const directory of [all.directory, own]) await writeFile(join(directory, 'next.py'), next);
+      await Promise.all(all.nodes.map((node) => node.start('--app', 'python3 -B bank.py')));
+      const client = all.client();
+      const deposit = async (): Promise<string> => (await client.request('ann 100')).value;
+      expect(await deposit()).to.equal('ann has 100');
+      const { leader, follower } = await all.roles();
+      await follower.until('an active version', ({ deciding }) => typeof deciding === 'string');
+      // The leader saves a snapshot as it stops, from which the standby would start.
+      await leader.process.end('SIGTERM');
+      expect(await deposit()).to.equal('ann has 200');
+
+      await leader.start('--app', 'python3 -B next.py');
+      const { reason } = await leader.until('a blocked rollout', (status) =>
+        /blocked/.test(status.reason ?? ''),
+      );
+      expect(reason).to.match(/shares a file with another node's application.*bank\.db/);
+      expect(leader.process.log('app-attached')).to.deep.equal([]);
+      expect(await deposit()).to.equal('ann has 300');
+
+      await leader.process.end('SIGTERM');
+      await leader.start('--app', 'env -C own python3 -B next.py');
+      await eventually(
+        'a ready standby',
+        async () => (await leader.get('/readyz')).status === 200 || undefined,
+      );
+      expect(await deposit()).to.equal('ann has 400');
+    },
+  );
+
+  withPython(
+    'the snapshot example allows log compaction, and a lagging node catches up from its snapshot',
+    async () => {
+      const program = programWith('json.dump');
+      expect(linesOf(program)).to.be.at.most(20);
+      const all = await cluster({
+        nodes: 3,
+        starting: [],
+        app: 'python3 -B tally.py',
+        env: { PYTHONPATH: `${PROJECT}clients/python` },
+        segment_bytes: 32 * 1024,
+        flags: ['--app-on', 'all', '--snapshot-log-bytes', String(64 * 1024)],
+      });
+      await writeFile(join(all.directory, 'tally.py'), program);
+      await all.start();
+      const client = all.client();
+      const log = async (requests: number): Promise<void> => {
+        for (let done = 0; done < requests; done += 50) {
+          await Promise.all(Array.from({ length: 50 }, () => client.request('x')));
+        }
+      };
+      await log(200);
+      const { followers } = await all.roles();
+      const lagging = followers[0]!;
+      await lagging.kill();
+      const others = all.nodes.filter((node) => node !== lagging);
+      for (
+        let rounds = 0;
+        others.some((node) => node.process.log('journal-compacted').length < 2);
+        rounds++
+      ) {
+        expect(rounds, 'rounds until log compaction').to.be.below(60);
+        await log(100);
+      }
+      await lagging.start();
+      await lagging.process.logged('snapshot-received');
+      const { answer } = await lastAnswer(client);
+      // The restarted node must lead next, with a state built from the snapshot and the later entries.
+      for (const node of others) await node.kill();
+      await others[0]!.start();
+      expect(Number((await client.request('x')).value)).to.equal(answer + 1);
+    },
+  );
+});

@@ -1,0 +1,265 @@
+import { expect } from 'chai';
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { itSlow } from '../../support/depth.js';
+import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
+import type { Cluster, TestNode } from '../../support/cluster.js';
+import { eventually, paxosd, PROJECT, runToEnd } from '../../support/process.js';
+import { backUp, succeed } from '../../support/restoring.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
+
+/** Responds with WORD and the number of requests. The second argument lists its features and defects. */
+const APP = `import { readFileSync, writeFileSync } from 'node:fs';
+import { runApp } from '${PROJECT}dist/clients/typescript/app.js';
+const [word, traits] = process.argv.slice(2);
+let count = 0;
+function handle(value) {
+  if (value === 'poison' && traits.includes('crashes')) process.exit(1);
+  return value === 'export' ? 'x'.repeat(1_100_000) : word + ' ' + ++count;
+}
+function save(path) {
+  if (traits.includes('cannot-save')) throw new Error('not serializable');
+  writeFileSync(path, String(count));
+}
+const state = { save, load: (path) => void (count = Number(readFileSync(path, 'utf8'))) };
+await runApp(handle, { ...(traits.includes('state') && { state }), ...(traits.includes('reads') && { read: () => String(count) }) });`;
+
+describe('integration: rollouts that go wrong', function () {
+  this.timeout(2 * TEST_TIMEOUT_MS);
+  const cluster = useClusters();
+  const directory = useTempDirectory('suite');
+  before(() => {
+    mkdirSync(join(directory(), 'app'));
+    writeFileSync(join(directory(), 'app/app.mjs'), APP);
+  });
+
+  const app = (word: string, traits = 'none'): string =>
+    `'${process.execPath}' '${directory()}/app/app.mjs' ${word} ${traits}`;
+
+  async function request(all: Cluster, value = 'next'): Promise<string> {
+    const client = all.client();
+    return (await client.request(value).finally(() => client.close())).value;
+  }
+
+  /** Starts a cluster and waits until the log names its version. */
+  async function start(nodes: number, command: string, ...flags: string[]): Promise<Cluster> {
+    const all = await cluster({ nodes, app: command, flags: ['--app-on', 'all', ...flags] });
+    await request(all);
+    await Promise.all(
+      all.nodes.map((node) => node.until('a version', ({ deciding: active }) => Boolean(active))),
+    );
+    return all;
+  }
+
+  async function restart(node: TestNode, command: string, ...flags: string[]): Promise<void> {
+    await node.process.end('SIGTERM');
+    await node.start('--app', command, ...flags);
+  }
+
+  /** Waits until `/readyz` reports that the rollout is blocked for this reason, and returns the text. */
+  function blocked(node: TestNode, reason: RegExp): Promise<string> {
+    return eventually(`${node.name} to be blocked by ${reason.source}`, async () => {
+      const { status, body } = await node.get('/readyz');
+      const text = String(body['reason']);
+      return status === 503 && text.includes('is blocked: ') && reason.test(text) ? text : undefined;
+    });
+  }
+
+  const ready = (node: TestNode): Promise<unknown> => node.until('readiness', (status) => status.ready);
+
+  it('continue from just before a crashing entry with another version', async () => {
+    const all = await start(1, app('seat', 'state,crashes'));
+    const node = all.nodes[0]!;
+    const poison = all.client().request('poison', { timeout_ms: TEST_TIMEOUT_MS });
+    await node.until(
+      'a crash loop',
+      (status) => 'failing_entry' in status.app && status.app.failing_entry !== null,
+    );
+    await restart(node, app('place', 'state'));
+    expect((await poison).value).to.equal('place 2');
+  });
+
+  itSlow('continue from before a crashing entry also after a voter has been removed', async () => {
+    const all = await start(2, app('seat', 'state,crashes'));
+    const { leader, followers } = await all.roles();
+    await succeed(leader, 'remove', followers[0]!.name, '--ask', leader.name);
+    await followers[0]!.kill();
+    expect(await request(all)).to.equal('seat 2');
+    const poison = all.client().request('poison', { timeout_ms: TEST_TIMEOUT_MS });
+    await leader.until('a crash loop', ({ app }) => 'failing_entry' in app && app.failing_entry !== null);
+    await restart(leader, app('place', 'state'));
+    expect((await poison).value).to.equal('place 3');
+  });
+
+  describe('and then a restore', () => {
+    /** Upgrades a single node, and returns a backup whose log starts at entry 0. */
+    async function upgradeAndBackUp(): Promise<{ all: Cluster; backup: string }> {
+      const all = await start(1, app('seat', 'state'));
+      const node = all.nodes[0]!;
+      await restart(node, app('place', 'state'));
+      expect(await request(all)).to.equal('place 2');
+      const backup = await backUp(all, node);
+      await node.kill();
+      return { all, backup };
+    }
+
+    async function restore(all: Cluster, backup: string): Promise<TestNode> {
+      const node = await all.another();
+      await succeed(node, 'restore', backup, '--listen', node.name, '--data-dir', node.directory);
+      await node.start('--app', app('place', 'state'));
+      return node;
+    }
+
+    it('continue with the new version', async () => {
+      const { all, backup } = await upgradeAndBackUp();
+      await restore(all, backup);
+      expect(await request(all)).to.equal('place 3');
+    });
+
+    itSlow('warn in recover if the other directory predates the upgrade', async () => {
+      const all = await start(1, app('seat', 'state'));
+      const old = all.nodes[0]!;
+      const backup = await backUp(all, old);
+      await restart(old, app('place', 'state'));
+      await request(all);
+      await old.kill();
+      rmSync(join(old.directory, 'snapshots'), { recursive: true });
+      const { name, directory } = await all.another();
+      const ended = await runToEnd(
+        paxosd('recover', old.directory, backup, '--listen', name, '--data-dir', directory),
+      );
+      expect(ended.code, ended.stderr).to.equal(0);
+      expect(ended.stderr).to.include('snapshot');
+    });
+
+    itSlow('recover with the snapshot of another directory', async () => {
+      const { all, backup } = await upgradeAndBackUp();
+      const old = all.nodes[0]!;
+      rmSync(join(old.directory, 'snapshots'), { recursive: true });
+      const node = await all.another();
+      await succeed(
+        node,
+        'recover',
+        old.directory,
+        backup,
+        '--listen',
+        node.name,
+        '--data-dir',
+        node.directory,
+      );
+      await node.start('--app', app('place', 'state'));
+      expect(await request(all)).to.equal('place 3');
+    });
+
+    itSlow('report a continuous backup without the snapshot', async () => {
+      const all = await start(1, app('seat', 'state'));
+      const [node, store] = [all.nodes[0]!, join(all.directory, 'store')];
+      const manifests = (): string[] =>
+        (existsSync(store) ? readdirSync(store, { recursive: true, encoding: 'utf8' }) : [])
+          .filter((name) => /\/snapshots\/\d[^/]*$/.test(name))
+          .toSorted();
+      await restart(node, app('seat', 'state'), '--backup-to', store);
+      await request(all);
+      await eventually('the first snapshot', () => manifests()[0]);
+      await restart(node, app('place', 'state'), '--backup-to', store);
+      expect(await request(all)).to.equal('place 3');
+      const newest = await eventually('the second snapshot', () => manifests()[1]);
+      await node.process.end('SIGTERM');
+      await succeed(node, 'backup', '--check', store);
+      rmSync(join(store, newest));
+      const { code, stderr } = await all.command('backup', '--check', store);
+      expect([code, stderr]).to.match(/^1,.*needs a snapshot/s);
+      const restored = await restore(all, store);
+      await restored.until('the cause', ({ reason }) => reason?.includes('needs a snapshot') === true);
+    });
+
+    itSlow('report a backup without the snapshot, and replay it on request', async () => {
+      const { all, backup } = await upgradeAndBackUp();
+      rmSync(join(backup, 'snapshots'), { recursive: true, force: true });
+      expect((await all.command('backup', '--check', backup)).stderr).to.include('needs a snapshot');
+      const node = await restore(all, backup);
+      await node.until('the cause', ({ reason }) => reason?.includes('needs a snapshot') === true);
+      await restart(node, app('place', 'state'), '--app-version', 'replayed');
+      const [, entry = ''] = /paxosd rewrite (\d+)/.exec(await blocked(node, /paxosd rewrite/)) ?? [];
+      await succeed(node, 'rewrite', entry, '--ask', node.name);
+      expect(await request(all)).to.equal('place 3');
+    });
+  });
+
+  itSlow('show a failed cutover in /readyz, the log and the member list', async () => {
+    const all = await start(3, app('seat', 'state,cannot-save'));
+    const { leader, followers } = await all.roles();
+    for (const node of followers) await restart(node, app('place', 'state'));
+    for (const node of followers) {
+      const text = await blocked(node, /cannot save a snapshot: .*not serializable/);
+      await eventually('the log line', () => node.process.stderr.includes(text) || undefined);
+    }
+    await eventually('the member list to show it', async () => {
+      const { stdout } = await all.command('members', leader.name);
+      return /on members \d and \d is blocked: .*not serializable/.test(stdout) || undefined;
+    });
+    expect(await request(all)).to.equal('seat 2');
+  });
+
+  itSlow('remember a crash of the standby after the next snapshot', async () => {
+    const all = await start(3, app('seat', 'state'), '--snapshot-log-bytes', '65536');
+    const { follower } = await all.roles();
+    await restart(follower, app('seat', 'state,crashes'));
+    await ready(follower);
+    await request(all, 'poison');
+    await blocked(follower, /crashed at entry/);
+    await eventually('a run from a later snapshot', async () => {
+      await request(all, 'x'.repeat(20_000));
+      return (await follower.status())?.app.state === 'connected' || undefined;
+    });
+    await blocked(follower, /crashed at entry/);
+    expect(follower.process.stderr).not.to.include('paxosd skip');
+  });
+
+  itSlow('treat different responses under the same name as a new version', async () => {
+    const all = await start(3, app('seat', 'state'), '--app-version', 'one');
+    const { leader, followers } = await all.roles();
+    for (const node of followers) await restart(node, app('place', 'state'));
+    await eventually('a cutover', async () => {
+      await request(all);
+      return (await leader.status())?.deciding === 'one+changed.1' || undefined;
+    });
+    await restart(leader, app('place', 'state'));
+    await Promise.all(all.nodes.map((node) => ready(node)));
+    await (await all.leader()).kill();
+    expect(await request(all)).to.match(/^place /);
+  });
+
+  itSlow('replay a log with an oversized response and lost digests', async () => {
+    const all = await start(3, app('seat'));
+    const client = all.client();
+    expect(await client.request('export').catch((error: unknown) => error)).to.include({
+      code: 'answer-too-large',
+    });
+    // More requests than the session table remembers for one client.
+    for (let batch = 0; batch < 4; batch++) {
+      await Promise.all(Array.from({ length: 100 }, () => client.request('x')));
+    }
+    await Promise.all(all.nodes.map((node) => node.kill()));
+    for (const node of all.nodes) rmSync(join(node.directory, 'answers'));
+    await Promise.all(all.nodes.map((node) => node.start()));
+    expect(await request(all)).to.equal('seat 402');
+    for (const node of all.nodes) {
+      await restart(node, app('seat', 'state'));
+      await ready(node);
+    }
+    expect(await request(all)).to.equal('seat 403');
+  });
+
+  itSlow('block a replay that could change reads, unless the version is declared equal', async () => {
+    const all = await start(3, app('seat', 'reads'));
+    const { follower } = await all.roles();
+    await restart(follower, app('seat', 'reads,state'));
+    const [, version = ''] = /--app-version (\w+)$/.exec(await blocked(follower, /results of reads/)) ?? [];
+    for (const node of all.nodes) {
+      await restart(node, app('seat', 'reads,state'), '--app-version', version);
+      await ready(node);
+    }
+    expect(await request(all)).to.equal('seat 2');
+  });
+});

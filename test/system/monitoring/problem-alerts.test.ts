@@ -1,0 +1,38 @@
+import { expect } from 'chai';
+import { PROBLEM_CODES } from '../../../src/server/monitoring/problems.js';
+import { readText, section } from '../../project/docs/markdown.js';
+import { TEST_TIMEOUT_MS } from '../../support/cluster-hooks.js';
+import { firing, withPromtool } from './promtool.js';
+
+const TARGET = 'instance="a",job="paxosd"';
+const problem = (code: string, count = 1): [string, number] => [
+  `paxosd_problems{code="${code}",${TARGET}}`,
+  count,
+];
+
+describe('monitoring: alerts for problems', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+
+  withPromtool('alerts on a lasting problem with any code, but not on a brief one', async () => {
+    const samples = new Map([problem('of-a-later-release')]);
+    expect(await firing(samples, samples, 4)).to.eql([]);
+    expect(await firing(samples, samples, 7)).to.eql(['PaxosdProblem']);
+    expect(await firing(new Map(PROBLEM_CODES.map((code) => problem(code, 0))))).to.eql([]);
+  });
+
+  withPromtool('omits only the problems for which a specific alert fires', async () => {
+    const samples = new Map([problem('backup')]);
+    expect(await firing(samples)).to.eql(['PaxosdProblem']);
+    samples.set(`paxosd_backup_healthy{${TARGET}}`, 0);
+    expect(await firing(samples)).to.eql(['PaxosdBackupUnhealthy']);
+    samples.set(...problem('no-failover'));
+    expect(await firing(samples)).to.eql(['PaxosdBackupUnhealthy', 'PaxosdProblem']);
+  });
+
+  it('documents every code, and labels the rules only with existing codes', () => {
+    const page = section(readText('docs/status.md'), '## Problems');
+    expect(PROBLEM_CODES.filter((code) => !page.includes(`\`${code}\``))).to.eql([]);
+    const labels = readText('docs/monitoring/alerts.yaml').match(/(?<=code: )[\w-]+/g);
+    expect(PROBLEM_CODES).to.include.members(labels!);
+  });
+});

@@ -1,0 +1,445 @@
+import type { AppRead } from '../../../../src/core/types/effect.js';
+import type { PendingAction } from '../../../../src/core/types/pending-action.js';
+import { entry as entryOf, type Entry, type ReadTicket } from '../../../../src/core/types/ids.js';
+import { MessageType, type LogResponse } from '../../../../src/core/types/message.js';
+import { textOf } from '../../../../src/core/types/value.js';
+import { AppFiles, type LoadFile } from '../../../../src/net/log/app-files.js';
+import { AppReads, passOn } from '../../../../src/net/log/app-reads.js';
+import {
+  AppStream,
+  MAX_UNANSWERED_ENTRIES,
+  type AnswerVerdict,
+  type AppSource,
+} from '../../../../src/net/log/app-stream.js';
+import { LogTime } from '../../../../src/net/log/log-time.js';
+import type { PendingActions } from '../../../../src/net/log/pending-actions.js';
+import { Program, alarmsOf, type Rules } from '../checkers/program.js';
+import { mustHold, SimulationFailure } from '../report/failure.js';
+import type { Core, Process } from './process.js';
+import type { Records } from './records.js';
+
+const RESTART_MS = 100;
+
+/** In one of this many clusters the application does not serve reads. */
+const CLUSTERS_WITH_IGNORANT_APP = 5;
+
+/** The node as its application process sees it. */
+export interface AppHost<State extends LoadFile = LoadFile> {
+  readonly source: Pick<AppSource, 'committed' | 'isExecuted' | 'isRemembered'>;
+  /** Defaults to the rules of the first version. */
+  readonly rules?: Rules;
+  /** Whether its responses and state must match the log. Those of a standby version need not. */
+  readonly counts: () => boolean;
+  /** Whether this value crashes it. If absent, none does. */
+  readonly diesOf?: (value: string) => boolean;
+  /** Selects its initial state. If absent, it cannot save or load. */
+  readonly choose?: (() => Promise<State | undefined>) | undefined;
+  /** Whether to retry `choose` after this error. */
+  readonly mayChooseAgain: (error: unknown) => boolean;
+  onAttached(first: Entry, reads: boolean, state: State | undefined): void;
+  onDetached(): void;
+  onResponse(entry: Entry, value: string): void;
+  /** A duplicate response, which must be ignored. */
+  onDuplicateResponse(entry: Entry, value: string): void;
+  onReadResponse(ticket: ReadTicket, value: string): void;
+  onBusy(busy: boolean): void;
+  onLoadFailed(state: LoadFile): void;
+  /** It crashed while the response to `entry` was due. */
+  onEnded(entry: Entry | undefined): void;
+}
+
+/** The allowed verdicts on a duplicate response. Its entry may already be forgotten. */
+const AGAIN = ['twice', 'not-awaited'] as const;
+
+/**
+ * The simulated application of a node or leader. It starts and stops with its host, and restarts after a
+ * crash.
+ */
+export class AppProcess<State extends LoadFile = LoadFile> {
+  #stream: AppStream | undefined;
+  #reads = new AppReads();
+  #program: Program;
+  #killed = false;
+  /** Numbers the runs of the program, so that input for one run does not reach the next. */
+  #run = 0;
+  /** The pending save and load requests. */
+  #files = new AppFiles();
+  #queue: LogResponse[] = [];
+  #working = false;
+  /** Entries whose responses were sent out of order. */
+  readonly #reordered = new Set<Entry>();
+  /** Whether any ever was. This run then never delivers that response. */
+  #has_reordered = false;
+  #hangs_until_ms = 0;
+  #slow_until_ms = 0;
+
+  constructor(
+    private readonly process: Process,
+    private readonly core: Core,
+    private readonly records: Records,
+    private readonly host: AppHost<State>,
+  ) {
+    this.#program = new Program(host.rules);
+    this.#start();
+  }
+
+  #start(): void {
+    const { schedule, random } = this.process.world;
+    const run = ++this.#run;
+    schedule.after(random.between(1, RESTART_MS), () =>
+      this.process.arrive(() => {
+        if (this.#killed || run !== this.#run) return;
+        if (this.host.choose === undefined) return this.#attach();
+        this.process.world.stir();
+        this.host.choose().then(
+          (state) => this.#deliver(run, () => this.#attach(state)),
+          (error: unknown) => this.#deliver(run, () => this.#refused(error)),
+        );
+      }),
+    );
+  }
+
+  /** Delivers an input to this run, unless it has ended. */
+  #deliver(run: number, handler: () => void): void {
+    this.process.world.enter(() =>
+      this.process.arrive(() => {
+        if (!this.#killed && run === this.#run) handler();
+      }),
+    );
+  }
+
+  /** Retries after a transient system error. */
+  #refused(error: unknown): void {
+    if (this.host.mayChooseAgain(error)) {
+      return this.#startLater('application start delayed by a snapshot error');
+    }
+    throw new SimulationFailure('app', `node ${this.process.machine.index}: ${String(error)}`);
+  }
+
+  /** Attaches to the log, starting after its loaded state. */
+  #attach(state?: State): void {
+    const { learner } = this.core.state;
+    const { entry: first = entryOf(0) } = state ?? {};
+    this.#program = new Program(this.host.rules);
+    if (first < learner.first) {
+      return this.#startLater('application start delayed: its entries are compacted');
+    }
+    this.#files = new AppFiles((busy) => this.host.onBusy(busy));
+    if (state !== undefined) this.#queue.push(this.#files.load(state));
+    const source = this.core.time?.timekeeper;
+    const time = source && new LogTime(source, state?.time_ms);
+    this.#stream = new AppStream(first, this.host.source, MAX_UNANSWERED_ENTRIES, time, state?.open);
+    this.#reads = new AppReads(time);
+    const reads = this.process.world.plan.seed % CLUSTERS_WITH_IGNORANT_APP !== 0;
+    this.host.onAttached(first, reads, state);
+    this.feed();
+  }
+
+  #startLater(why: string): void {
+    this.process.world.counters.add(why);
+    this.#start();
+  }
+
+  /** Whether it can save its state now. */
+  get can_save(): boolean {
+    return this.host.choose !== undefined && this.#stream !== undefined && this.#files.busy === undefined;
+  }
+
+  /** Its position in the log; undefined until it attaches. */
+  get progress(): Pick<AppStream, 'next' | 'first_unanswered' | 'unanswered'> | undefined {
+    return this.#stream;
+  }
+
+  /** Its pending alarms and calls; undefined until it attaches. */
+  get pending_actions(): PendingActions | undefined {
+    return this.#stream?.pending_actions;
+  }
+
+  /** Whether it is saving or loading. */
+  get busy(): AppFiles['busy'] {
+    return this.#files.busy;
+  }
+
+  /** Saves its state before `entry`, which is the commit index. */
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+    if (this.#stream === undefined) return Promise.reject(new Error('no application is attached'));
+    const saved = this.#files.save(entry, file);
+    this.process.world.enter(() => this.feed());
+    return saved;
+  }
+
+  /** Terminates the process permanently. */
+  kill(): void {
+    if (this.#killed) return;
+    const was_attached = this.#stream !== undefined;
+    this.#drop();
+    this.#killed = true;
+    if (was_attached && !this.process.dead) {
+      // The driver is in the middle of a step's effects, so notify the core afterwards.
+      this.process.world.schedule.after(0, () => this.process.arrive(() => this.host.onDetached()));
+    }
+  }
+
+  crash(): void {
+    if (this.#killed || this.#stream === undefined) return;
+    this.process.world.trace.note('app-crash', this.process.machine.index);
+    const due = this.#stream.first_unanswered;
+    this.#restart();
+    this.host.onEnded(due);
+  }
+
+  /** Restarts it, because its state is older than the start of the log. */
+  restart(): void {
+    if (!this.#killed && this.#stream !== undefined) this.#restart();
+  }
+
+  /** Like `restart`, even if it has not attached yet. */
+  renew(): void {
+    if (this.#stream !== undefined) return this.restart();
+    this.#drop();
+    if (!this.#killed) this.#start();
+  }
+
+  #restart(): void {
+    this.#drop();
+    this.host.onDetached();
+    this.#start();
+  }
+
+  hang(for_ms: number): void {
+    this.#hangs_until_ms = this.process.world.schedule.now_ms + for_ms;
+  }
+
+  slow(for_ms: number): void {
+    this.#slow_until_ms = this.process.world.schedule.now_ms + for_ms;
+  }
+
+  /** Restarts it if it hangs or will never deliver a response. */
+  heal(): void {
+    const hangs = this.#hangs_until_ms > this.process.world.schedule.now_ms || this.#has_reordered;
+    this.#hangs_until_ms = 0;
+    this.#slow_until_ms = 0;
+    if (hangs) this.crash();
+  }
+
+  #drop(): void {
+    this.#stream = undefined;
+    const unloaded = this.#files.end();
+    if (unloaded !== undefined) this.host.onLoadFailed(unloaded);
+    this.#files = new AppFiles();
+    this.#queue = [];
+    this.#working = false;
+    this.#reordered.clear();
+    this.#has_reordered = false;
+    this.#run++;
+  }
+
+  /** Submits reads once it has received every entry below `index`. */
+  read(index: Entry, reads: readonly AppRead[]): void {
+    if (this.#stream === undefined) return;
+    this.#reads.put(index, reads);
+    this.feed();
+  }
+
+  /** Sends the committed entries, as far as the window allows. */
+  feed(): void {
+    const stream = this.#stream;
+    if (stream === undefined) return;
+    const { machine, world } = this.process;
+    const { learner } = this.core.state;
+    const { source } = this.host;
+    if (stream.lacks_time) return;
+    while (!stream.full) {
+      if (this.#files.isDue(stream.next)) {
+        if (!stream.is_settled) break;
+        const between = this.#files.due(stream.next, stream.open);
+        if (between !== undefined) this.#queue.push(between);
+        continue;
+      }
+      if (stream.next >= source.committed()) break;
+      if (stream.next < learner.first) return this.restart();
+      const stored = this.records.stored(stream.next);
+      if (stream.mustWait(stored)) break;
+      world.checker.onStreamed(machine.index, stored.entry, stored.decree);
+      const message = stream.offer(stored);
+      world.checker.onOffered(stored.entry, message !== undefined, learner.committed);
+      if (message !== undefined) this.#queue.push(message);
+    }
+    while (this.#reads.isReady(stream.next)) this.#queue.push(this.#reads.take(stream.next));
+    this.#work();
+  }
+
+  #work(): void {
+    if (this.#working || this.#queue.length === 0) return;
+    this.#working = true;
+    const { schedule, random } = this.process.world;
+    const { now_ms } = schedule;
+    const slow_ms = now_ms < this.#slow_until_ms ? random.between(10, 500) : 0;
+    const run = this.#run;
+    schedule.after(random.between(0.01, 0.5) + slow_ms, () =>
+      this.process.arrive(() => {
+        if (this.#killed || run !== this.#run) return;
+        this.#working = false;
+        const wait_ms = this.#hangs_until_ms - schedule.now_ms;
+        if (wait_ms <= 0) return this.#respond();
+        // A process that hangs beyond the timeout is replaced. A shorter hang only delays it.
+        this.#working = true;
+        schedule.after(wait_ms, () =>
+          this.process.arrive(() => {
+            if (this.#killed || run !== this.#run) return;
+            this.#working = false;
+            this.#work();
+          }),
+        );
+      }),
+    );
+  }
+
+  #respond(): void {
+    const sent = this.#queue.shift();
+    const stream = this.#stream;
+    if (sent === undefined || stream === undefined) return;
+    if (sent.save !== undefined || sent.load !== undefined) return this.#useFile(sent);
+    if (sent.time_ms !== undefined) {
+      this.process.world.checker.times.mustBe(sent.entry, sent.time_ms, sent.read === true);
+    }
+    if (sent.read === true) {
+      this.#serveRead(sent);
+      return this.feed();
+    }
+    const { entry, request } = sent;
+    if (this.host.diesOf?.(textOf(sent.value)) === true) return this.crash();
+    const value = this.#program.apply(textOf(sent.value));
+    if (this.host.counts()) {
+      this.process.world.checker.onApplied(entry, value, this.core.state.learner.committed);
+    }
+    const is_reordered = this.#reordered.delete(entry);
+    if (is_reordered) this.#checkResponse(sent, value, ...AGAIN);
+    else if (!request.noset) {
+      this.#checkResponse(sent, value, 'answered');
+      this.host.onResponse(entry, value);
+    }
+    const { random, plan, calm } = this.process.world;
+    const is_odd = !calm && random.chance(plan.odd_answers ?? 0);
+    if (is_odd && !is_reordered && !this.#killed) this.#misbehave(sent);
+    this.feed();
+  }
+
+  #serveRead({ entry, request, value: query }: LogResponse): void {
+    const value = this.#program.read(textOf(query));
+    const read = this.#reads.match({ type: MessageType.AppResponse, request, entry, value, read: true });
+    mustHold(read !== undefined, 'app', () => `unrequested response to a read at entry ${entry}`);
+    passOn(read, value, (ticket) => this.host.onReadResponse(ticket, value));
+  }
+
+  /** Saves or loads its state. It does nothing else meanwhile, and may fail or crash. */
+  #useFile(sent: LogResponse): void {
+    const { request, entry, save, load } = sent;
+    const { machine, world } = this.process;
+    const { failures = 0 } = world.plan.snapshots ?? {};
+    const fate =
+      !world.calm && world.random.chance(failures)
+        ? world.random.pick(['dies', 'fails'] as const)
+        : 'succeeds';
+    const run = this.#run;
+    const program = this.#program;
+    this.#working = true;
+    const over = (value: string): void => {
+      world.schedule.after(world.random.between(0.1, 20), () =>
+        this.#deliver(run, () => {
+          this.#working = false;
+          if (fate !== 'succeeds') {
+            world.counters.add(`fault: application ${fate} in ${save === undefined ? 'load' : 'save'}`);
+          }
+          if (fate === 'dies' || (load !== undefined && value !== '')) return this.crash();
+          const problem = this.#files.answered({
+            type: MessageType.AppResponse,
+            request,
+            entry,
+            value,
+            ...(save !== undefined && { save }),
+            ...(load !== undefined && { load }),
+          });
+          mustHold(problem === undefined, 'app', () => problem ?? '');
+          this.feed();
+        }),
+      );
+    };
+    const using =
+      save === undefined
+        ? machine.readFile(load ?? '').then((state) => {
+            program.state = state;
+            world.enter(() => this.#checkState(entry, program.state));
+          })
+        : this.#write(entry, save, fate === 'dies');
+    world.stir();
+    using.then(
+      () => world.enter(() => over(fate === 'fails' ? 'on purpose' : '')),
+      (error: unknown) => world.enter(() => over(String(error))),
+    );
+  }
+
+  #write(entry: Entry, path: string, is_cut: boolean): Promise<void> {
+    const { machine, world } = this.process;
+    const { state } = this.#program;
+    world.enter(() => this.#checkState(entry, state));
+    const text = state + ' '.repeat(world.plan.snapshots?.state_bytes ?? 0);
+    return machine.writeFile(path, is_cut ? text.slice(0, text.length / 2) : text);
+  }
+
+  #checkState(entry: Entry, state: string): void {
+    const { machine, world } = this.process;
+    if (this.host.counts()) {
+      world.checker.onAppState(machine.index, entry, state, this.core.state.learner.committed);
+    }
+  }
+
+  #checkResponse(
+    { entry, request, time_ms }: LogResponse,
+    value: string,
+    ...verdicts: AnswerVerdict['verdict'][]
+  ): void {
+    const sets_alarms = this.process.world.plan.time?.pending_actions === true && time_ms !== undefined;
+    const later = sets_alarms ? alarmsOf(this.#program.draw, time_ms) : [];
+    const response = {
+      type: MessageType.AppResponse,
+      request,
+      entry,
+      value,
+      ...(later.length > 0 && { later }),
+    };
+    const result = this.#stream?.check(response);
+    mustHold(
+      result === undefined || verdicts.includes(result.verdict),
+      'app',
+      () => `entry ${entry}: ${result?.verdict ?? ''}`,
+    );
+  }
+
+  /**
+   * Sends a duplicate, unsolicited or out-of-order response, which must be ignored (test/system/faults/README.md,
+   * row 62).
+   */
+  #misbehave(sent: LogResponse): void {
+    const { world } = this.process;
+    const oddity = world.random.pick(['twice', 'never-sent', 'out-of-order'] as const);
+    if (oddity === 'twice') {
+      if (sent.request.noset) return;
+      this.#checkResponse(sent, 'another answer', ...AGAIN);
+      this.host.onDuplicateResponse(sent.entry, 'another answer');
+    } else if (oddity === 'never-sent') {
+      const next = this.#stream?.next ?? 0;
+      this.#checkResponse({ ...sent, entry: entryOf(next + world.random.below(1000)) }, '', 'never-sent');
+    } else {
+      const [first, later] = this.#queue.filter(
+        ({ entry, request, read, save, load }) =>
+          !request.noset && (read ?? save ?? load) === undefined && !this.#reordered.has(entry),
+      );
+      if (first === undefined || later === undefined) return;
+      this.#checkResponse(later, 'too early', 'out-of-order');
+      this.#reordered.add(later.entry);
+      this.#has_reordered = true;
+    }
+    world.counters.add(`fault: invalid application response, ${oddity}`);
+  }
+}

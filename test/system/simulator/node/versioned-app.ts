@@ -1,0 +1,309 @@
+import type { AppRead } from '../../../../src/core/types/effect.js';
+import type { PendingAction } from '../../../../src/core/types/pending-action.js';
+import type { AgentIndex, Entry } from '../../../../src/core/types/ids.js';
+import { isBehind, target } from '../../../../src/core/liveness/catchup.js';
+import { indexOfAddress } from '../../../../src/core/types/address.js';
+import type { After } from '../../../../src/driver/ports.js';
+import { ResponseDigests } from '../../../../src/journal/response-digests.js';
+import { ApplicationMetadata } from '../../../../src/journal/application-metadata.js';
+import type { Journal } from '../../../../src/journal/journal.js';
+import type { Log } from '../../../../src/journal/log.js';
+import type { Storage } from '../../../../src/journal/storage.js';
+import type { queryDigests } from '../../../../src/net/agents/queries.js';
+import { ResponseRecorder } from '../../../../src/app/runtime/divergence/response-recorder.js';
+import { Application } from '../../../../src/app/runtime/application.js';
+import { Comparison } from '../../../../src/app/runtime/divergence/comparison.js';
+import { sentDigests } from '../../../../src/app/runtime/divergence/digests.js';
+import { UnansweredIndex } from '../../../../src/app/upgrade/unanswered-index.js';
+import { Skips } from '../../../../src/app/upgrade/skips.js';
+import { Versions } from '../../../../src/app/upgrade/versions.js';
+import { logSource } from '../../../../src/app/log-source.js';
+import type { AppReport } from '../../../../src/cluster/members/peer-state.js';
+import type { NodeSnapshots } from '../../../../src/cluster/snapshots/node-snapshots.js';
+import type { AgentState } from '../../../../src/core/state/state.js';
+import { DIRECTORY } from '../world/disk.js';
+import type { Listener } from '../world/network.js';
+import { versionName } from '../world/plan.js';
+import type { AppProcess } from './app-process.js';
+import { AppRun } from './app-run.js';
+import type { ChangingApp, ClusterMembers } from './cluster-members.js';
+import type { NodeApp } from './node-app.js';
+import type { Core, Process } from './process.js';
+import type { Records } from './records.js';
+import type { ConditionInputs } from '../../../../src/server/monitoring/conditions.js';
+
+/** Interval at which responses are compared. */
+const COMPARE_MS = 200;
+const SEARCH_MS = 10;
+
+/** The response metadata that a node keeps across restarts. */
+export interface StoredResponses {
+  readonly record: ResponseDigests;
+  readonly note: ApplicationMetadata;
+  readonly unanswered_index: UnansweredIndex;
+}
+
+/** Reads the metadata before the journal, like a real node. */
+export async function openResponses(storage: Storage, state: AgentState, log: Log): Promise<StoredResponses> {
+  const note = await ApplicationMetadata.open(storage, DIRECTORY);
+  const unanswered_index = new UnansweredIndex(state, note.silent_from, note.voters);
+  // `silent_from` is valid only while the node is down.
+  await note.keep({ silent_from: undefined, voters: undefined });
+  return { record: await ResponseDigests.open(storage, DIRECTORY, log), note, unanswered_index };
+}
+
+interface VersionedAppDeps {
+  readonly core: Core;
+  readonly records: Records;
+  readonly journal: Journal;
+  readonly stored: StoredResponses;
+  readonly snapshots: NodeSnapshots;
+  readonly members: ClusterMembers;
+  readonly after: After;
+  readonly now_ms: () => number;
+  readonly randomHex: () => string;
+  readonly log: Log;
+}
+
+/**
+ * An application whose version changes. The real code selects the active version; only the program is
+ * simulated.
+ */
+export class VersionedApp implements NodeApp, ChangingApp {
+  /** The version that was installed when the process started. */
+  readonly version: number;
+  readonly #application: Application;
+  readonly #run: AppRun;
+  readonly #versions: Versions;
+  readonly skips: Skips;
+  readonly #comparison: Comparison;
+  readonly #recorder: ResponseRecorder;
+
+  constructor(
+    private readonly process: Process,
+    private readonly deps: VersionedAppDeps,
+  ) {
+    const { core, records, stored, snapshots, after, log } = deps;
+    const { state } = core;
+    const { machine, world } = process;
+    this.version = machine.app_version;
+    const { rules, deadly_one_of } = world.plan.versions ?? {};
+    const { request_timeout_ms: hang_ms, app_follows } = state.config;
+    this.#run = new AppRun(process, core, records, {
+      rules: rules?.[this.version],
+      deadly_one_of,
+      saves: world.plan.snapshots !== undefined,
+    });
+    this.#application = new Application({
+      hang_ms,
+      states: snapshots.states,
+      sent_responses: stored.record,
+      note: stored.note,
+      log,
+      after,
+      command: 'simulated',
+      version: versionName(this.version),
+      place: app_follows === true ? 'all' : 'leader',
+      run: (options) => this.#run.with(options, this.#application),
+    });
+    this.#recorder = new ResponseRecorder(state, stored.record, deps.now_ms, after);
+    this.#comparison = this.#newComparison();
+    this.#versions = this.#newVersions();
+    this.skips = this.#newSkips();
+  }
+
+  #newComparison(): Comparison {
+    const { core, stored, snapshots } = this.deps;
+    return new Comparison({
+      state: core.state,
+      here: this.process.machine.place,
+      record: stored.record,
+      recorder: this.#recorder,
+      app: this.#application,
+      check: this.#application.answers,
+      query: this.#queryDigests,
+      newestSnapshotEntry: () => snapshots.newest,
+    });
+  }
+
+  #newVersions(): Versions {
+    const { core, stored, snapshots, members, after, now_ms, randomHex, log } = this.deps;
+    const { state, driver } = core;
+    const { peers, handover } = members;
+    return new Versions({
+      state,
+      driver,
+      snapshots,
+      peers,
+      handover,
+      after,
+      now_ms,
+      randomHex,
+      log,
+      application: this.#application,
+      unanswered_index: stored.unanswered_index,
+      explain: () => Promise.resolve({}),
+    });
+  }
+
+  #newSkips(): Skips {
+    const { core, stored, members, after, now_ms, randomHex } = this.deps;
+    const { state, driver } = core;
+    return new Skips({
+      state,
+      driver,
+      application: this.#application,
+      sent_responses: stored.record,
+      after,
+      now_ms,
+      randomHex,
+      peers: members.peers,
+      hasProcessed: (member, entry) =>
+        new Promise((resolve) => {
+          this.#reach(member, (there) => resolve(there?.hasResponded(entry)));
+        }),
+    });
+  }
+
+  /** Queries another node over the simulated network. */
+  readonly #queryDigests: typeof queryDigests = (_here, peer, { entry, digests }, onResponse) =>
+    this.#reach(indexOfAddress(this.process.world.addresses, peer) ?? 0, (there) =>
+      onResponse(there?.digests(entry, digests)),
+    );
+
+  /** `query` receives undefined if the node is unreachable. */
+  #reach(there: number, query: (there: Listener | undefined) => void): () => void {
+    const { world, machine } = this.process;
+    const { network } = world;
+    return this.deps.after(2 * network.delay_ms(), () => {
+      const reaches = !network.isCut(machine.index, there) && !network.isCut(there, machine.index);
+      query(reaches ? network.machines[there] : undefined);
+    });
+  }
+
+  /** The response digests reported to peers. */
+  digests(first: Entry, count: number): string {
+    const { core, stored } = this.deps;
+    return sentDigests(core.state, first, count, stored.record);
+  }
+
+  /** Whether the application has responded to this entry or a later one, as reported to peers. */
+  hasResponded(entry: Entry): boolean {
+    const { cache } = this.deps.core.state.clients.answers;
+    return this.digests(entry, 1) !== '' || cache.get(entry) !== undefined;
+  }
+
+  /** The entry at which it crashes repeatedly, if any. */
+  get failing_entry(): Entry | undefined {
+    return this.#run.status.failing_entry;
+  }
+
+  get program(): AppProcess | undefined {
+    return this.#run.app;
+  }
+
+  get versions(): Versions {
+    return this.#versions;
+  }
+
+  /** Called once the journal is open. */
+  attach(): void {
+    const { core, journal } = this.deps;
+    const { state, driver } = core;
+    const known = (): Entry => (isBehind(state) ? target(state) : state.learner.committed);
+    this.#application.attach(logSource(state, journal), driver, known, state.learner);
+    driver.dispatch({ type: 'app-version', version: this.#application.version });
+  }
+
+  begin(): void {
+    this.#application.start();
+    this.#compareIn(COMPARE_MS);
+    void this.deps.stored.record.prepare();
+    this.#recorder.start();
+    this.#versions.start();
+  }
+
+  /** Called after each batch of events, before responses are sent. */
+  handled(): void {
+    this.deps.stored.unanswered_index.handled();
+    this.#recorder.soon();
+  }
+
+  #compareIn(ms: number): void {
+    this.deps.after(ms, () => {
+      void this.#comparison.poll().then((is_more) => {
+        const is_waited_for = is_more && !this.#comparison.is_over;
+        this.process.world.enter(() => this.#compareIn(is_waited_for ? SEARCH_MS : COMPARE_MS));
+      });
+    });
+  }
+
+  lead(): void {
+    this.deps.stored.unanswered_index.lead();
+    this.#application.lead();
+  }
+
+  follow(): void {
+    this.deps.stored.unanswered_index.follow();
+    this.#application.follow();
+  }
+
+  wake(): void {
+    this.#application.wake();
+    this.#versions.committed();
+  }
+
+  finished(): void {
+    this.#versions.finished();
+  }
+
+  onGreeting(from: AgentIndex): void {
+    this.#versions.onGreeting(from);
+  }
+
+  read(index: Entry, reads: readonly AppRead[]): void {
+    this.#application.read(index, reads);
+  }
+
+  reload(): void {
+    this.#application.reload();
+  }
+
+  get can_save(): boolean {
+    return this.#application.can_save;
+  }
+
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+    return this.#application.save(entry, file);
+  }
+
+  get peerState(): AppReport {
+    return this.#versions.app_report;
+  }
+
+  get condition_inputs(): ConditionInputs {
+    return {
+      app: this.#application,
+      is_compared: this.#comparison.is_over,
+      version: this.#versions.condition,
+    };
+  }
+
+  /** Prepares for a graceful shutdown while the peers keep running. */
+  beforeStop(): Promise<void> {
+    return this.#versions.beforeStop();
+  }
+
+  /** Stops responding. The metadata for the next incarnation is durable when this resolves. */
+  async close(): Promise<void> {
+    const { note, unanswered_index } = this.deps.stored;
+    await this.#application.end();
+    this.#versions.stop();
+    await this.#recorder.stop();
+    await note.keep(unanswered_index.stored);
+  }
+
+  kill(): void {
+    this.#run.kill();
+  }
+}

@@ -1,0 +1,117 @@
+import { step } from '../../../../src/core/agent.js';
+import type { AgentState } from '../../../../src/core/state/state.js';
+import { compareAddresses, type Address } from '../../../../src/core/types/address.js';
+import type { Effect } from '../../../../src/core/types/effect.js';
+import type { Event } from '../../../../src/core/types/event.js';
+import type { StepRecorder } from '../../../../tools/replay/step-recorder.js';
+import type { Checker } from '../checkers/checker.js';
+import type { Counters } from '../report/counters.js';
+import type { Trace } from '../report/trace.js';
+import type { Network } from './network.js';
+import type { Plan } from './plan.js';
+import type { Random } from './random.js';
+import type { Schedule } from './schedule.js';
+import { Drafts } from './attachments.js';
+import { SimulatedBucket } from './bucket.js';
+import type { LinkChecks } from './link-checks.js';
+
+/** Wall time at the start of a run, in milliseconds since 1970. */
+const START_MS = 1_800_000_000_000;
+
+/** The state shared by all parts of a simulated cluster. */
+export class World {
+  /** Whether the safety phase is over, so that no more faults are injected. */
+  calm = false;
+  /**
+   * The node that runs the first release, which supports neither snapshots nor votes that omit their value.
+   */
+  older: number | undefined;
+  /** Called when a leader announces a version cutover. */
+  onTakeover: (node: number) => void = () => undefined;
+  /** The offset of each machine's wall clock. */
+  readonly clocks = new Map<number, number>();
+  /** Called after each step of a core. */
+  onStep: (node: number, state: AgentState) => void = () => undefined;
+  readonly bucket: SimulatedBucket | undefined;
+  readonly drafts: Drafts | undefined;
+  /** Set if the plan has a firewall. */
+  link_checks: LinkChecks | undefined;
+  #stirred = false;
+  #failed: { readonly error: unknown } | undefined;
+
+  constructor(
+    readonly plan: Plan,
+    readonly schedule: Schedule,
+    readonly trace: Trace,
+    readonly counters: Counters,
+    readonly network: Network,
+    readonly checker: Checker,
+    /** The founding members. */
+    readonly agents: readonly Address[],
+    /** The addresses of all machines, including spares. */
+    readonly addresses: readonly Address[],
+    /** Randomness for the drivers: timers, crashes and delays within a host. */
+    readonly random: Random,
+    /** Records every step, if set. */
+    private readonly tape?: StepRecorder,
+  ) {
+    this.older = plan.older;
+    this.drafts = plan.attachments && new Drafts(this, plan.attachments);
+    this.bucket = plan.bucket && new SimulatedBucket(this, plan.bucket);
+  }
+
+  /** The true wall time. */
+  get time_ms(): number {
+    return START_MS + this.schedule.now_ms;
+  }
+
+  /** Runs a step of the core, and records it if requested. */
+  step(state: AgentState, event: Event): Effect[] {
+    return this.tape === undefined ? step(state, event) : this.tape.step(state, event, this.schedule.now_ms);
+  }
+
+  /** Signals that promises must settle before virtual time advances. */
+  stir(): void {
+    this.#stirred = true;
+  }
+
+  /** Runs a promise callback. An error ends the run as if an event had thrown it. */
+  enter(act: () => void): void {
+    if (this.#failed !== undefined) return;
+    try {
+      act();
+    } catch (error) {
+      this.#failed = { error };
+    }
+  }
+
+  /** Ends the run with this error after the current event. */
+  fail(error: Error): void {
+    this.#failed ??= { error };
+    this.stir();
+  }
+
+  /** The error that ends the run, if any. */
+  get failed(): { readonly error: unknown } | undefined {
+    return this.#failed;
+  }
+
+  /** Lets all promises settle that need no virtual time. They resolve in the same order in every run. */
+  async settle(): Promise<void> {
+    while (this.#stirred) {
+      this.#stirred = false;
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    if (this.#failed !== undefined) throw this.#failed.error;
+  }
+
+  get stirred(): boolean {
+    return this.#stirred;
+  }
+}
+
+/** The addresses of `count` machines from `first` on, in agent order. */
+export function addresses(first: number, count: number): Address[] {
+  const machines = Array.from({ length: count }, (_, i) => first + i + 1);
+  return machines.map((machine) => ({ address: `10.0.0.${machine}`, port: '7000' })).sort(compareAddresses);
+}

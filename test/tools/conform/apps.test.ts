@@ -1,0 +1,93 @@
+import { expect } from 'chai';
+import { hasPassed } from '../../../tools/conform/report.js';
+import { run } from '../../../tools/conform/run.js';
+import { appSuite } from '../../../tools/conform/apps/suite.js';
+import { describeLanguage } from '../../project/clients/languages.js';
+import { EVERY, some } from '../../support/depth.js';
+import { PROJECT } from '../../support/project.js';
+import {
+  CHECKED_LANGUAGES,
+  expectDetected,
+  expectPasses,
+  LONG_TIMEOUT_MS,
+  program,
+  SHORT_TIMEOUT_MS,
+  type MutantCase,
+} from './support.js';
+
+const MUTANTS: readonly MutantCase[] = [
+  ['turns-round', 'ahead', 'Application protocol', 'responded to entry 1 before entry 0'],
+  ['passes-over', 'applies-noset', 'Application protocol', 'when the earlier values were sent with `noset`'],
+  ['asks-nothing', 'start', 'Application protocol', 'connected but sent no ClientApp'],
+  ['no-entry', 'answers', 'Objects', 'entry is 0 but request.entry is 1'],
+  ['answers-all', 'noset', 'Application protocol', 'sent an unexpected response'],
+  ['dies', 'any-value', 'Objects', 'sent no response for entry 4'],
+  ['chunk-is-message', 'pieces', 'Streams', 'closed the connection without a response for entry 3'],
+  ['clock', 'deterministic', 'Determinism', 'in its next run'],
+  ['gives-up', 'at-a-follower', 'Connecting an application', 'response for entry 0'],
+  ['own-clock', 'deterministic', 'Determinism', 'in its next run'],
+  ['time-without-response', 'own-values', 'Alarms', 'sent no response for entry 4'],
+];
+
+/** Faults in a declared feature, with the check that detects each and part of its reason. */
+const BROKEN_FEATURES = [
+  ['read-changes', 'reads', 'after serving reads'],
+  ['saves-nothing', 'saves', 'after loading its snapshot'],
+  ['load-discards', 'saves', 'after loading its snapshot'],
+  ['load-fails', 'saves', 'failed to load its state: bad file'],
+  ['flushes-at-exit', 'saves', 'the snapshot changed after the response'],
+  ['never-flushes', 'saves', 'the file is empty: close it'],
+] as const;
+
+/** Each value depends on the earlier ones, even for the application that only counts them. */
+const VALUES = ['get', 'put', 'get', 'put', 'get'].map((op, i) =>
+  JSON.stringify({ op, key: 'k', value: `${i >> 1}` }),
+);
+
+describe('paxosd conform app', () => {
+  for (const language of CHECKED_LANGUAGES) {
+    describeLanguage(language, () => {
+      it('passes all checks for the key-value application', () =>
+        expectPasses(
+          appSuite({ command: language.command('kvapp'), values: VALUES, timeout_ms: LONG_TIMEOUT_MS }),
+          // It sets no alarms.
+          { inconclusive: ['own-values'] },
+        ));
+    });
+  }
+
+  it('passes all checks for an application that schedules alarms', () => {
+    const values = ['acquire', 'acquire', 'renew', 'release', 'look'].map((op) =>
+      JSON.stringify({ op, lock: 'a', token: 1 }),
+    );
+    const command = [process.execPath, `${PROJECT}examples/lock/app.js`];
+    const only = EVERY ? [] : ['own-values'];
+    return expectPasses(appSuite({ command, values, timeout_ms: LONG_TIMEOUT_MS }), { only });
+  });
+
+  for (const [mutant, check, reason] of BROKEN_FEATURES) {
+    it(`fails an application whose declared feature does not work: ${mutant}`, async () => {
+      const command = program('app', mutant);
+      const suite = appSuite({ command, values: ['a', 'b', 'a', 'b'], timeout_ms: LONG_TIMEOUT_MS });
+      const findings = await run(suite, { only: [check], jobs: 1 });
+      expect(findings[0]?.why).to.include(reason);
+      expect(hasPassed(findings, false)).to.equal(false);
+    });
+  }
+
+  it('does not pass snapshots if no response depends on the saved state', () => {
+    const command = program('app', 'load-discards');
+    // The snapshot precedes a single value.
+    const suite = appSuite({ command, values: ['a'], timeout_ms: LONG_TIMEOUT_MS });
+    return expectPasses(suite, { only: ['saves'], inconclusive: ['saves'] });
+  });
+
+  it('reports the clause that a faulty application violates', () =>
+    expectDetected(some(2, MUTANTS), (mutant) =>
+      appSuite({
+        command: program('app', mutant),
+        values: ['a', 'b', 'a', 'b'],
+        timeout_ms: SHORT_TIMEOUT_MS,
+      }),
+    ));
+});
