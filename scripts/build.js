@@ -40,7 +40,10 @@ const STEPS = {
   scan: { reads: ['src/wire/bytes/scan.wat', 'scripts/compile-scan.js'], makes: 'dist/scan.cjs' },
   native: { reads: ['scripts/copy-native.js'], makes: 'dist/native/LICENSE.txt' },
   bundle: { reads: [...PROGRAM, 'scripts/lazy-http.cjs'], makes: 'dist/main.js' },
-  pages: { reads: ['src', 'tools', 'docs/paxos.md', 'scripts/make-pages.js'], makes: 'dist/pages/lab.html' },
+  pages: {
+    reads: ['src', 'tools', 'docs/design/paxos.md', 'scripts/make-pages.js'],
+    makes: 'dist/pages/lab.html',
+  },
   manual: { reads: [...PROGRAM, 'package.json', 'scripts/make-manual.js'], makes: 'dist/paxosd.1' },
 };
 

@@ -1,4 +1,4 @@
-# Three nodes around the unmodified image "notes". docs/containers.md describes the images and the secret.
+# Three nodes around the unmodified image "notes". docs/guides/containers.md describes the images and the secret.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# Three nodes with the key-value application. docs/containers.md describes the image and the secret.
+# Three nodes with the key-value application. docs/guides/containers.md describes the image and the secret.
 apiVersion: v1
 kind: Service
 metadata:

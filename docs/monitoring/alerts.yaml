@@ -51,7 +51,7 @@ groups:
           summary: The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free space.
           description: >-
             A node stops when its disk is full. Free space or enlarge the disk. If the log keeps growing, enable log
-            compaction: docs/applications.md#snapshots
+            compaction: docs/guides/applications.md#snapshots
 
       - alert: PaxosdApplicationDiffers
         expr: paxosd_application_differs == 1

@@ -122,7 +122,7 @@ describePages('pages: laboratory', function () {
     await activate('Source: countVote()');
     await own.getByRole('dialog').getByText('function countVote(').waitFor();
     await keyboard.press('Escape');
-    await activate('Read more in docs/paxos.md');
+    await activate('Read more in docs/design/paxos.md');
     await own.getByRole('dialog').getByText('a majority has accepted it in the same round').waitFor();
     await own.close();
   });
@@ -207,7 +207,7 @@ describePages('pages: laboratory', function () {
       const screens = await play(page);
       const text = screens.map((screen) => screen.text).join('\n');
       expect(text, name).to.match(new RegExp(`^Lesson ${i + 1} of .*Predict:.*you predicted:`, 's'));
-      expect(screens.at(-1)?.text, name).to.match(/The rule:.*docs\/paxos\.md.*Source:/);
+      expect(screens.at(-1)?.text, name).to.match(/The rule:.*docs\/design\/paxos\.md.*Source:/);
       expect(text.includes('A value is lost'), name).to.equal(losing.includes(name));
       expect(
         screens.filter(({ scrolls, overlaps }) => scrolls || overlaps),

@@ -5,7 +5,7 @@ import { wholeNumber } from './values.js';
 /** One hour. The cluster has a single copy of new writes for this long. */
 const MAX_READMIT_MS = 3_600_000;
 
-/** The flags of `paxosd start` for clusters with two full machines (docs/small-clusters.md). */
+/** The flags of `paxosd start` for clusters with two full machines (docs/guides/small-clusters.md). */
 export interface PairFlags {
   readonly tiebreaker?: string | true;
   readonly readmitMs?: number;

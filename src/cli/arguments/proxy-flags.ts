@@ -11,7 +11,7 @@ interface ModeFlag {
   readonly mode: ProxyMode;
 }
 
-/** The flags that configure the proxy of a replicated program (docs/proxy.md). */
+/** The flags that configure the proxy of a replicated program (docs/guides/proxy.md). */
 export interface ProxyFlags {
   readonly front?: readonly { readonly port: number }[];
   readonly frontMode?: readonly ModeFlag[];

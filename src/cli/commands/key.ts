@@ -18,7 +18,7 @@ Examples:
   paxosd key revoke cluster.key billing      revoke a client
   paxosd key show cluster.key                list the key names
 
-Start nodes with --key FILE and clients with --as FILE. See docs/security.md.
+Start nodes with --key FILE and clients with --as FILE. See docs/guides/security.md.
 Exit codes: 0 success, 1 failed, 2 usage error.`;
 
 const KEY_FILE = 'cluster key file';

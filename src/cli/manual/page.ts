@@ -25,7 +25,7 @@ export function manualPage(program: Outline, epilogueOf: Epilogues, version: str
     '.SH EXAMPLES',
     ...preformatted(epilogueOf([])).slice(1),
     '.SH SEE ALSO',
-    text('README.md, docs/deploy.md and docs/security.md, in the package directory'),
+    text('README.md, docs/guides/deploy.md and docs/guides/security.md, in the package directory'),
   ];
   return `${lines.join('\n')}\n`;
 }

@@ -46,7 +46,7 @@ Examples:
   ssh root@a paxosd setup notes --export | paxosd setup notes --import -
 
 Run one of the first three on the first machine, and the last on each other machine. The command replaces no file, and can
-be repeated. See docs/deploy.md.
+be repeated. See docs/guides/deploy.md.
 Exit codes: 0 this machine is a usable member, 1 it is not, 2 usage error or missing decision.`;
 
 /** The flags of `paxosd start` that the first machine writes into the configuration, with their help. */

@@ -37,7 +37,7 @@ export async function parseConfiguration(
   if (flags.key !== key || flags.dataDir !== data || flags.join === undefined || flags.http === undefined) {
     throw new CommandFailure(
       `cannot use ${config}: it needs "join", "http", "key: ${key}" and "data-dir: ${data}". ` +
-        'See "Installing by hand" in docs/deploy-reference.md',
+        'See "Installing by hand" in docs/reference/deployment.md',
     );
   }
   await startOptions(flags);

@@ -66,14 +66,14 @@ export async function requireSystemd(name: string): Promise<void> {
   }
   if (!pathExists('/run/systemd/system')) {
     throw new CommandFailure(
-      'cannot set up a node: systemd does not run on this machine. See "Installing by hand" in docs/deploy-reference.md',
+      'cannot set up a node: systemd does not run on this machine. See "Installing by hand" in docs/reference/deployment.md',
     );
   }
   const { LoadState } = await readProperties(`paxosd@${name}.service`);
   if (LoadState === 'not-found' || (await whyMissing('paxosd', '/')) !== undefined) {
     throw new CommandFailure(
       'cannot set up a node: systemd finds no paxosd@.service or no paxosd command. Install the .deb or the .tar.gz, ' +
-        'as in "Packages" of docs/deploy-reference.md',
+        'as in "Packages" of docs/reference/deployment.md',
     );
   }
 }

@@ -164,7 +164,7 @@ function serviceObstacles({ name }: Installation, { original, data_directory }: 
     if (is_retired && !is_running) return [];
     return [
       `${id} was put back into use after paxosd@${name} had replaced it, so its files may be newer than the ` +
-        'cluster\'s. See "Returning to the original service" in docs/existing-service.md.',
+        'cluster\'s. See "Returning to the original service" in docs/guides/existing-service.md.',
     ];
   }
   const replaceIn = (units: readonly string[]): string =>

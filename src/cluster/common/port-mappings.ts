@@ -1,5 +1,5 @@
 /**
- * Matches the `--front` flags of two nodes (docs/proxy-reference.md, "Several ports").
+ * Matches the `--front` flags of two nodes (docs/reference/proxy.md, "Several ports").
  *
  * The position of a flag does not identify it, because an operator can reorder, add or remove flags on one
  * node at a time. The port numbers alone do not either, because nodes on one machine need different ones.

@@ -59,7 +59,7 @@ export interface MemberList {
   readonly has_program?: true;
 }
 
-/** The state of two members with a tiebreaker (docs/small-clusters.md). */
+/** The state of two members with a tiebreaker (docs/guides/small-clusters.md). */
 export interface PairStatus {
   /**
    * `protected`: either member may fail. `unprotected`: both serve, but a failover might be impossible.

@@ -66,7 +66,7 @@ export interface VoterContact {
 }
 
 /**
- * The state of the program on the primary (docs/program-reference.md). `listening` replaces
+ * The state of the program on the primary (docs/reference/programs.md). `listening` replaces
  * `healthy` if there is no health check.
  */
 export type ProgramCondition =
@@ -149,7 +149,7 @@ export interface UnreplicatedPaths {
 }
 
 /** The procedure to which messages about such files refer. */
-export const IMPORT_GUIDE = '"Importing unreplicated data" in docs/troubleshoot.md';
+export const IMPORT_GUIDE = '"Importing unreplicated data" in docs/guides/troubleshoot.md';
 
 /**
  * The responses to clients and their delay, by second and oldest first; null while the program did not run

@@ -62,7 +62,7 @@ export function pairStatus(inputs: PairInputs): PairStatus {
 const SUCCESSOR_ADVICE =
   'Stop this node, and move its data directory away. Keep that directory, because it may have writes that ' +
   'the restored cluster lacks. With an empty one, this machine can join that cluster. If that cluster is ' +
-  'only a test copy, see "Returning machines of a pair" in docs/backup-reference.md.';
+  'only a test copy, see "Returning machines of a pair" in docs/reference/backup.md.';
 
 function takeoverText({ timeline, addresses }: Successor): string {
   return `A restored cluster at ${addresses.join(', ')} has taken over the backup, in timeline ${timeline}.`;

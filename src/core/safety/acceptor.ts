@@ -1,5 +1,5 @@
 /**
- * The acceptor: the part of an agent that votes (spec.md, "Acceptors"; introduced in docs/paxos.md). It has
+ * The acceptor: the part of an agent that votes (spec.md, "Acceptors"; introduced in docs/design/paxos.md). It has
  * two rules:
  *
  * 1. `onPrepare`: promise a round unless a higher one is promised, and report the accepted values. The

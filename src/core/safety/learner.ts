@@ -1,6 +1,6 @@
 /**
  * The learner: the part of an agent that tracks the chosen values and applies them (spec.md, "Learning and
- * catch-up"; introduced in docs/paxos.md). Its rules are:
+ * catch-up"; introduced in docs/design/paxos.md). Its rules are:
  *
  * 1. `learnChosen`: an entry has one chosen value, which never changes.
  * 2. `markIfNotified`: only the leader counts votes, and it sends its commit index without the values. A

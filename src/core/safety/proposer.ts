@@ -1,6 +1,6 @@
 /**
  * The proposer: the part of an agent that campaigns and then leads (spec.md, "Elections and leadership";
- * introduced in docs/paxos.md). Its rules are:
+ * introduced in docs/design/paxos.md). Its rules are:
  *
  * 1. `startCampaign`: use a round only once, even across restarts.
  * 2. `campaignOutcome`: lead only after a majority has promised the round and reported its accepted values.

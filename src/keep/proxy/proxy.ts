@@ -1,5 +1,5 @@
 /**
- * The proxy ports (`--front`) of one node (docs/proxy.md).
+ * The proxy ports (`--front`) of one node (docs/guides/proxy.md).
  *
  * The program runs only on the primary, and responds as soon as it has written to its local files. A client
  * that received that response directly could see a write that a failover then undoes. Clients therefore

@@ -29,7 +29,7 @@ const NO_REQUESTS: Assessment = {
   detail: 'There were no recent requests.',
 };
 
-/** Answers the four questions with which the status page and `paxosd status` begin (docs/status.md). */
+/** Answers the four questions with which the status page and `paxosd status` begin (docs/reference/status.md). */
 export function overviewOf(view: OverviewInputs): OverviewItem[] {
   const { kept, members, plots } = view;
   return [

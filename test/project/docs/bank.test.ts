@@ -42,11 +42,11 @@ def run_app(handle, save, load, first):
         print(deposit("ann 0"))
 `;
 
-describe('docs, the database of docs/applications.md', () => {
+describe('docs, the database of docs/guides/applications.md', () => {
   const directory = useTempDirectory();
 
   itWith('python3')('stays intact when loading a snapshot is interrupted', () => {
-    const program = codeBlocks(readText('docs/applications.md'), 'python').find((text) =>
+    const program = codeBlocks(readText('docs/guides/applications.md'), 'python').find((text) =>
       text.includes('bank.db'),
     );
     writeFileSync(join(directory(), 'bank.py'), program ?? '');

@@ -15,13 +15,9 @@ function faultOf(file: string, target: string): string | undefined {
 }
 
 /** The pages that name source files. Tutorials name the reader's files instead. */
-const NAMING_FILES = [
-  'README.md',
-  'CONTRIBUTING.md',
-  'tools/README.md',
-  'test/system/faults/README.md',
-  ...markdownFiles('docs'),
-].filter((page) => !page.endsWith('tutorial.md'));
+const NAMING_FILES = ['README.md', 'CONTRIBUTING.md', 'tools/README.md', ...markdownFiles('docs')].filter(
+  (page) => !page.endsWith('tutorial.md'),
+);
 
 function filesBelow(directory: string): string[] {
   return readdirSync(directory, { recursive: true, withFileTypes: true }).map((entry) => entry.name);
@@ -43,7 +39,9 @@ function brokenCitations(text: string): string[] {
 
 describe('the documentation', () => {
   it('detects broken citations', () => {
-    expect(brokenCitations('docs/README.md#manual and (docs/limits.md,\n * "Exit codes")')).to.eql([]);
+    expect(brokenCitations('docs/README.md#manual and (docs/reference/limits.md,\n * "Exit codes")')).to.eql(
+      [],
+    );
     expect(brokenCitations('docs/none.md, docs/README.md#none, docs/README.md, "None"')).to.have.length(3);
   });
 

@@ -1,4 +1,4 @@
-/** The meaning of each log code, for docs/metrics-and-log-codes.md. */
+/** The meaning of each log code, for docs/reference/metrics-and-log-codes.md. */
 export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   '*-held-back': 'Output lines of the application or a call exceeded the rate limit and were dropped.',
   abdicated: 'The node stepped down as leader.',

@@ -9,7 +9,7 @@ import { logCallsIn, logCodes } from './log-codes.js';
 import { readText } from './markdown.js';
 import type { Metric } from '../../../src/server/monitoring/exposition.js';
 
-const PAGE = 'docs/metrics-and-log-codes.md';
+const PAGE = 'docs/reference/metrics-and-log-codes.md';
 
 type Feature = 'backup' | 'kept' | 'calls' | 'time';
 
@@ -66,8 +66,8 @@ function page(codes: ReadonlyMap<string, readonly string[]>): string {
     );
   return `# Metrics and log codes
 
-This page is [generated](../CONTRIBUTING.md#generated-files) from the source. See also [Monitoring](operate.md) and
-[Troubleshooting](troubleshoot.md).
+This page is [generated](../../CONTRIBUTING.md#generated-files) from the source. See also [Monitoring](../guides/operate.md) and
+[Troubleshooting](../guides/troubleshoot.md).
 
 ## Metrics
 

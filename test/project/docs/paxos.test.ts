@@ -3,9 +3,9 @@ import { expect } from 'chai';
 import { Scenario } from '../../../tools/lab/scenario.js';
 import { codeBlocks, readText } from './markdown.js';
 
-const PAGE = readText('docs/paxos.md');
+const PAGE = readText('docs/design/paxos.md');
 
-describe('docs/paxos.md', () => {
+describe('docs/design/paxos.md', () => {
   it('shows the transcript that the core produces', () => {
     const blocks = codeBlocks(PAGE, 'text').filter((block) => block.startsWith('> '));
     const shown = blocks.join('').trimEnd().split('\n');
@@ -20,7 +20,7 @@ describe('docs/paxos.md', () => {
     const links = [...PAGE.matchAll(/\[`(\w+)`\]\((\S+\.ts)\)/g)];
     expect(links.length).to.be.above(0);
     for (const [, name = '', file = ''] of links) {
-      expect(readText(join('docs', file)), file).to.include(`function ${name}(`);
+      expect(readText(join('docs/design', file)), file).to.include(`function ${name}(`);
     }
   });
 
@@ -30,7 +30,7 @@ describe('docs/paxos.md', () => {
     ];
     expect(lessons.length).to.be.above(0);
     for (const [i, [, id = '', title = '']] of lessons.entries()) {
-      expect(PAGE).to.include(`[${i + 1}. ${title}](../tools/lab/page/lessons/${id}.txt)`);
+      expect(PAGE).to.include(`[${i + 1}. ${title}](../../tools/lab/page/lessons/${id}.txt)`);
     }
   });
 });

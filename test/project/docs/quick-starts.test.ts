@@ -18,7 +18,7 @@ const EXAMPLES = [
   { page: 'README.md', heading: '## Quick start', tools: [], test: itUnless },
   { page: 'README.md', heading: '### A client with only nc', tools: ['nc', 'curl'], test: itUnless },
   {
-    page: 'docs/protocol.md',
+    page: 'docs/guides/protocol.md',
     heading: '# The protocol without an SDK',
     tools: ['nc', 'curl', 'json_pp'],
     test: itUnless,
@@ -32,13 +32,13 @@ const EXAMPLES = [
   },
   { page: 'README.md', heading: '### Your own application', tools: ['python3'], test: itSlowUnless },
   {
-    page: 'docs/applications.md',
+    page: 'docs/guides/applications.md',
     heading: '## A first application',
     tools: ['python3', 'curl'],
     test: itSlowUnless,
   },
   {
-    page: 'docs/applications.md',
+    page: 'docs/guides/applications.md',
     heading: '## Time and alarms',
     tools: ['python3', 'curl'],
     test: itSlowUnless,

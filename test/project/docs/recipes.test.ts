@@ -13,7 +13,7 @@ import { PageReader, type Substitutions } from './page-reader.js';
 
 /** Executes each recipe with the program that `test/keep/programs/known/get.sh` has installed. */
 
-const PAGE = readText('docs/recipes.md');
+const PAGE = readText('docs/guides/recipes.md');
 const INTRODUCTION = PAGE.slice(0, PAGE.indexOf('\n## '));
 
 const EXECUTABLES = {

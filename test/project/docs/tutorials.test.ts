@@ -36,8 +36,8 @@ const PAGES: readonly Page[] = [
   { name: 'Java', tool: 'javac', env: { LC_ALL: 'C' }, npm: 10 },
 ];
 
-const PROGRAM_TUTORIAL = readText('docs/tutorial.md');
-const APP_TUTORIAL = readText('docs/app-tutorial.md');
+const PROGRAM_TUTORIAL = readText('docs/guides/tutorial.md');
+const APP_TUTORIAL = readText('docs/guides/app-tutorial.md');
 
 /** The text that a reader follows after choosing one part or language, and the commands that it exports. */
 function routeOf(name: string): { text: string; exported: NodeJS.ProcessEnv } {

@@ -12,7 +12,7 @@ import { itWith } from '../../support/it-with.js';
 import { eventually, PROJECT } from '../../support/process.js';
 import { useRuns, type AppRun } from './app-run.js';
 
-const PAGES = ['docs/applications.md', 'docs/application-reference.md'].map(readText).join('\n');
+const PAGES = ['docs/guides/applications.md', 'docs/reference/applications.md'].map(readText).join('\n');
 
 /** Returns the code block of the pages that contains `part`. */
 function programWith(fence: string, part: string): string {
@@ -24,7 +24,7 @@ function programWith(fence: string, part: string): string {
 
 const MINUTE_MS = 60_000;
 
-describe('examples: applications that use log time (docs/applications.md)', function () {
+describe('examples: applications that use log time (docs/guides/applications.md)', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const directory = mkdtempSync(join(tmpdir(), 'paxosd-time-'));
   after(() => rmSync(directory, { recursive: true }));

@@ -8,9 +8,9 @@ import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import { eventually, PROJECT } from '../../support/process.js';
 import { itUnless } from '../../support/skipping.js';
 
-/** Returns the program in docs/applications.md that contains `text`. */
+/** Returns the program in docs/guides/applications.md that contains `text`. */
 function programWith(text: string): string {
-  const programs = codeBlocks(readText('docs/applications.md'), 'python');
+  const programs = codeBlocks(readText('docs/guides/applications.md'), 'python');
   return programs.find((program) => program.includes(text)) ?? expect.fail(`no program has ${text}`);
 }
 
@@ -23,7 +23,7 @@ function linesOf(program: string): number {
   return program.split('\n').filter((line) => line.trim() !== '').length;
 }
 
-describe('integration: the applications of docs/applications.md', function () {
+describe('integration: the applications of docs/guides/applications.md', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
   const withPython = itUnless(PYTHON.missing);

@@ -99,10 +99,10 @@ describe('integration: requests over HTTP', function () {
   });
 
   const withCurl = itUnless(lacksPrograms('curl') ?? lacks('nodes without a key', testToken() === undefined));
-  withCurl('responds as the curl examples in docs/http.md show (without a key)', async () => {
+  withCurl('responds as the curl examples in docs/guides/http.md show (without a key)', async () => {
     const flags = ['--http-requests', '--http-name', 'kv.example.com'];
     const { nodes } = await cluster({ nodes: 1, app: 'kvapp', flags });
-    const text = codeBlocks(readText('docs/http.md'), 'console').join('');
+    const text = codeBlocks(readText('docs/guides/http.md'), 'console').join('');
     const commands = text.match(/^\$ .*$/gm)!.map((line) => line.slice(2));
     const here = `127.0.0.1:${nodes[0]!.http_port}`;
     const script = commands.join('\necho\n').replaceAll(/127\.0\.0\.1:800\d/g, here);

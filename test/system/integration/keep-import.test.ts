@@ -11,7 +11,7 @@ import { eventually } from '../../support/process.js';
 import { byRole } from '../../support/program-machine.js';
 import { needsPython } from '../../support/python.js';
 
-/** Runs in its own directory, as in docs/deploy.md. */
+/** Runs in its own directory, as in docs/guides/deploy.md. */
 class Machine extends NotesMachine {
   override get command(): string[] {
     return ['env', '-C', this.directory, ...super.command, 'data/notes.db'];
@@ -24,7 +24,7 @@ class Machine extends NotesMachine {
 
   /** Returns a line of the documented procedure, with this machine's paths. */
   documented(pattern: RegExp): string {
-    const procedure = section(readText('docs/troubleshoot.md'), '## Importing unreplicated data');
+    const procedure = section(readText('docs/guides/troubleshoot.md'), '## Importing unreplicated data');
     return pattern.exec(procedure)![0].replaceAll('/srv/notes', this.directory);
   }
 }

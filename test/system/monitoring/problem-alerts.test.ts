@@ -30,7 +30,7 @@ describe('monitoring: alerts for problems', function () {
   });
 
   it('documents every code, and labels the rules only with existing codes', () => {
-    const page = section(readText('docs/status.md'), '## Problems');
+    const page = section(readText('docs/reference/status.md'), '## Problems');
     expect(PROBLEM_CODES.filter((code) => !page.includes(`\`${code}\``))).to.eql([]);
     const labels = readText('docs/monitoring/alerts.yaml').match(/(?<=code: )[\w-]+/g);
     expect(PROBLEM_CODES).to.include.members(labels!);

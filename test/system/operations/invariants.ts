@@ -43,7 +43,7 @@ export async function awaitRecovery(deployment: Deployment): Promise<void> {
   }
 }
 
-/** With `--keep FILE`, a node of a release before 0.5.0 is not ready once an upgraded one is the primary (docs/upgrade-notes.md). */
+/** With `--keep FILE`, a node of a release before 0.5.0 is not ready once an upgraded one is the primary (docs/reference/upgrade-notes.md). */
 async function onlyForwards(deployment: Deployment, { build }: Machine): Promise<boolean> {
   const { service } = deployment;
   if (!build.logs_changesets || !(service instanceof SqliteService) || service.kept !== 'database') {
@@ -177,7 +177,7 @@ async function checkTolerance(deployment: Deployment, random: SeededRandom): Pro
 
 /**
  * Voters with full volumes are still a quorum, so `may_fail` is 0, but they cannot store an attachment. The status must
- * then report this (docs/troubleshoot.md).
+ * then report this (docs/guides/troubleshoot.md).
  */
 async function reportsFullQuorum({ model, token }: Deployment, reporter: Machine): Promise<boolean> {
   if (model.tolerance >= 0) return false;

@@ -15,7 +15,7 @@ import { DEBIAN, importImage, MUSL, SCRATCH, type Image } from './systems/images
 import { formClient, Notes } from './systems/notes.js';
 import { describeSystems, succeed, useSite, type System } from './systems/systems.js';
 
-/** Runs the commands of docs/containers.md with Debian's Docker, on three systems that reach no registry. */
+/** Runs the commands of docs/guides/containers.md with Debian's Docker, on three systems that reach no registry. */
 
 const EXEC = 'docker compose exec notes';
 const RECREATE = containerGuide('up --detach --wait');

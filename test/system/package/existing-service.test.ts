@@ -4,7 +4,7 @@ import { codeBlocks, readText } from '../../project/docs/markdown.js';
 import { PROJECT } from '../../support/process.js';
 import { buildPackages, describeSystems, prepare, useSite, type System } from './systems/systems.js';
 
-/** Follows docs/existing-service.md, or the commands that `config derive` prints, for services that Debian packages. */
+/** Follows docs/guides/existing-service.md, or the commands that `config derive` prints, for services that Debian packages. */
 
 const JOIN = '--join 10.0.0.1:7001,10.0.0.2:7001,10.0.0.3:7001';
 const SOURCE_FIRST = '--join 10.0.0.2:7001,10.0.0.1:7001,10.0.0.3:7001';
@@ -40,7 +40,7 @@ const psql = (port: number, sql: string): string =>
 const VARIABLE = 'SMTP=hunter2 "$x" \\ `y` %i';
 
 const guide = (text: string): string =>
-  codeBlocks(readText('docs/existing-service.md'), 'sh').find((block) => block.includes(text))!;
+  codeBlocks(readText('docs/guides/existing-service.md'), 'sh').find((block) => block.includes(text))!;
 
 const EXAMPLES: readonly Example[] = [
   {

@@ -7,7 +7,7 @@ import { bootWithPaxosd, DEBIAN, importImage, wrappingContainerfile } from './sy
 import { formClient, Notes } from './systems/notes.js';
 import { describeSystems, prepare, useSite, type System } from './systems/systems.js';
 
-/** Runs the manifests and commands of docs/containers.md on a disposable Kubernetes cluster with one node. */
+/** Runs the manifests and commands of docs/guides/containers.md on a disposable Kubernetes cluster with one node. */
 
 const NODE_PORT = 30_080;
 

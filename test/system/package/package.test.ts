@@ -212,8 +212,8 @@ describe('the package', () => {
     const project = join(directory(), 'examples');
     await mkdir(project);
     // The tutorial's examples are JavaScript, and it claims that they are valid TypeScript too.
-    const tutorial = codeBlocks(readText('docs/app-tutorial.md'), 'js');
-    const texts = ['README.md', 'docs/applications.md'].map(readText);
+    const tutorial = codeBlocks(readText('docs/guides/app-tutorial.md'), 'js');
+    const texts = ['README.md', 'docs/guides/applications.md'].map(readText);
     const examples = [...texts.flatMap((text) => codeBlocks(text, 'ts')), ...tutorial];
     expect(examples).to.have.length(4);
     await Promise.all(examples.map((text, i) => writeFile(join(project, `example-${i}.ts`), text)));

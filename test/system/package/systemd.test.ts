@@ -12,7 +12,7 @@ import {
   type System,
 } from './systems/systems.js';
 
-/** Runs the commands of docs/deploy.md on three Debian systems, with PocketBase as the program. */
+/** Runs the commands of docs/guides/deploy.md on three Debian systems, with PocketBase as the program. */
 
 const CONFIG = '/etc/paxosd/notes.yaml';
 const RECORDS = ':8090/api/collections/notes/records';
@@ -223,7 +223,7 @@ describeSystems('an installation of 0.4.0 from npm', () => {
     const deployment = await Deployment.boot(site());
     await deployment.everywhere(INSTALL_0_4_0);
     await deployment.setUpByHand();
-    // The order is that of "Upgrading a replicated directory from 0.4.0" in docs/upgrade-notes.md.
+    // The order is that of "Upgrading a replicated directory from 0.4.0" in docs/reference/upgrade-notes.md.
     await deployment.notes.writeDuring(async () => {
       const primary = await deployment.primary();
       const replicas = deployment.systems.filter((system) => system !== primary);

@@ -76,7 +76,7 @@ describe('laboratory: lessons', () => {
   });
 
   it('names a link whose target does not exist', () => {
-    for (const link of ['docs/paxos.md#absent', 'src/core/agent.ts#absent']) {
+    for (const link of ['docs/design/paxos.md#absent', 'src/core/agent.ts#absent']) {
       expect(() => excerptsFor([`# See: ${link}`], read)).to.throw('has no "absent"');
     }
   });

@@ -114,7 +114,7 @@ export async function withSite(test: (site: Site) => Promise<void>): Promise<voi
   });
 }
 
-/** Follows "Installing by hand" in docs/deploy-reference.md: two commands on each machine. */
+/** Follows "Installing by hand" in docs/reference/deployment.md: two commands on each machine. */
 export async function deploy({ machines }: Site): Promise<void> {
   const [first, ...others] = machines;
   for (const machine of machines) machine.write(CONFIG, deployFile('notes.yaml'));

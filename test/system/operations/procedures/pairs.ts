@@ -6,7 +6,7 @@ import { within } from '../harness/violation.js';
 import { awaitRecovery, settledTolerance } from '../invariants.js';
 import { isInstalled, pickSignal, type Procedure } from './procedure.js';
 
-/** The procedures of docs/small-clusters.md. */
+/** The procedures of docs/guides/small-clusters.md. */
 
 /** Starts a machine with `--join` and waits until it votes. */
 async function join(deployment: Deployment, machine: Machine, via: Machine): Promise<void> {

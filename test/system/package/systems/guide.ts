@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../../../project/docs/markdown.js';
 
-const DEPLOYMENT_PAGES = ['deploy', 'deploy-reference', 'backup', 'operate'];
+const DEPLOYMENT_PAGES = ['guides/deploy', 'reference/deployment', 'guides/backup', 'guides/operate'];
 
 /** The first code block of the deployment pages that contains `text`. */
 export function guide(text: string, language = 'sh', pages = DEPLOYMENT_PAGES): string {
@@ -10,5 +10,5 @@ export function guide(text: string, language = 'sh', pages = DEPLOYMENT_PAGES): 
 }
 
 export function containerGuide(text: string, language = 'sh'): string {
-  return guide(text, language, ['containers']);
+  return guide(text, language, ['guides/containers']);
 }

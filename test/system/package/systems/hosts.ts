@@ -1,4 +1,4 @@
-/** Three Docker hosts on which the commands of docs/containers.md run, and the S3 server for their backup. */
+/** Three Docker hosts on which the commands of docs/guides/containers.md run, and the S3 server for their backup. */
 import { mkdirSync } from 'node:fs';
 import { expect } from 'chai';
 import { parse, stringify } from 'yaml';
@@ -112,7 +112,7 @@ export class Hosts {
     before_start = '',
   }: Deployment): Promise<void> {
     this.#deployments++;
-    const inspect = codeBlocks(readText('docs/containers.md'), 'console').find((text) =>
+    const inspect = codeBlocks(readText('docs/guides/containers.md'), 'console').find((text) =>
       text.includes('inspect'),
     );
     const output = await this.first.run(/^\$ (.*)/.exec(inspect!)![1]!);

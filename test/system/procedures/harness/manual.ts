@@ -15,10 +15,10 @@ export type Commands = (start: string, values?: Readonly<Record<string, string>>
 /** The value of `--config` in the guides. */
 export const CONFIG = '/etc/paxosd/notes.yaml';
 
-/** The commands in one section of a page in `docs`. */
+/** The commands in one section of a guide. */
 export function commandsIn(page: string, heading: string): Commands {
   return (start, values = {}) => {
-    const text = section(readText(`docs/${page}`), heading);
+    const text = section(readText(`docs/guides/${page}`), heading);
     const lines = [...codeBlocks(text, 'sh'), ...codeBlocks(text, 'console')].join('').split('\n');
     const commands = [
       ...lines.map((line) => line.replace(/^\$ /, '')),

@@ -1,4 +1,4 @@
-/** The procedures of docs/backup.md, and docs/operate.md, "Recovering from quorum loss". */
+/** The procedures of docs/guides/backup.md, and docs/guides/operate.md, "Recovering from quorum loss". */
 import { expect } from 'chai';
 import { mkdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
@@ -153,7 +153,7 @@ export const RESTORE: Procedure = {
   },
 };
 
-/** docs/backup.md, "Running in a container without a volume". The second run finds the program's files of the first. */
+/** docs/guides/backup.md, "Running in a container without a volume". The second run finds the program's files of the first. */
 export const RESTORE_IF_EMPTY: Procedure = {
   async prepare(trial) {
     const { site } = trial;

@@ -1,4 +1,4 @@
-/** docs/sqlite.md, "Exporting and importing". */
+/** docs/guides/sqlite.md, "Exporting and importing". */
 import { expect } from 'chai';
 import { join } from 'node:path';
 import type { FilesMachine } from '../../../support/files-service.js';

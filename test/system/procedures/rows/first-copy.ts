@@ -1,4 +1,4 @@
-/** docs/programs.md, "Starting the cluster", and docs/program-reference.md, "The directory". */
+/** docs/guides/programs.md, "Starting the cluster", and docs/reference/programs.md, "The directory". */
 import { expect } from 'chai';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';

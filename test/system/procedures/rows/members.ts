@@ -1,4 +1,4 @@
-/** docs/operate.md, "Replacing a failed node", and docs/small-clusters.md. */
+/** docs/guides/operate.md, "Replacing a failed node", and docs/guides/small-clusters.md. */
 import { rmSync } from 'node:fs';
 import { FilesMachine } from '../../../support/files-service.js';
 import { commandsIn, CONFIG } from '../harness/manual.js';

@@ -1,4 +1,4 @@
-/** docs/operate.md, "Removing paxosd". */
+/** docs/guides/operate.md, "Removing paxosd". */
 import { expect } from 'chai';
 import type { FilesMachine } from '../../../support/files-service.js';
 import { withoutProxy } from '../harness/site.js';

@@ -12,7 +12,7 @@ const IGNORE_UPLOADS = ['--keep-ignore', 'uploads/'];
 const LAST_RELEASE = Object.keys(RELEASES).at(-1) as Release;
 
 /**
- * docs/operate.md, "Maintaining a machine". `change` is applied to each machine while its node is stopped. The
+ * docs/guides/operate.md, "Maintaining a machine". `change` is applied to each machine while its node is stopped. The
  * source is chosen when the program moves from the last unchanged node to a changed one.
  */
 async function restartInTurn(trial: Trial, change: (machine: FilesMachine) => void): Promise<void> {
@@ -51,7 +51,7 @@ async function expectServedOrSetAside({ site, oracle }: Trial): Promise<void> {
   oracle.rewind(Object.fromEntries(Object.entries(required).filter(([name]) => served[name] !== null)));
 }
 
-/** docs/sqlite.md, "Migrating from `--keep FILE`". The second run has `--keep-adopt` on two nodes. */
+/** docs/guides/sqlite.md, "Migrating from `--keep FILE`". The second run has `--keep-adopt` on two nodes. */
 export const MIGRATION: Procedure = {
   async prepare(trial) {
     for (const { path } of trial.site.machines) mkdirSync(path);
@@ -91,7 +91,7 @@ export const MIGRATION: Procedure = {
   },
 };
 
-/** docs/programs.md, "Ignored files". The second run adds the pattern again first, so the replicas have old files. */
+/** docs/guides/programs.md, "Ignored files". The second run adds the pattern again first, so the replicas have old files. */
 export const PATTERN_CHANGE: Procedure = {
   async prepare(trial) {
     for (const machine of trial.site.machines) trial.site.configure(machine, ...IGNORE_UPLOADS);
@@ -106,7 +106,7 @@ export const PATTERN_CHANGE: Procedure = {
   },
 };
 
-/** docs/program-reference.md, "The directory". The second run moves it back to the path that the node has recorded. */
+/** docs/reference/programs.md, "The directory". The second run moves it back to the path that the node has recorded. */
 export const PATH_CHANGE: Procedure = {
   async run(trial) {
     const { site } = trial;
@@ -122,7 +122,7 @@ export const PATH_CHANGE: Procedure = {
   },
 };
 
-/** docs/operate.md, "Upgrading paxosd". The second run installs the same release again. */
+/** docs/guides/operate.md, "Upgrading paxosd". The second run installs the same release again. */
 export const UPGRADE: Procedure = {
   async prepare(trial) {
     const script = await releasedScript(LAST_RELEASE);

@@ -142,7 +142,7 @@ export class Deployment {
     await eventually('a healthy cluster', poll, { ...RECOVERY_WAIT, seen: () => last });
   }
 
-  /** Follows "Upgrading paxosd" in `docs/operate.md`. Afterwards every node runs the build under test. */
+  /** Follows "Upgrading paxosd" in `docs/guides/operate.md`. Afterwards every node runs the build under test. */
   async rollingRestart(): Promise<void> {
     for (const machine of (await byRole(this.machines)).toReversed()) {
       const { node } = machine;
