@@ -53,6 +53,7 @@ class Primary {
 }
 
 const FAILED = { report: { ...REPORT, problem: 'its port is in use' } };
+const UNFINISHED = { report: { ...REPORT, problem: 'it is writing its files', is_warning: true } };
 
 describe('keep, a slow primary', () => {
   for (const [title, situation, expected] of [
@@ -75,6 +76,7 @@ describe('keep, a slow primary', () => {
     ['another voter reports a long flush', { voters: [{}, {}, { flush_ms: 3_000 }] }],
     ['another voter is down', { voters: [{}, {}, { idle_ms: 5_000 }] }],
     ['no other node is eligible', { eligible: [1] }],
+    ['the replicas are still writing their files', { voters: [{}, UNFINISHED, UNFINISHED] }],
     ['the program would fail elsewhere', { voters: [{}, FAILED, FAILED] }],
   ] as const) {
     it(`stays if ${title}`, () => expect(new Primary().run(600_000, situation)).to.equal(undefined));

@@ -11,7 +11,6 @@
  * acts on the result.
  */
 import type { Failover } from '../../cluster/members/failover-history.js';
-import { hasFailure } from '../../cluster/members/program-status.js';
 import type { Member } from './events.js';
 import {
   couldCommitWithout,
@@ -109,14 +108,17 @@ export class SlowPrimary {
     this.#is_delayed = is_delayed;
   }
 
-  /** Undefined unless this node is slow, and the others could serve promptly without it. */
+  /**
+   * Undefined unless this node is slow, and the others could serve promptly without it. A last choice does not
+   * count: one that is still writing its files, for example, would turn a slow service into a long outage.
+   */
   #fasterSuccessor(cluster: ClusterSample, eligible: readonly Member[]): Member | undefined {
     const contactOf = (member: number) => cluster.voters.find(({ node }) => node === member);
     if (contactOf(cluster.epochs.node)?.is_slow !== true) return undefined;
     if (!couldCommitWithout(cluster, this.#times, { needs_fast_disks: true })) return undefined;
     return eligible.find(({ node }) => {
       const contact = contactOf(node);
-      return contact?.is_slow === false && !hasFailure(contact.report);
+      return contact?.is_slow === false && contact.report?.problem === undefined;
     });
   }
 }
