@@ -2,8 +2,11 @@
 groups:
   - name: paxosd
     rules:
+      # A ready node has a leader, even if Prometheus cannot reach that leader.
       - alert: PaxosdNoLeader
-        expr: max by (job) (paxosd_is_leader) == 0 or max by (job) (up{job="paxosd"}) == 0
+        expr: >-
+          (max by (job) (paxosd_is_leader) == 0 unless max by (job) (paxosd_ready) == 1)
+          or max by (job) (up{job="paxosd"}) == 0
         for: 30s
         labels: { severity: critical }
         annotations:

@@ -29,6 +29,15 @@ describe('monitoring: alerts for problems', function () {
     expect(await firing(samples)).to.eql(['PaxosdBackupUnhealthy', 'PaxosdProblem']);
   });
 
+  withPromtool(
+    'reports the problem, and no missing leader, if only the leader cannot be scraped',
+    async () => {
+      const samples = new Map([problem('link-broken'), [`paxosd_is_leader{${TARGET}}`, 0]]);
+      expect(await firing(samples.set(`paxosd_ready{${TARGET}}`, 1))).to.eql(['PaxosdProblem']);
+      expect(await firing(samples.set(`paxosd_ready{${TARGET}}`, 0))).to.eql(['PaxosdNoLeader']);
+    },
+  );
+
   it('documents every code, and labels the rules only with existing codes', () => {
     const page = section(readText('docs/reference/status.md'), '## Problems');
     expect(PROBLEM_CODES.filter((code) => !page.includes(`\`${code}\``))).to.eql([]);
