@@ -5,10 +5,10 @@
  */
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
-import { listenerOn } from './program/health.js';
+import { listenerOn } from './program/health/health.js';
 import type { KeptDatabases } from './databases/node/kept-databases.js';
-import { isUsedByOther, socketsAt, type PrimaryProgram } from './program/port-owner.js';
-import type { Program } from './program/supervisor.js';
+import { isUsedByOther, socketsAt, type PrimaryProgram } from './program/health/port-owner.js';
+import type { Program } from './program/process/supervisor.js';
 import { conditionIf, type Condition } from '../cluster/common/condition.js';
 
 export interface EligibilityOptions {

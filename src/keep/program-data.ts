@@ -2,7 +2,7 @@
  * The program's data on this machine: prepares it for an epoch, maintains it on a replica, and determines
  * whether the program could run on it.
  *
- * The data is a directory or a set of databases (`program/mode.ts`). This class makes that choice, so that
+ * The data is a directory or a set of databases (`program/data/mode.ts`). This class makes that choice, so that
  * `ProgramManager` treats both alike. The mode is fixed at a promotion and lasts for the whole epoch. A node
  * whose flags contradict the log or the other members is ineligible, and its checkout fails, because it would
  * serve the wrong data.
@@ -24,29 +24,29 @@ import type { Candidates } from './primary/candidates.js';
 import { DatabaseNames } from './databases/node/database-names.js';
 import { InitialDatabases } from './databases/node/initial-database.js';
 import { KeptDatabases, type KeptDatabasesOptions } from './databases/node/kept-databases.js';
-import { DirectoryRecord } from './program/directory-record.js';
-import { EarlierInstance } from './program/earlier-instance.js';
-import { KeptDirectory, type KeptDirectoryOptions } from './program/kept-directory.js';
-import type { EpochState, Marker } from './program/marker.js';
-import { forStatus } from './program/for-status.js';
-import { LastRole } from './program/last-role.js';
-import { whyInsideOtherNode } from './program/nested-paths.js';
-import { ProgramPaths } from './program/program-paths.js';
+import { DirectoryRecord } from './program/paths/directory-record.js';
+import { EarlierInstance } from './program/locks/earlier-instance.js';
+import { KeptDirectory, type KeptDirectoryOptions } from './program/data/kept-directory.js';
+import type { EpochState, Marker } from './program/locks/marker.js';
+import { forStatus } from './common/for-status.js';
+import { LastRole } from './program/data/last-role.js';
+import { whyInsideOtherNode } from './program/locks/nested-paths.js';
+import { ProgramPaths } from './program/paths/program-paths.js';
 import type { PathAlias } from './fs/aliases.js';
-import type { Program } from './program/supervisor.js';
-import { VolumeMonitor, type Volume } from './program/volume-monitor.js';
+import type { Program } from './program/process/supervisor.js';
+import { VolumeMonitor, type Volume } from './program/data/volume-monitor.js';
 import { ControlClient, unlessUnavailable } from './replica/control.js';
 import { tryResolveLinks } from './sqlite/paths.js';
 import { hasOtherFiles } from './primary/state-machine.js';
 import type { ProgramState } from './primary/state.js';
 import { conditionIf, type Condition } from '../cluster/common/condition.js';
-import { chooseMode, type EpochEnd, type KeepFlags, type KeptData, type Mode } from './program/mode.js';
+import { chooseMode, type EpochEnd, type KeepFlags, type KeptData, type Mode } from './program/data/mode.js';
 import { PauseReporter } from './primary/pause-reporter.js';
 import { Migration } from './primary/migration.js';
 import type { MixedCluster } from './legacy/mixed-cluster.js';
 import { removePlaceholders } from './legacy/placeholder.js';
 import { assertInvariant } from '../core/state/invariants.js';
-import type { PrimaryProgram } from './program/port-owner.js';
+import type { PrimaryProgram } from './program/health/port-owner.js';
 
 /** The flags that name the program's data. */
 export interface DataSettings {
@@ -277,7 +277,7 @@ export class ProgramData {
     return true;
   }
 
-  /** Call on the primary before a switchover to `successor`. See program/pattern-change.ts. */
+  /** Call on the primary before a switchover to `successor`. See program/paths/pattern-change.ts. */
   prepareSwitchover(successor: number): void {
     if (!this.#is_primary || this.#epoch_mode !== 'directory') return;
     const member = this.#options.peers()?.members.find(({ node }) => node === successor);

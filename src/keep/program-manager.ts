@@ -44,10 +44,10 @@ import { checkedStep } from './primary/invariants.js';
 import { LogClient } from './primary/log-client.js';
 import { LocalFailures } from './primary/local-failures.js';
 import { QuorumWatch } from './primary/quorum-watch.js';
-import { StartLock } from './program/start-lock.js';
-import type { Supervision } from './program/supervision.js';
-import { ABORT_TIMEOUT_MS, Program } from './program/supervisor.js';
-import { UnreplicatedFiles } from './program/unreplicated-files.js';
+import { StartLock } from './program/locks/start-lock.js';
+import type { Supervision } from './program/process/supervision.js';
+import { ABORT_TIMEOUT_MS, Program } from './program/process/supervisor.js';
+import { UnreplicatedFiles } from './program/paths/unreplicated-files.js';
 import { OutputGate } from './proxy/output-gate.js';
 import { ProgramProxy, type ProxySettings } from './proxy/proxy.js';
 import type { Upstream } from './proxy/router.js';
@@ -62,7 +62,7 @@ import { hasOutputSinceCapture } from './primary/cycle.js';
 import { newProgramState, timeoutsFor, type ProgramState } from './primary/state.js';
 import type { Member, ProgramEffect, ProgramEvent, ProgramTimer } from './primary/events.js';
 import { convertEpoch } from './legacy/entry-format.js';
-import type { Mode } from './program/mode.js';
+import type { Mode } from './program/data/mode.js';
 
 /**
  * Polling intervals: the other members, during changes and otherwise; this machine's eligibility.

@@ -16,11 +16,11 @@ import { eligibilityReport, programCondition, servedEpoch, type Findings } from 
 import { hasFailed } from './primary/state-machine.js';
 import type { ProgramState } from './primary/state.js';
 import type { DataSettings, ProgramData } from './program-data.js';
-import { FirstRun } from './program/first-run.js';
-import { forStatus } from './program/for-status.js';
-import { programUrl, type Supervision } from './program/supervision.js';
-import type { Program } from './program/supervisor.js';
-import type { UnreplicatedFiles } from './program/unreplicated-files.js';
+import { FirstRun } from './program/health/first-run.js';
+import { forStatus } from './common/for-status.js';
+import { programUrl, type Supervision } from './program/process/supervision.js';
+import type { Program } from './program/process/supervisor.js';
+import type { UnreplicatedFiles } from './program/paths/unreplicated-files.js';
 import type { ProgramProxy } from './proxy/proxy.js';
 import { sizeOf } from './sqlite/paths.js';
 import type { Stats } from './stats.js';

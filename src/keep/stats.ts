@@ -7,8 +7,8 @@ import { Durations } from '../common/durations.js';
 import type { Log } from '../common/logging.js';
 import type { ProgramReport } from '../cluster/members/program-status.js';
 import { replicaBytes } from './legacy/changeset-replica.js';
-import { ClientTraffic } from './program/client-traffic.js';
-import { forStatus } from './program/for-status.js';
+import { ClientTraffic } from './program/health/client-traffic.js';
+import { forStatus } from './common/for-status.js';
 
 /** The log codes that explain why the program is not running. */
 const PROBLEMS = new Set(['keep-waits', 'keep-sends', 'keep-ended', 'keep-failed', 'keep-lost']);

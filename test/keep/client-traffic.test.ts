@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { ClientTraffic } from '../../src/keep/program/client-traffic.js';
+import { ClientTraffic } from '../../src/keep/program/health/client-traffic.js';
 
 describe("keep: the clients' traffic", () => {
   let now_ms: number;

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
-import { EarlierInstance } from '../../src/keep/program/earlier-instance.js';
-import { LOOPBACK_HOSTS } from '../../src/keep/program/port-owner.js';
+import { EarlierInstance } from '../../src/keep/program/locks/earlier-instance.js';
+import { LOOPBACK_HOSTS } from '../../src/keep/program/health/port-owner.js';
 import { eventually, Program } from '../support/process.js';
 import { lacks, skipIf } from '../support/skipping.js';
 

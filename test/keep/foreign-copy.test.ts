@@ -5,8 +5,8 @@ import {
   findForeignMarker,
   markedPathsAround,
   markedPathsBelow,
-} from '../../src/keep/program/foreign-copy.js';
-import { writeMarker, type Marker } from '../../src/keep/program/marker.js';
+} from '../../src/keep/program/data/foreign-copy.js';
+import { writeMarker, type Marker } from '../../src/keep/program/locks/marker.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('keep, the files of an earlier cluster', () => {

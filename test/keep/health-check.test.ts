@@ -4,9 +4,9 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { HealthCheck } from '../../src/keep/program/health-check.js';
-import type { HealthCheckSettings, HttpCheck } from '../../src/keep/program/supervision.js';
-import { Program } from '../../src/keep/program/supervisor.js';
+import { HealthCheck } from '../../src/keep/program/health/health-check.js';
+import type { HealthCheckSettings, HttpCheck } from '../../src/keep/program/process/supervision.js';
+import { Program } from '../../src/keep/program/process/supervisor.js';
 import { eventually } from '../support/process.js';
 
 describe('keep, the health check', () => {

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { findDeletedDatabases } from '../../src/keep/checkout/vanished-databases.js';
 import { StrayDatabases } from '../../src/keep/databases/node/stray-database.js';
-import { UnreplicatedFiles } from '../../src/keep/program/unreplicated-files.js';
+import { UnreplicatedFiles } from '../../src/keep/program/paths/unreplicated-files.js';
 import { hasTag } from '../../src/process/process-tags.js';
 
 export interface Observations {

@@ -1,14 +1,14 @@
 import { expect } from 'chai';
 import { closeSync } from 'node:fs';
 import { join } from 'node:path';
-import { freshnessOf } from '../../src/keep/program/freshness.js';
+import { freshnessOf } from '../../src/keep/program/data/freshness.js';
 import {
   markerPath,
   openLocked,
   SharedLock,
   writeMarker,
   type EpochState,
-} from '../../src/keep/program/marker.js';
+} from '../../src/keep/program/locks/marker.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('keep, the marker of a database', () => {

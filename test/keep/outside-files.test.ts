@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { isTransient } from '../../src/keep/program/outside-files.js';
+import { isTransient } from '../../src/keep/program/paths/outside-files.js';
 
 describe('keep, the files that describe only one run of a program', () => {
   it('include lock files without an extension, as those of s6', () => {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { formatPatterns, patternsToAdopt } from '../../src/keep/program/pattern-change.js';
+import { formatPatterns, patternsToAdopt } from '../../src/keep/program/paths/pattern-change.js';
 
 describe('keep, the ignore patterns that a primary adopts before a switchover', () => {
   const adopted = (...patterns: string[]): unknown => patternsToAdopt(formatPatterns(patterns), ['a/', 'b/']);

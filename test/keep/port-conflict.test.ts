@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { expect } from 'chai';
-import { isUsedByOther } from '../../src/keep/program/port-owner.js';
+import { isUsedByOther } from '../../src/keep/program/health/port-owner.js';
 import { newProcessTag } from '../../src/process/process-tags.js';
 import { needsPython } from '../support/python.js';
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 import { ProcessTree } from '../../src/process/process-tree.js';
-import { PortOwner, listeningIn } from '../../src/keep/program/port-owner.js';
+import { PortOwner, listeningIn } from '../../src/keep/program/health/port-owner.js';
 import { needsPython } from '../support/python.js';
 
 /** Listens in the main process or in a child. */

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { ProgramPaths } from '../../src/keep/program/program-paths.js';
+import { ProgramPaths } from '../../src/keep/program/paths/program-paths.js';
 import { itUnless, lacks, lacksPrograms } from '../support/skipping.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 

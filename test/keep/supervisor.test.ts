@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { taggedFor, newProcessTag } from '../../src/process/process-tags.js';
 import { ProcessTree } from '../../src/process/process-tree.js';
 import { isStopped, openFilesOf } from '../../src/process/processes.js';
-import { ProgramHealth } from '../../src/keep/program/health.js';
-import { PortOwner } from '../../src/keep/program/port-owner.js';
-import type { Supervision } from '../../src/keep/program/supervision.js';
-import { Program } from '../../src/keep/program/supervisor.js';
+import { ProgramHealth } from '../../src/keep/program/health/health.js';
+import { PortOwner } from '../../src/keep/program/health/port-owner.js';
+import type { Supervision } from '../../src/keep/program/process/supervision.js';
+import { Program } from '../../src/keep/program/process/supervisor.js';
 import { AppPipes } from '../../src/process/app-pipes.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually, findOnPath, gone, isAlive } from '../support/process.js';
@@ -171,7 +171,7 @@ describe('keep, the supervisor', () => {
 
       it('ends when its node is killed', async () => {
         const script = `
-          import { Program } from '${import.meta.resolve('../../src/keep/program/supervisor.js')}';
+          import { Program } from '${import.meta.resolve('../../src/keep/program/process/supervisor.js')}';
           const [command, database] = process.argv.slice(1);
           const program = new Program(command, database, () => {});
           await program.start(1, () => {});

@@ -13,8 +13,8 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { isSharedDirectory } from '../../src/keep/program/outside-files.js';
-import { UnreplicatedFiles } from '../../src/keep/program/unreplicated-files.js';
+import { isSharedDirectory } from '../../src/keep/program/paths/outside-files.js';
+import { UnreplicatedFiles } from '../../src/keep/program/paths/unreplicated-files.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 
 const MINUTE_MS = 60_000;

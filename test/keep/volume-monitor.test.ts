@@ -2,7 +2,11 @@ import { expect } from 'chai';
 import { readdirSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
-import { DEADLINE_POLLS, POLLS_PER_PROBE, VolumeMonitor } from '../../src/keep/program/volume-monitor.js';
+import {
+  DEADLINE_POLLS,
+  POLLS_PER_PROBE,
+  VolumeMonitor,
+} from '../../src/keep/program/data/volume-monitor.js';
 import { eventually } from '../support/process.js';
 import { systemError } from '../support/system-faults.js';
 import { useTempDirectory } from '../support/temp-directory.js';

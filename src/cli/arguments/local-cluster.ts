@@ -1,7 +1,7 @@
 import { basename, dirname, join } from 'node:path';
 import { isAccessible } from '../../common/path-errors.js';
 import { possibleStatePaths, SHARING_LOCK } from '../../keep/fs/state-directory.js';
-import { isLockedByCluster } from '../../keep/program/sharing-lock.js';
+import { isLockedByCluster } from '../../keep/program/locks/sharing-lock.js';
 
 /** The names that `paxosd cluster` and `paxosd add` give to data directories. */
 const MEMBER_DIRECTORY = /^(node|member)-\d+$/;

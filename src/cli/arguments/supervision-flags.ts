@@ -1,7 +1,11 @@
 import type { Command } from 'commander';
 import { OptionError } from '../../index.js';
 import type { ProxyPorts } from '../../keep/program-manager.js';
-import { DEFAULT_STOP_TIMEOUT_MS, type HttpCheck, type Supervision } from '../../keep/program/supervision.js';
+import {
+  DEFAULT_STOP_TIMEOUT_MS,
+  type HttpCheck,
+  type Supervision,
+} from '../../keep/program/process/supervision.js';
 import { wholeNumber } from './values.js';
 
 /** The flags that control how a node starts, checks and stops the program of `--run`. */

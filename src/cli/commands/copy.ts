@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
 import { isDeepStrictEqual } from 'node:util';
-import { freshnessOf } from '../../keep/program/freshness.js';
+import { freshnessOf } from '../../keep/program/data/freshness.js';
 import { backUpDatabase } from '../../keep/sqlite/online-backup.js';
 import { standardError } from '../../cluster/common/output.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { sizeText } from '../terminal/task.js';
-import { isDirectory } from '../../keep/program/keep-paths.js';
+import { isDirectory } from '../../keep/program/paths/keep-paths.js';
 
 const EXAMPLES = `
 Examples:

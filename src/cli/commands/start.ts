@@ -9,7 +9,7 @@ import {
   type AgentOptions,
   type Log,
 } from '../../index.js';
-import { commandOptions } from '../../keep/program/supervisor.js';
+import { commandOptions } from '../../keep/program/process/supervisor.js';
 import { checkCommand } from '../../process/app-command.js';
 import { commandOf } from '../../app/runtime/runner/app-program.js';
 import { parseCalls } from '../../app/calls/programs.js';

@@ -2,7 +2,7 @@
 import { FILE_SYSTEM_ENTRIES } from '../../common/file-system-entries.js';
 import { formatAddress } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
-import { whyUnsupported } from '../../keep/program/keep-paths.js';
+import { whyUnsupported } from '../../keep/program/paths/keep-paths.js';
 import { namedDirectories, writablePaths } from './data-directory.js';
 import { variablesOf } from './environment.js';
 import { pathsFor } from './files.js';

@@ -6,7 +6,7 @@ import { lstatSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { isAccessible, unlessInaccessible } from '../../common/path-errors.js';
 import { isWithin } from '../../keep/fs/paths.js';
-import { isDirectory } from '../../keep/program/keep-paths.js';
+import { isDirectory } from '../../keep/program/paths/keep-paths.js';
 import type { Service } from './service.js';
 import { listIn, type Unit } from './unit.js';
 

@@ -5,7 +5,7 @@ import { basename, resolve } from 'node:path';
 import { hasCode } from '../../common/errors.js';
 import { unlessInaccessible } from '../../common/path-errors.js';
 import { linesOf } from '../../keep/common/lines.js';
-import { listeningIn } from '../../keep/program/port-owner.js';
+import { listeningIn } from '../../keep/program/health/port-owner.js';
 import { plainHost } from '../../net/common/hosts.js';
 import { allProcesses, processInfo } from '../../process/processes.js';
 import { CommandFailure } from '../terminal/failure.js';

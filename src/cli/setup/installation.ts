@@ -4,7 +4,7 @@ import { dirname, resolve } from 'node:path';
 import { pathExists } from '../../common/file-io.js';
 import { OptionError, type Address } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
-import { isDirectory } from '../../keep/program/keep-paths.js';
+import { isDirectory } from '../../keep/program/paths/keep-paths.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { findDataDirectory, isDedicated } from '../derive/data-directory.js';
 import { pathsFor, section, type DerivedFile } from '../derive/files.js';

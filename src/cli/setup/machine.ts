@@ -9,7 +9,7 @@ import { HARMLESS_NAMES } from '../../journal/identity.js';
 import { isUnfinished } from '../../journal/unfinished.js';
 import { IgnoreRules } from '../../keep/fs/ignore.js';
 import { isWithin, toBytePath } from '../../keep/fs/paths.js';
-import { isDirectory, whyUnsupported } from '../../keep/program/keep-paths.js';
+import { isDirectory, whyUnsupported } from '../../keep/program/paths/keep-paths.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { findProgram } from '../../process/app-command.js';
 import { splitWords } from '../../process/shell-words.js';

@@ -10,7 +10,7 @@ import { pathExists, readWholeText } from '../../common/file-io.js';
 import { isAccessible } from '../../common/path-errors.js';
 import { OptionError, VERSION } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
-import { classifyKeepPaths, isDirectory } from '../../keep/program/keep-paths.js';
+import { classifyKeepPaths, isDirectory } from '../../keep/program/paths/keep-paths.js';
 import { splitWords } from '../../process/shell-words.js';
 import type { StartFlags } from '../commands/start.js';
 import { isIncidental } from '../derive/data-directory.js';

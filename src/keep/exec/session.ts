@@ -16,7 +16,12 @@ import { findProgram } from '../../process/app-command.js';
 import { AppPipes } from '../../process/app-pipes.js';
 import type { SupervisedProcess } from '../../process/supervised-process.js';
 import { findUser, type User } from '../../process/users.js';
-import { ABORT_TIMEOUT_MS, commandOptions, type CommandEnd, type Program } from '../program/supervisor.js';
+import {
+  ABORT_TIMEOUT_MS,
+  commandOptions,
+  type CommandEnd,
+  type Program,
+} from '../program/process/supervisor.js';
 import {
   receive,
   send,

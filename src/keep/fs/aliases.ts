@@ -4,7 +4,7 @@ import { basename, dirname } from 'node:path';
 import { isAccessible, unlessInaccessible } from '../../common/path-errors.js';
 import { tryResolveLinks } from '../sqlite/paths.js';
 
-/** Another path by which the program may reach the `--keep` path `configured` (program/program-paths.ts). */
+/** Another path by which the program may reach the `--keep` path `configured` (`program-paths.ts`). */
 export interface PathAlias {
   readonly path: string;
   readonly configured: string;

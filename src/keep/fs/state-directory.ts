@@ -54,7 +54,7 @@ export const INNER_STATE = '.paxosd';
 /** The file in the state directory that a node locks while it runs. */
 export const NODE_LOCK = 'node.lock';
 /**
- * See program/sharing-lock.ts. `NODE_LOCK` cannot serve for this, because its existence shows `freshnessOf`
+ * See `sharing-lock.ts`. `NODE_LOCK` cannot serve for this, because its existence shows `freshnessOf`
  * that a replica may have used the files.
  */
 export const SHARING_LOCK = 'sharing.lock';

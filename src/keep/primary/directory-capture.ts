@@ -32,7 +32,7 @@ import {
   readAttachment,
 } from '../../snapshots/attachments.js';
 import { GROWTH_PER_CUT, type Cut } from '../capture/capture.js';
-import type { Program } from '../program/supervisor.js';
+import type { Program } from '../program/process/supervisor.js';
 import type { ControlClient } from '../replica/control.js';
 import { TransferWindow } from './transfer-window.js';
 import type { Blocked } from '../databases/node/database-monitor.js';

@@ -11,12 +11,12 @@
  */
 import type { Log } from '../../common/logging.js';
 import type { DatabaseNames } from '../databases/node/database-names.js';
-import { ProgramHealth, type ProgramHealthOptions } from '../program/health.js';
+import { ProgramHealth, type ProgramHealthOptions } from '../program/health/health.js';
 import type { StrayDatabases } from '../databases/node/stray-database.js';
-import type { CommandEnd, Program } from '../program/supervisor.js';
+import type { CommandEnd, Program } from '../program/process/supervisor.js';
 import { DatabaseMonitor, lastWrite_ms, type PinMode } from '../databases/node/database-monitor.js';
 import { DirectoryCapture, type DirectoryCaptureOptions } from './directory-capture.js';
-import type { Mode } from '../program/mode.js';
+import type { Mode } from '../program/data/mode.js';
 
 /**
  * A new database that is still being written this long after the program began to listen is pinned anyway.

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { cpSync, mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { DirectoryRecord } from '../../../src/keep/program/directory-record.js';
+import { DirectoryRecord } from '../../../src/keep/program/paths/directory-record.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
 
 describe('keep, directory: a changed --keep path', () => {

@@ -3,7 +3,7 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { NO_EPOCH, type Epochs } from '../../../src/keep/common/log-entries.js';
 import { ProgramData, type ProgramDataOptions } from '../../../src/keep/program-data.js';
-import { classifyKeepPaths } from '../../../src/keep/program/keep-paths.js';
+import { classifyKeepPaths } from '../../../src/keep/program/paths/keep-paths.js';
 import { usePair } from './support.js';
 
 describe('keep, directory: other nodes on the same machine', () => {

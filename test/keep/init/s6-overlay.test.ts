@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { Program } from '../../../src/keep/program/supervisor.js';
+import { Program } from '../../../src/keep/program/process/supervisor.js';
 import { inNamespace, inNewNamespace, needsPidNamespace } from '../../../src/process/pid-namespace.js';
 import { allProcesses, isStopped, processInfo } from '../../../src/process/processes.js';
 import { useClusters } from '../../support/cluster-hooks.js';

@@ -31,11 +31,11 @@
  * - A WAL that such a rename has left under the old name ends the epoch, once it is saved (orphaned-wals.ts).
  */
 import { describeError } from '../../../common/errors.js';
-import { visibleOpenFiles } from '../../program/outside-files.js';
+import { visibleOpenFiles } from '../../program/paths/outside-files.js';
 import { KeepError } from '../../common/errors.js';
 import type { DatabaseState } from '../database-filter.js';
 import { QUIET_MS } from '../pinned-database.js';
-import { statOf } from '../../program/outside-files.js';
+import { statOf } from '../../program/paths/outside-files.js';
 import { OrphanedWals, saveWal } from './orphaned-wals.js';
 import type { Stray } from './stray-database.js';
 import type { ControlClient } from '../../replica/control.js';

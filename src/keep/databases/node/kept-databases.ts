@@ -1,6 +1,6 @@
 /**
  * The node's side of `--keep FILE`. The replica process reads and writes the databases; this class sends it
- * the requests to do so, and maintains the locks and the role markers (`program/marker.ts`) beside them.
+ * the requests to do so, and maintains the locks and the role markers (`program/locks/marker.ts`) beside them.
  *
  * The marker of the first database is also the start lock, and only its holder may change the files. On the
  * primary, the program's processes inherit it, so it is held until the last of them exits. On a replica, the
@@ -33,8 +33,8 @@ import { readReplicaState } from '../../replica/replica.js';
 import { checkpointIfClosed } from '../../sqlite/checkpoint.js';
 import { haveEqualCommits, type DatabaseFiles } from '../../sqlite/committed-state.js';
 import { isAt, isMountPoint, isSameFile, resolveLinks, sizeOf, stampAt } from '../../sqlite/paths.js';
-import { unsupportedFileSystem } from '../../program/keep-paths.js';
-import { type KeptDirectoryOptions } from '../../program/kept-directory.js';
+import { unsupportedFileSystem } from '../../program/paths/keep-paths.js';
+import { type KeptDirectoryOptions } from '../../program/data/kept-directory.js';
 import {
   ensureDirectory,
   markerPath,
@@ -43,20 +43,20 @@ import {
   SharedLock,
   writeMarker,
   type EpochState,
-} from '../../program/marker.js';
+} from '../../program/locks/marker.js';
 import { bytesWithJournals, discardedPath, setAsidePaths, unusedDatabasePath } from '../set-aside.js';
-import { CopyMonitor } from '../../program/copy-monitor.js';
+import { CopyMonitor } from '../../program/data/copy-monitor.js';
 import {
   consentByDeleting,
   findForeignMarker,
   foreignCopyText,
   markedPathsAround,
-} from '../../program/foreign-copy.js';
+} from '../../program/data/foreign-copy.js';
 import { legacyStoredCopy } from '../../legacy/markers.js';
 import { NO_UPGRADE, type UpgradeSettings } from '../../legacy/mixed-cluster.js';
 import { contentsOf, NO_EPOCH } from '../../common/log-entries.js';
 import type { Condition } from '../../../cluster/common/condition.js';
-import type { EpochEnd, KeptData } from '../../program/mode.js';
+import type { EpochEnd, KeptData } from '../../program/data/mode.js';
 
 export type KeptDatabasesOptions = Omit<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'>;
 

@@ -12,7 +12,7 @@
 import { linkSync } from 'node:fs';
 import { hasCode } from '../../../common/errors.js';
 import { pathExists } from '../../../common/file-io.js';
-import { statOf } from '../../program/outside-files.js';
+import { statOf } from '../../program/paths/outside-files.js';
 
 /** `/proc` appends this to the path of a file without a name. */
 const DELETED = / \(deleted\)$/;

@@ -15,14 +15,14 @@ import { isPathError, unlessInaccessible } from '../../../common/path-errors.js'
 import { readFullySync } from '../../../common/file-io.js';
 import { isWithin } from '../../fs/paths.js';
 import { MAGIC } from '../../sqlite/database-file.js';
-import { isUsedByOtherNode } from '../../program/marker.js';
+import { isUsedByOtherNode } from '../../program/locks/marker.js';
 import {
   lastWriteOf,
   statOf,
   visibleOpenFiles,
   withoutParentsOf,
   workingDirectoryOf,
-} from '../../program/outside-files.js';
+} from '../../program/paths/outside-files.js';
 import { resolveLinks, tryResolveLinks } from '../../sqlite/paths.js';
 
 /** Bounds on the search, which blocks the event loop. */

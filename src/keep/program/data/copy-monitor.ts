@@ -3,10 +3,10 @@
  * a checkout (from the store to the directory). The progress of any other large change is logged, at most
  * every `PROGRESS_MS`. The monitor only observes the reports of the replica process.
  */
-import type { Log } from '../../common/logging.js';
-import { TimeEstimate } from '../../common/time-estimate.js';
-import type { CopyProgress } from '../../cluster/members/program-status.js';
-import type { DirectoryStatus } from '../replica/control.js';
+import type { Log } from '../../../common/logging.js';
+import { TimeEstimate } from '../../../common/time-estimate.js';
+import type { CopyProgress } from '../../../cluster/members/program-status.js';
+import type { DirectoryStatus } from '../../replica/control.js';
 
 const MIB = 2 ** 20;
 const PROGRESS_MS = 5_000;

@@ -9,15 +9,15 @@
 import { statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { isAccessible } from '../../common/path-errors.js';
-import { pathExists } from '../../common/file-io.js';
-import { IgnoreRules } from '../fs/ignore.js';
-import { toBytePath } from '../fs/paths.js';
-import { NODE_LOCK, possibleStatePaths } from '../fs/state-directory.js';
-import { isPlaceholder } from '../legacy/placeholder.js';
-import { resolveLinks } from '../sqlite/paths.js';
-import { isLocked, markerPath, readMarker, rolePath, type Marker } from './marker.js';
-import { isStatelessMarker } from '../legacy/markers.js';
+import { isAccessible } from '../../../common/path-errors.js';
+import { pathExists } from '../../../common/file-io.js';
+import { IgnoreRules } from '../../fs/ignore.js';
+import { toBytePath } from '../../fs/paths.js';
+import { NODE_LOCK, possibleStatePaths } from '../../fs/state-directory.js';
+import { isPlaceholder } from '../../legacy/placeholder.js';
+import { resolveLinks } from '../../sqlite/paths.js';
+import { isLocked, markerPath, readMarker, rolePath, type Marker } from '../locks/marker.js';
+import { isStatelessMarker } from '../../legacy/markers.js';
 
 /**
  * Whether a working file has the cluster's current data. `stale`: another node may have accepted later

@@ -7,15 +7,15 @@
  * treat the start as failed when `is_overdue`. A pause that this node imposes is not held against the
  * program.
  */
-import type { Log } from '../../common/logging.js';
-import type { ProgramCondition } from '../../cluster/members/program-status.js';
-import { describeProcesses, isStopped, processesWithOpen } from '../../process/processes.js';
-import { isListening } from '../proxy/dial.js';
-import { forStatus } from './for-status.js';
+import type { Log } from '../../../common/logging.js';
+import type { ProgramCondition } from '../../../cluster/members/program-status.js';
+import { describeProcesses, isStopped, processesWithOpen } from '../../../process/processes.js';
+import { isListening } from '../../proxy/dial.js';
+import { forStatus } from '../../common/for-status.js';
 import { HealthCheck } from './health-check.js';
 import { LOOPBACK_HOSTS, PortOwner, portsOf, socketsAt, type LoopbackHost } from './port-owner.js';
-import type { Program } from './supervisor.js';
-import { atNextTick } from '../../common/ticks.js';
+import type { Program } from '../process/supervisor.js';
+import { atNextTick } from '../../../common/ticks.js';
 
 /** The interval between checks while the program is starting, and once it listens. */
 const PROBE_MS = 20;

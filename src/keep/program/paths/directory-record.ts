@@ -12,9 +12,9 @@
  */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isPathError, unlessInaccessible } from '../../common/path-errors.js';
-import { isWithin } from '../fs/paths.js';
-import { tryResolveLinks } from '../sqlite/paths.js';
+import { isPathError, unlessInaccessible } from '../../../common/path-errors.js';
+import { isWithin } from '../../fs/paths.js';
+import { tryResolveLinks } from '../../sqlite/paths.js';
 
 /** In the replica's directory. */
 const RECORD = 'directory.json';

@@ -8,9 +8,9 @@
  */
 import { closeSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import { isListening } from '../proxy/dial.js';
-import { listenerOn } from './health.js';
-import type { Program } from './supervisor.js';
+import { isListening } from '../../proxy/dial.js';
+import { listenerOn } from '../health/health.js';
+import type { Program } from '../process/supervisor.js';
 
 /** The interval between checks of the program's files and ports. */
 const FREE_MS = 10;

@@ -5,12 +5,12 @@
  */
 import { statfsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { isAccessible } from '../../common/path-errors.js';
-import { OptionError } from '../../cluster/common/options.js';
-import { MAX_FILES } from '../common/log-entries.js';
-import { isWithin } from '../fs/paths.js';
-import { mountPoints, resolveLinks } from '../sqlite/paths.js';
-import { OR_IGNORE } from '../common/errors.js';
+import { isAccessible } from '../../../common/path-errors.js';
+import { OptionError } from '../../../cluster/common/options.js';
+import { MAX_FILES } from '../../common/log-entries.js';
+import { isWithin } from '../../fs/paths.js';
+import { mountPoints, resolveLinks } from '../../sqlite/paths.js';
+import { OR_IGNORE } from '../../common/errors.js';
 
 /** The `--keep` arguments, as the user wrote them. */
 export interface KeepPaths {

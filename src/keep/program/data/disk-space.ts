@@ -5,9 +5,9 @@
  */
 import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { describeError } from '../../common/errors.js';
-import type { Log } from '../../common/logging.js';
-import { RECOVERED_BYTES } from '../replica/reclaim-space.js';
+import { describeError } from '../../../common/errors.js';
+import type { Log } from '../../../common/logging.js';
+import { RECOVERED_BYTES } from '../../replica/reclaim-space.js';
 
 const MIB = 2 ** 20;
 

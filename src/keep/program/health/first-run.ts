@@ -5,8 +5,8 @@
  */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pathExists } from '../../common/file-io.js';
-import { forStatus } from './for-status.js';
+import { pathExists } from '../../../common/file-io.js';
+import { forStatus } from '../../common/for-status.js';
 
 export class FirstRun {
   readonly #path: string;

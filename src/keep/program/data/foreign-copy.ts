@@ -11,10 +11,10 @@
  */
 import { readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { pathExists } from '../../common/file-io.js';
-import { possibleStatePaths } from '../fs/state-directory.js';
-import { forStatus } from './for-status.js';
-import { markerPath, readMarker, rolePath, type Marker } from './marker.js';
+import { pathExists } from '../../../common/file-io.js';
+import { possibleStatePaths } from '../../fs/state-directory.js';
+import { forStatus } from '../../common/for-status.js';
+import { markerPath, readMarker, rolePath, type Marker } from '../locks/marker.js';
 
 /** The search for the markers of databases ends after this many directories. */
 const MAX_SEARCHED = 1_000;

@@ -12,13 +12,13 @@ import { connect, type Socket } from 'node:net';
 import { finished } from 'node:stream/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
-import { describeError } from '../../common/errors.js';
-import { printable, type Log } from '../../common/logging.js';
-import { checkCommand } from '../../process/app-command.js';
-import { AppPipes } from '../../process/app-pipes.js';
-import { formatProxyHeader } from '../proxy/proxy-protocol.js';
-import type { HealthCheckSettings, HttpCheck } from './supervision.js';
-import { commandOptions, type Program } from './supervisor.js';
+import { describeError } from '../../../common/errors.js';
+import { printable, type Log } from '../../../common/logging.js';
+import { checkCommand } from '../../../process/app-command.js';
+import { AppPipes } from '../../../process/app-pipes.js';
+import { formatProxyHeader } from '../../proxy/proxy-protocol.js';
+import type { HealthCheckSettings, HttpCheck } from '../process/supervision.js';
+import { commandOptions, type Program } from '../process/supervisor.js';
 
 /** The longest interval between checks until the first one passes, because clients are waiting. */
 const STARTING_INTERVAL_MS = 250;

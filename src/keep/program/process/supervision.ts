@@ -2,8 +2,8 @@
  * The settings with which a node starts, checks and stops the program, and the URL that it displays for it.
  * They are immutable and local to the node. `supervisor.ts` and `health-check.ts` apply them.
  */
-import { formatAddress, type Address } from '../../core/types/address.js';
-import { isWildcard } from '../../net/common/hosts.js';
+import { formatAddress, type Address } from '../../../core/types/address.js';
+import { isWildcard } from '../../../net/common/hosts.js';
 
 /** The time between SIGTERM and SIGKILL. It is also the default of gunicorn and of Kubernetes. */
 export const DEFAULT_STOP_TIMEOUT_MS = 30_000;

@@ -6,12 +6,12 @@
  * has only those, because the other files may differ between the machines until a `Migration` has chosen one
  * copy.
  */
-import type { Condition } from '../../cluster/common/condition.js';
-import type { CopyProgress } from '../../cluster/members/program-status.js';
-import type { LogContents } from '../common/log-entries.js';
-import type { UpgradeSettings } from '../legacy/mixed-cluster.js';
-import type { EpochState } from './marker.js';
-import type { Lockable } from './start-lock.js';
+import type { Condition } from '../../../cluster/common/condition.js';
+import type { CopyProgress } from '../../../cluster/members/program-status.js';
+import type { LogContents } from '../../common/log-entries.js';
+import type { UpgradeSettings } from '../../legacy/mixed-cluster.js';
+import type { EpochState } from '../locks/marker.js';
+import type { Lockable } from '../locks/start-lock.js';
 
 export type Mode = 'databases' | 'directory';
 

@@ -10,10 +10,10 @@
 import { closeSync, constants, ftruncateSync, mkdirSync, openSync, readFileSync, statSync } from 'node:fs';
 import { rename, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pathExists, writeFullySync } from '../../common/file-io.js';
-import { tryLock, tryLockRange } from '../../journal/native-lock.js';
-import { openToUse } from '../sqlite/database-file.js';
-import type { DatabaseFiles } from '../sqlite/committed-state.js';
+import { pathExists, writeFullySync } from '../../../common/file-io.js';
+import { tryLock, tryLockRange } from '../../../journal/native-lock.js';
+import { openToUse } from '../../sqlite/database-file.js';
+import type { DatabaseFiles } from '../../sqlite/committed-state.js';
 
 /**
  * `running`: the node is the primary, or was when it crashed. `unconfirmed`: the primary cannot reach a

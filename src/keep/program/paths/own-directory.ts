@@ -4,7 +4,7 @@
  * reported like those outside the replicated directory (unreplicated-files.ts).
  */
 import { dirname } from 'node:path';
-import { resolveLinks } from '../sqlite/paths.js';
+import { resolveLinks } from '../../sqlite/paths.js';
 
 /** The entries that a node creates in its data directory (docs/reference/limits.md). Temporary ones have a suffix. */
 const NODE_ENTRIES = [

@@ -7,10 +7,10 @@
 import { lstatSync, readlinkSync, statSync, type Stats } from 'node:fs';
 import { lstat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
-import { allProcesses, linkTarget, openFilesOf, readDescriptors } from '../../process/processes.js';
-import { isDatabase } from '../fs/ignore.js';
-import { isWithin, toBytePath } from '../fs/paths.js';
-import { tryResolveLinks } from '../sqlite/paths.js';
+import { allProcesses, linkTarget, openFilesOf, readDescriptors } from '../../../process/processes.js';
+import { isDatabase } from '../../fs/ignore.js';
+import { isWithin, toBytePath } from '../../fs/paths.js';
+import { tryResolveLinks } from '../../sqlite/paths.js';
 
 /** Descriptors below this are the standard streams, which the program has inherited. */
 const FIRST_OWN_DESCRIPTOR = 3;

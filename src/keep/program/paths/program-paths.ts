@@ -16,10 +16,10 @@
  */
 import { readlinkSync } from 'node:fs';
 import { dirname, isAbsolute, join, relative, resolve } from 'node:path';
-import { isAccessible, unlessInaccessible } from '../../common/path-errors.js';
-import { hasDiverged, isSameDirectory, isSamePlace, type PathAlias } from '../fs/aliases.js';
-import { isWithin } from '../fs/paths.js';
-import { MAX_LINKS, tryResolveLinks } from '../sqlite/paths.js';
+import { isAccessible, unlessInaccessible } from '../../../common/path-errors.js';
+import { hasDiverged, isSameDirectory, isSamePlace, type PathAlias } from '../../fs/aliases.js';
+import { isWithin } from '../../fs/paths.js';
+import { MAX_LINKS, tryResolveLinks } from '../../sqlite/paths.js';
 
 /** The characters around a path in a command, as in `--db=file:data/app.db?mode=rwc`. */
 const SEPARATORS = /[\s='":?,]+/;

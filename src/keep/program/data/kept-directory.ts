@@ -16,21 +16,21 @@
  */
 import { accessSync, closeSync, constants, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
-import { describeError, isDiskError, isOutOfSpace } from '../../common/errors.js';
-import { isAccessible } from '../../common/path-errors.js';
-import { pathExists } from '../../common/file-io.js';
-import type { Log } from '../../common/logging.js';
+import { describeError, isDiskError, isOutOfSpace } from '../../../common/errors.js';
+import { isAccessible } from '../../../common/path-errors.js';
+import { pathExists } from '../../../common/file-io.js';
+import type { Log } from '../../../common/logging.js';
 import {
   IMPORT_GUIDE,
   type CopyProgress,
   type DirectoryReport,
   type ReplicationReport,
-} from '../../cluster/members/program-status.js';
-import { contentsOf, type Epochs, type LogContents } from '../common/log-entries.js';
-import type { PathAlias } from '../fs/aliases.js';
-import { discardedDirectories, setAsideDirectories } from '../checkout/displaced.js';
-import { IgnoreRules, journalPatterns } from '../fs/ignore.js';
-import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../fs/paths.js';
+} from '../../../cluster/members/program-status.js';
+import { contentsOf, type Epochs, type LogContents } from '../../common/log-entries.js';
+import type { PathAlias } from '../../fs/aliases.js';
+import { discardedDirectories, setAsideDirectories } from '../../checkout/displaced.js';
+import { IgnoreRules, journalPatterns } from '../../fs/ignore.js';
+import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../../fs/paths.js';
 import {
   extendDirectoryMarker,
   INNER_STATE,
@@ -39,19 +39,19 @@ import {
   readDirectoryMarker,
   SHARING_LOCK,
   statePathOf,
-} from '../fs/state-directory.js';
-import { MAX_WATCH_SHARE } from '../fs/watches.js';
+} from '../../fs/state-directory.js';
+import { MAX_WATCH_SHARE } from '../../fs/watches.js';
 import {
   ReplicaUnavailableError,
   unlessUnavailable,
   type ControlClient,
   type DirectorySettings,
   type DirectoryStatus,
-} from '../replica/control.js';
-import { resolveLinks, tryResolveLinks } from '../sqlite/paths.js';
-import { JOURNALS } from '../store/database-layout.js';
-import { unescapePattern, whyInvalidPatterns } from './ignore-flag.js';
-import { isDirectory, whyUnsupported } from './keep-paths.js';
+} from '../../replica/control.js';
+import { resolveLinks, tryResolveLinks } from '../../sqlite/paths.js';
+import { JOURNALS } from '../../store/database-layout.js';
+import { unescapePattern, whyInvalidPatterns } from '../paths/ignore-flag.js';
+import { isDirectory, whyUnsupported } from '../paths/keep-paths.js';
 import {
   ensureDirectory,
   markerPath,
@@ -60,14 +60,14 @@ import {
   replaceMarker,
   rolePath,
   type EpochState,
-} from './marker.js';
-import { discardedPath, MAX_SET_ASIDE } from '../databases/set-aside.js';
+} from '../locks/marker.js';
+import { discardedPath, MAX_SET_ASIDE } from '../../databases/set-aside.js';
 import { CopyMonitor } from './copy-monitor.js';
-import { whyContainsOtherNode, whyInsideOtherNode } from './nested-paths.js';
-import { formatPatterns, patternsToAdopt, PromotionDelay } from './pattern-change.js';
-import { isLockedByCluster, openLockedForCluster } from './sharing-lock.js';
-import { ownDirectoryOf } from './own-directory.js';
-import { forStatus } from './for-status.js';
+import { whyContainsOtherNode, whyInsideOtherNode } from '../locks/nested-paths.js';
+import { formatPatterns, patternsToAdopt, PromotionDelay } from '../paths/pattern-change.js';
+import { isLockedByCluster, openLockedForCluster } from '../locks/sharing-lock.js';
+import { ownDirectoryOf } from '../paths/own-directory.js';
+import { forStatus } from '../../common/for-status.js';
 import {
   consentByDeleting,
   findForeignMarker,
@@ -76,10 +76,10 @@ import {
   markedPathsBelow,
 } from './foreign-copy.js';
 import type { Volume } from './volume-monitor.js';
-import type { Condition } from '../../cluster/common/condition.js';
+import type { Condition } from '../../../cluster/common/condition.js';
 import type { EpochEnd, KeepFlags, KeptData } from './mode.js';
-import { AdoptionOffer } from '../legacy/missed-writes.js';
-import { loggedPattern, plainPattern } from '../legacy/logged-patterns.js';
+import { AdoptionOffer } from '../../legacy/missed-writes.js';
+import { loggedPattern, plainPattern } from '../../legacy/logged-patterns.js';
 
 export interface KeptDirectoryOptions {
   /**

@@ -10,16 +10,16 @@
 import { type Dirent } from 'node:fs';
 import { lstat, readdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
-import { IMPORT_GUIDE, type UnreplicatedPaths } from '../../cluster/members/program-status.js';
-import { describeError } from '../../common/errors.js';
-import { isAccessible } from '../../common/path-errors.js';
-import type { Log } from '../../common/logging.js';
-import { describeProcesses } from '../../process/processes.js';
-import { isWithin } from '../fs/paths.js';
-import { NODE_LOCK } from '../fs/state-directory.js';
-import { tryResolveLinks } from '../sqlite/paths.js';
-import { forStatus } from './for-status.js';
-import { isLocked } from './marker.js';
+import { IMPORT_GUIDE, type UnreplicatedPaths } from '../../../cluster/members/program-status.js';
+import { describeError } from '../../../common/errors.js';
+import { isAccessible } from '../../../common/path-errors.js';
+import type { Log } from '../../../common/logging.js';
+import { describeProcesses } from '../../../process/processes.js';
+import { isWithin } from '../../fs/paths.js';
+import { NODE_LOCK } from '../../fs/state-directory.js';
+import { tryResolveLinks } from '../../sqlite/paths.js';
+import { forStatus } from '../../common/for-status.js';
+import { isLocked } from '../locks/marker.js';
 import {
   databaseOf,
   filesOpenForWriting,

@@ -6,11 +6,11 @@
  * The listening sockets come from `/proc/net/tcp` and `tcp6`, and are matched with the descriptors of the
  * program's processes. Several sockets can share a port, and the program must have all of them.
  */
-import { linesOf } from '../common/lines.js';
-import { markOf } from '../../process/process-tags.js';
-import { openFilesOf, processInfo } from '../../process/processes.js';
-import { ProcessTree } from '../../process/process-tree.js';
-import { hasAddress } from '../../net/common/local-address.js';
+import { linesOf } from '../../common/lines.js';
+import { markOf } from '../../../process/process-tags.js';
+import { openFilesOf, processInfo } from '../../../process/processes.js';
+import { ProcessTree } from '../../../process/process-tree.js';
+import { hasAddress } from '../../../net/common/local-address.js';
 
 /** The value of the state column for a listening socket. */
 const LISTENING = '0A';

@@ -8,11 +8,11 @@
  */
 import { statfs, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorCode } from '../../common/errors.js';
-import type { Log } from '../../common/logging.js';
+import { errorCode } from '../../../common/errors.js';
+import type { Log } from '../../../common/logging.js';
 import { DiskSpace } from './disk-space.js';
-import { createUnnamed, PROBE_DATA } from '../../common/probe-file.js';
-import type { FlushTimer } from '../../cluster/members/pace-monitor.js';
+import { createUnnamed, PROBE_DATA } from '../../../common/probe-file.js';
+import type { FlushTimer } from '../../../cluster/members/pace-monitor.js';
 
 /** A healthy volume is probed at every this many polls, so that an idle node rarely flushes. */
 export const POLLS_PER_PROBE = 5;

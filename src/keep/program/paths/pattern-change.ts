@@ -13,8 +13,8 @@
  *
  * A failover can still apply the patterns elsewhere. The former primary then sets its files aside.
  */
-import { loggedPattern } from '../legacy/logged-patterns.js';
-import { readMarker } from './marker.js';
+import { loggedPattern } from '../../legacy/logged-patterns.js';
+import { readMarker } from '../locks/marker.js';
 
 /** The patterns share a datagram with the rest of the greeting. */
 const MAX_REPORT_BYTES = 512;

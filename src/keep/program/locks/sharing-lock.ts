@@ -9,8 +9,8 @@
  */
 import { createHash } from 'node:crypto';
 import { closeSync } from 'node:fs';
-import { tryLockRange, type ByteRange } from '../../journal/native-lock.js';
-import { isRangeLocked } from '../sqlite/locks.js';
+import { tryLockRange, type ByteRange } from '../../../journal/native-lock.js';
+import { isRangeLocked } from '../../sqlite/locks.js';
 import { openOrCreate } from './marker.js';
 
 const OFFSET_BYTES = 6;

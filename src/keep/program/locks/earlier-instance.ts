@@ -5,9 +5,9 @@
  * shutdown closes the listener first, and then completes its requests and saves its state. So the processes
  * that had the port, and their descendants, are followed until they are gone.
  */
-import { ProcessTree } from '../../process/process-tree.js';
-import { describeProcesses, processesWithOpen, processInfo } from '../../process/processes.js';
-import { LOOPBACK_HOSTS, socketsAt } from './port-owner.js';
+import { ProcessTree } from '../../../process/process-tree.js';
+import { describeProcesses, processesWithOpen, processInfo } from '../../../process/processes.js';
+import { LOOPBACK_HOSTS, socketsAt } from '../health/port-owner.js';
 import { firstTaken } from './start-lock.js';
 
 const STOP = 'Stop that process, and paxosd starts the program in its place';

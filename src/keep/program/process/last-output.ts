@@ -2,7 +2,7 @@
  * The line that most likely explains why a program has exited: its last error, or else its last other output.
  * An error that is much older than that output, such as a warning at the start, explains nothing.
  */
-import { printable } from '../../common/logging.js';
+import { printable } from '../../../common/logging.js';
 
 /** The line becomes part of a problem, which is sent to the other members in a datagram. */
 const MAX_LENGTH = 160;

@@ -27,24 +27,24 @@
  * - Leftover processes are killed only while this node holds the start lock (`start-lock.ts`).
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { describeError } from '../../common/errors.js';
-import { replacedWorkingDirectory } from '../../process/working-directory.js';
-import type { Log } from '../../common/logging.js';
+import { describeError } from '../../../common/errors.js';
+import { replacedWorkingDirectory } from '../../../process/working-directory.js';
+import type { Log } from '../../../common/logging.js';
 import {
   checkCommand,
   inheritedEnvironment,
   type CheckedCommand,
   type CommandOptions,
-} from '../../process/app-command.js';
-import { logOutput } from '../../process/app-output.js';
-import { AppPipes, type PipeUse } from '../../process/app-pipes.js';
+} from '../../../process/app-command.js';
+import { logOutput } from '../../../process/app-output.js';
+import { AppPipes, type PipeUse } from '../../../process/app-pipes.js';
 import { LastOutput } from './last-output.js';
-import { namespaceFault, needsPidNamespace } from '../../process/pid-namespace.js';
-import { missingProgram } from '../../process/program-files.js';
-import { taggedFor } from '../../process/process-tags.js';
-import { ProcessTree } from '../../process/process-tree.js';
-import { SupervisedProcess, type SupervisedProcessOptions } from '../../process/supervised-process.js';
-import type { User } from '../../process/users.js';
+import { namespaceFault, needsPidNamespace } from '../../../process/pid-namespace.js';
+import { missingProgram } from '../../../process/program-files.js';
+import { taggedFor } from '../../../process/process-tags.js';
+import { ProcessTree } from '../../../process/process-tree.js';
+import { SupervisedProcess, type SupervisedProcessOptions } from '../../../process/supervised-process.js';
+import type { User } from '../../../process/users.js';
 import { DEFAULT_STOP_TIMEOUT_MS, type Supervision } from './supervision.js';
 
 /** The reason for a pause while the epoch may have ended. */
