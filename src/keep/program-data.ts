@@ -2,7 +2,7 @@
  * The program's data on this machine: prepares it for an epoch, maintains it on a replica, and determines
  * whether the program could run on it.
  *
- * The data is a directory or a set of databases (`program/data/mode.ts`). This class makes that choice, so that
+ * The data is a directory or a set of databases (`mode.ts`). This class makes that choice, so that
  * `ProgramManager` treats both alike. The mode is fixed at a promotion and lasts for the whole epoch. A node
  * whose flags contradict the log or the other members is ineligible, and its checkout fails, because it would
  * serve the wrong data.

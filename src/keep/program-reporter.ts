@@ -5,12 +5,10 @@
  */
 import { conditionIf, type Condition } from '../cluster/common/condition.js';
 import type { ProgramReport } from '../cluster/members/program-status.js';
-import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
-import type { Candidates } from './primary/candidates.js';
 import type { PrimaryEpoch } from './primary/epoch.js';
-import type { Failovers } from './primary/failovers.js';
+import type { JoinedCluster } from './primary/joined-cluster.js';
 import type { LocalFailures } from './primary/local-failures.js';
 import { eligibilityReport, programCondition, servedEpoch, type Findings } from './primary/own-report.js';
 import { hasFailed } from './primary/state-machine.js';
@@ -45,10 +43,8 @@ export interface ReportedComponents {
 /** The current values of the fields of `ProgramManager` that change. */
 export interface ManagerView {
   readonly state: ProgramState;
-  /** These three are undefined until the node has joined the cluster. */
-  readonly peers: ReplicationPeers | undefined;
-  readonly candidates: Candidates | undefined;
-  readonly failovers: Failovers | undefined;
+  /** Undefined until the node has joined the cluster. */
+  readonly cluster: JoinedCluster | undefined;
   readonly epoch: PrimaryEpoch | undefined;
   readonly epoch_problem: string | undefined;
   readonly is_stopping: boolean;
@@ -76,22 +72,25 @@ export class ProgramReporter {
 
   /** Why the program might not work here. Such a node is the last choice at a failover. */
   get #warning(): string | undefined {
-    const { state, peers, candidates, epoch } = this.#view();
+    const { state, cluster, epoch } = this.#view();
     const { data, failures } = this.#components;
     if (this.#is_serving) return epoch?.problem;
     const { program, cause } = failures;
     const failure = program && `the program failed here; ${this.#retry_command} tries it again: ${program}`;
-    const ports = peers?.primary?.fronts.split(',').length ?? 0;
+    const ports = cluster?.peers.primary?.fronts.split(',').length ?? 0;
     const fronts =
       ports > this.#options.fronts.length ? 'it has fewer --front flags than the primary' : undefined;
     return data.warning(
-      fronts ?? failure ?? cause ?? (state.primary ? undefined : candidates?.upgradeWait(state.epochs)),
+      fronts ??
+        failure ??
+        cause ??
+        (state.primary ? undefined : cluster?.candidates.upgradeWait(state.epochs)),
     );
   }
 
   get #retry_command(): string {
-    const { state, peers } = this.#view();
-    const address = peers?.address;
+    const { state, cluster } = this.#view();
+    const address = cluster?.peers.address;
     return `"paxosd move-program ${address === undefined ? state.node : formatAddress(address)}"`;
   }
 
@@ -101,9 +100,9 @@ export class ProgramReporter {
   }
 
   get #findings(): Findings {
-    const { state, failovers, epoch, is_stopping } = this.#view();
+    const { state, cluster, epoch, is_stopping } = this.#view();
     const { data, proxy, failures } = this.#components;
-    const slowness = state.primary && failovers?.slownessIn(state.primary.epoch);
+    const slowness = state.primary && cluster?.failovers.slownessIn(state.primary.epoch);
     const shutdown = proxy.is_draining ? 'draining' : 'stopping';
     return {
       is_serving: this.#is_serving,
@@ -114,7 +113,7 @@ export class ProgramReporter {
         epoch?.health?.is_overdue === true ||
         failures.lost_epochs.needs_failover ||
         slowness?.needs_failover === true,
-      is_cut_off: state.primary !== undefined && failovers?.monitor.is_cut_off === true,
+      is_cut_off: state.primary !== undefined && cluster?.failovers.monitor.is_cut_off === true,
       is_unsettled: data.is_unsettled,
       lifecycle: is_stopping ? shutdown : 'running',
     };
@@ -143,13 +142,13 @@ export class ProgramReporter {
 
   /** Sends this node's state to the other members, if it has changed. */
   publish(): void {
-    const { state, peers, epoch } = this.#view();
+    const { state, cluster, epoch } = this.#view();
     const { stats, data, program, proxy, failures } = this.#components;
     this.#updateServing();
     if (hasFailed(state) && !this.#is_serving) failures.onRepeatedExits(stats.problem);
-    peers?.publish({
+    cluster?.peers.publish({
       session: clientId(state.session),
-      runs: servedEpoch(state, this.#is_serving, peers.has_quorum),
+      runs: servedEpoch(state, this.#is_serving, cluster.peers.has_quorum),
       fronts: this.#proxy_ports.join(),
       ...data.report,
       ...eligibilityReport(state, this.#findings),
@@ -168,17 +167,17 @@ export class ProgramReporter {
    * balancer.
    */
   get #holds_requests(): boolean {
-    const { peers, epoch_problem } = this.#view();
+    const { cluster, epoch_problem } = this.#view();
     const { data, proxy } = this.#components;
-    if (!proxy.is_holding || peers?.primary !== undefined) return false;
+    if (!proxy.is_holding || cluster?.peers.primary !== undefined) return false;
     // A pause or a failover must not make a node ready, because a rolling restart would then continue.
     if (data.is_still_unready || epoch_problem !== undefined) return false;
-    return peers?.members.some(({ is_present, is_failing }) => is_present && !is_failing) === true;
+    return cluster?.peers.members.some(({ is_present, is_failing }) => is_present && !is_failing) === true;
   }
 
   get report(): ProgramReport {
     const { replica_dir, run, directory, supervision, fronts } = this.#options;
-    const { state, peers, failovers, epoch, grace_ms } = this.#view();
+    const { state, cluster, epoch, grace_ms } = this.#view();
     const { stats, data, proxy, unreplicated } = this.#components;
     const { status } = data;
     const wal_sizes = epoch
@@ -194,7 +193,7 @@ export class ProgramReporter {
       grace_ms,
       // An absolute path may name a file outside the directory, which is specific to this machine.
       patterns: status.directory && directory?.patterns.filter((one) => !one.startsWith('/')),
-      url: programUrl(supervision, fronts[0]?.listen, peers?.address),
+      url: programUrl(supervision, fronts[0]?.listen, cluster?.peers.address),
       ...status,
       epoch: state.epochs.epoch,
       wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),
@@ -204,7 +203,7 @@ export class ProgramReporter {
         epoch?.problem ??
         (ineligible && `this node cannot be the primary: ${ineligible.text}`) ??
         proxy.problem,
-      awaited_primary: failovers?.monitor.is_in_grace === true ? state.epochs.node : undefined,
+      awaited_primary: cluster?.failovers.monitor.is_in_grace === true ? state.epochs.node : undefined,
       holds_requests: this.#holds_requests || undefined,
     };
     return { ...stats.report(about, replica_dir), ...status, copy: data.copy };

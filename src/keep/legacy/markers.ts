@@ -1,4 +1,4 @@
-/** Reads the forms of `DATABASE.held` (`program/locks/marker.ts`) that releases 0.3.0 and 0.4.0 have written. */
+/** Reads the forms of `DATABASE.held` (`marker.ts`) that releases 0.3.0 and 0.4.0 have written. */
 import { readFileSync } from 'node:fs';
 import type { DatabaseFiles } from '../sqlite/committed-state.js';
 import { replicaPath } from './changeset-replica.js';

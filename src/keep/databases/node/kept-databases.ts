@@ -1,6 +1,6 @@
 /**
  * The node's side of `--keep FILE`. The replica process reads and writes the databases; this class sends it
- * the requests to do so, and maintains the locks and the role markers (`program/locks/marker.ts`) beside them.
+ * the requests to do so, and maintains the locks and the role markers (`marker.ts`) beside them.
  *
  * The marker of the first database is also the start lock, and only its holder may change the files. On the
  * primary, the program's processes inherit it, so it is held until the last of them exits. On a replica, the
