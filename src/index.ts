@@ -11,6 +11,8 @@
  * await agent.start();
  * ```
  */
+import type { Log as LogOf } from './common/logging.js';
+
 export { compareAddresses, formatAddress, type Address } from './core/types/address.js';
 export { ERROR_CODES, type Certainty, type ErrorCode } from './core/types/errors.js';
 export { MAX_LARGE_VALUE_COST, MAX_VALUE_COST, valueCost } from './core/types/limits.js';
@@ -18,10 +20,13 @@ export { initialise, readIdentity, type Identity, type InitialiseOptions } from 
 export { JournalError, type JournalErrorCode } from './journal/journal-error.js';
 export { ListenError } from './net/common/listen-error.js';
 export type { ListenerLimits } from './net/clients/client-listener.js';
-export type { Log, LogDetails, LogLevel } from './common/logging.js';
+export type { LogDetails, LogLevel } from './common/logging.js';
 export type { AppSummary } from './app/runtime/app-summary.js';
 export { Agent, createAgent, type AgentEvents } from './server/agent.js';
 export { createLogger, logThrough } from './cluster/common/log.js';
 export { membersFrom, OptionError, parseAddress, type AgentOptions } from './cluster/common/options.js';
 export type { AgentStatus, PeerStatus } from './server/monitoring/status.js';
 export { VERSION } from './cluster/common/version.js';
+
+/** Writes a log line. A later release may add codes, and the caller may log its own, so any code is valid. */
+export type Log = LogOf<string>;

@@ -1,13 +1,17 @@
+import type { LogCode } from './log-codes.js';
 import { withoutSecrets } from './secrets.js';
 import { TokenBucket } from './token-bucket.js';
 
-/** `warn` needs an operator's attention; `error` means that the node stops. */
+/**
+ * `warn` needs an operator's attention. `error` means that an operation has failed. The node may then stop,
+ * or it may retry or fail over.
+ */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 /** The structured fields of a log line. Names end with their unit. */
 export type LogDetails = Readonly<Record<string, string | number | boolean>>;
 
 /** Writes a log line. `code` is stable and searchable; `text` is a human-readable sentence. */
-export type Log = (level: LogLevel, code: string, text: string, details?: LogDetails) => void;
+export type Log<Code extends string = LogCode> = (level: LogLevel, code: Code, text: string, details?: LogDetails) => void;
 
 /** Limits untrusted text in a log line: enough to recognize it, too little to fill a disk. */
 const MAX_QUOTED_LENGTH = 300;

@@ -1,3 +1,4 @@
+import type { Log } from '../common/logging.js';
 import { isQuiesced } from '../core/handover.js';
 import { formatAddress } from '../core/types/address.js';
 import { step as stepOf } from '../core/agent.js';
@@ -21,7 +22,6 @@ import { MessageType, type PeerMessage } from '../core/types/message.js';
 import type { AgentState } from '../core/state/state.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import type { Journal } from '../journal/journal.js';
-import type { Log } from '../journal/log.js';
 import { AttachmentGate, type AttachmentGateOptions } from './attachment-gate.js';
 import { Staleness } from './staleness.js';
 import { BatchTimers, MAX_BATCH_DELAY_MS } from './batching.js';

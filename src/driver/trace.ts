@@ -1,7 +1,7 @@
+import type { Log } from '../common/logging.js';
 import type { Effect } from '../core/types/effect.js';
 import type { Event } from '../core/types/event.js';
 import { MESSAGE_NAMES } from '../core/types/message.js';
-import type { Log } from '../journal/log.js';
 
 type Details = Record<string, string | number | boolean>;
 

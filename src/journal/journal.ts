@@ -1,3 +1,4 @@
+import type { Log } from '../common/logging.js';
 import { EntryMap } from '../core/collections/entry-map.js';
 import { assertInvariant } from '../core/state/invariants.js';
 import { FIRST_FORMAT, FORMAT, formatFor, NEWEST_FORMAT } from '../core/types/configuration.js';
@@ -24,7 +25,6 @@ import { membersOf, raiseFormat, readIdentity, stampOf, type Identity } from './
 import { JournalError } from './journal-error.js';
 import { describeError } from '../common/errors.js';
 import { SegmentIndex } from './segment-index.js';
-import type { Log } from './log.js';
 import { RecordWriter } from './record-writer.js';
 import { recoverJournal } from './recover.js';
 import { identityPath, journalPath, MAX_SEGMENT_BYTES, MIN_SEGMENT_BYTES, SEGMENT_BYTES } from './segment.js';

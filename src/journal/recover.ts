@@ -1,3 +1,4 @@
+import type { Log } from '../common/logging.js';
 import type { JournalSummaryBuilder } from '../core/types/journal-summary.js';
 import type { JournalRecord } from '../core/types/record.js';
 import type { Base } from './base.js';
@@ -8,7 +9,6 @@ import { membersOf, stampOf, type Identity } from './identity.js';
 import { corruption } from './journal-error.js';
 import { describeError } from '../common/errors.js';
 import type { SegmentIndex } from './segment-index.js';
-import type { Log } from './log.js';
 import { RecordReader } from './record-reader.js';
 import { scanJournal, type ScannedGroup, type ScanResult } from './scan.js';
 import {

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
+import type { Log } from '../common/logging.js';
 import type { Entry } from '../core/types/ids.js';
 import { describeError, hasCode } from '../common/errors.js';
-import type { Log } from './log.js';
 import { answersPath } from './segment.js';
 import { writeFully, type Storage, type StorageFile } from './storage.js';
 

@@ -1,6 +1,6 @@
+import type { Log } from '../common/logging.js';
 import { assertInvariant } from '../core/state/invariants.js';
 import { segmentHeader, type Stamp } from './format.js';
-import type { Log } from './log.js';
 import type { Recovered } from './recover.js';
 import { describeError } from '../common/errors.js';
 import { createSegment, segmentPath, type FillPace } from './segment.js';

@@ -1,5 +1,5 @@
 import { describeError } from '../common/errors.js';
-import type { Log } from '../journal/log.js';
+import type { Log } from '../common/logging.js';
 import type { Storage } from '../journal/storage.js';
 import { appPath, objectsPath, readSnapshot, snapshotsPath } from './files.js';
 import { DAMAGED_SUFFIX, MIN_SPARSE_BYTES, ObjectDirectory } from './object-directory.js';

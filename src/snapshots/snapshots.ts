@@ -1,8 +1,8 @@
+import type { Log } from '../common/logging.js';
 import type { Entry } from '../core/types/ids.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import { JournalError } from '../journal/journal-error.js';
 import { describeError, hasCode, isOutOfSpace } from '../common/errors.js';
-import type { Log } from '../journal/log.js';
 import { removeIfExists } from '../journal/segment.js';
 import { unreadable, type Storage } from '../journal/storage.js';
 import {

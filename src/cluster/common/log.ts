@@ -49,6 +49,6 @@ function gapLine(lines: number, reason: string): string {
 }
 
 /** Adapts a pino logger to `Log`. Each line has a searchable code, a message and structured details. */
-export function logThrough(logger: Logger): Log {
+export function logThrough(logger: Logger): Log<string> {
   return (level, code, text, details) => logger[level]({ code, ...details }, text);
 }

@@ -5,6 +5,7 @@ import type { TimerName } from '../types/event.js';
 import { position, type AgentIndex, type ConnectionId, type Entry, type Position } from '../types/ids.js';
 import { MAX_VOTED_LENGTH } from '../types/limits.js';
 import { MessageType, type Accepted, type AcceptRequest, type PeerMessage } from '../types/message.js';
+import type { NoteCode } from '../types/note-codes.js';
 import type { JournalRecord } from '../types/record.js';
 import { fitsDatagram } from '../types/value.js';
 import { isOlder } from './releases.js';
@@ -163,12 +164,12 @@ export class Outbox {
     this.effects.push(effect);
   }
 
-  note(level: 'debug' | 'info' | 'warn' | 'error', code: string, text: string, details?: Details): void {
+  note(level: 'debug' | 'info' | 'warn' | 'error', code: NoteCode, text: string, details?: Details): void {
     this.effects.push({ type: 'note', level, code, text, ...(details && { details }) });
   }
 
   /** Ignores a well-formed but irrelevant input. It is only counted and logged at debug level. */
-  ignore(code: string, text: string, details?: Details): void {
+  ignore(code: NoteCode, text: string, details?: Details): void {
     this.note('debug', code, text, details);
   }
 }

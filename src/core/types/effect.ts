@@ -9,6 +9,7 @@ import type {
   LogResponse,
   PeerMessage,
 } from './message.js';
+import type { NoteCode } from './note-codes.js';
 import type { Value } from './value.js';
 import type { JournalRecord } from './record.js';
 
@@ -89,7 +90,7 @@ export type Effect =
   | {
       readonly type: 'note';
       readonly level: 'debug' | 'info' | 'warn' | 'error';
-      readonly code: string;
+      readonly code: NoteCode;
       readonly text: string;
       readonly details?: Readonly<Record<string, string | number | boolean>>;
     };

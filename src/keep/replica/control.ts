@@ -8,6 +8,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { CopyProgress } from '../../cluster/members/program-status.js';
 import { describeError } from '../../common/errors.js';
+import type { LogCode } from '../../common/log-codes.js';
 import type { Log, LogLevel } from '../../common/logging.js';
 import type { Cut, CutRequest } from '../capture/capture.js';
 import type { PathAlias } from '../fs/aliases.js';
@@ -113,7 +114,7 @@ type Result<M extends keyof Methods> = Awaited<ReturnType<Methods[M]>>;
 export type Notice =
   | { readonly type: 'changed' }
   | { readonly type: 'busy'; readonly has_backlog: boolean }
-  | { readonly type: 'log'; readonly level: LogLevel; readonly code: string; readonly text: string };
+  | { readonly type: 'log'; readonly level: LogLevel; readonly code: LogCode; readonly text: string };
 
 type Response =
   | Notice

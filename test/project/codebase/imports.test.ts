@@ -98,6 +98,7 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
 const MAY_IMPORT_TYPES: Readonly<Record<string, readonly string[]>> = {
   pages: ['cluster', 'server'],
   net: ['driver'],
+  driver: ['common'],
 };
 
 /** Imports from a later subdirectory of the same module. Every layer may have a special case in `legacy`. */

@@ -4,12 +4,14 @@ import { expect } from 'chai';
 import { parseSync } from 'oxc-parser';
 import { metricsOf, type MetricSources } from '../../../src/server/monitoring/metrics.js';
 import { Stopwatch } from '../../../src/server/monitoring/stopwatch.js';
-import { DESCRIPTIONS } from './log-code-descriptions.js';
+import { LOG_CODES } from '../../../src/common/log-codes.js';
 import { logCallsIn, logCodes } from './log-codes.js';
 import { readText } from './markdown.js';
 import type { Metric } from '../../../src/server/monitoring/exposition.js';
 
 const PAGE = 'docs/reference/metrics-and-log-codes.md';
+
+const DESCRIPTIONS: Readonly<Record<string, string>> = LOG_CODES;
 
 type Feature = 'backup' | 'kept' | 'calls' | 'time';
 
@@ -144,7 +146,7 @@ describe('the reference of metrics and log codes', function () {
   it('has a description for each log code in the source, and for no other', () => {
     const missing = [...codes.keys()].filter((code) => !DESCRIPTIONS[code]);
     const unused = Object.keys(DESCRIPTIONS).filter((code) => !codes.has(code));
-    expect({ missing, unused }, 'edit test/project/docs/log-code-descriptions.ts').to.deep.equal({
+    expect({ missing, unused }, 'edit src/common/log-codes.ts').to.deep.equal({
       missing: [],
       unused: [],
     });

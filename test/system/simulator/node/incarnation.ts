@@ -1,3 +1,4 @@
+import type { Log } from '../../../../src/common/logging.js';
 import { indexOfAddress, type Address } from '../../../../src/core/types/address.js';
 import { recover } from '../../../../src/core/agent.js';
 import type { ConfigurationEntry } from '../../../../src/core/types/configuration.js';
@@ -15,7 +16,6 @@ import { LargeValueTransport } from '../../../../src/driver/large-value-transpor
 import { Watches } from '../../../../src/driver/watches.js';
 import type { LogFetch, SnapshotReceiver } from '../../../../src/driver/ports.js';
 import type { Journal } from '../../../../src/journal/journal.js';
-import type { Log } from '../../../../src/journal/log.js';
 import type { FetchOptions } from '../../../../src/net/log/fetch-log.js';
 import { nextConfiguration } from '../../../../src/cluster/members/plan.js';
 import type { NodeSnapshots } from '../../../../src/cluster/snapshots/node-snapshots.js';

@@ -1,3 +1,4 @@
+import type { Log } from '../../../../src/common/logging.js';
 import type { AppRead } from '../../../../src/core/types/effect.js';
 import type { PendingAction } from '../../../../src/core/types/pending-action.js';
 import type { AgentIndex, Entry } from '../../../../src/core/types/ids.js';
@@ -7,7 +8,6 @@ import type { After } from '../../../../src/driver/ports.js';
 import { ResponseDigests } from '../../../../src/journal/response-digests.js';
 import { ApplicationMetadata } from '../../../../src/journal/application-metadata.js';
 import type { Journal } from '../../../../src/journal/journal.js';
-import type { Log } from '../../../../src/journal/log.js';
 import type { Storage } from '../../../../src/journal/storage.js';
 import type { queryDigests } from '../../../../src/net/agents/queries.js';
 import { ResponseRecorder } from '../../../../src/app/runtime/divergence/response-recorder.js';

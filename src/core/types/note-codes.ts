@@ -1,0 +1,30 @@
+/** The log codes of the core's `note` effects, with their meanings. `common/log-codes.ts` has all others. */
+export const NOTE_CODES = {
+  'accepted-otherwise': 'A vote named a value that was not proposed.',
+  'beyond-window': 'Ignored a proposal too far beyond the commit index.',
+  'called': 'The leader asked this node to take over leadership.',
+  'catch-up-ended': 'A catch-up stream ended.',
+  'chosen-otherwise': 'A former leader proposed another value for a chosen entry.',
+  'foreign-heartbeat': 'Ignored a Heartbeat from a node that is not the leader of its round.',
+  'foreign-notice': 'Ignored a commit notification from a node that does not own its round.',
+  'hands-over': 'A leadership transfer started.',
+  'implausible-round': 'Ignored a message with an implausibly high round.',
+  'leading': 'This node became the leader.',
+  'leads-on': 'A leadership transfer failed, and this node remains the leader.',
+  'left-behind': 'A member on an older release needs entries that were compacted.',
+  'not-leading': 'Ignored a read index request because this node is not the leader.',
+  'outranked-prepare': "Ignored a Prepare below this candidate's round.",
+  'skipped-entry': 'Ignored an application whose state includes a skipped entry.',
+  'stale-accepted': 'Ignored an Accepted for an inactive round.',
+  'stale-nack': 'Ignored a Nack for an inactive round.',
+  'stale-promise': 'Ignored a Promise for an inactive round.',
+  'standing': 'The node started an election.',
+  'stray-entry': 'Ignored an entry from a cancelled catch-up stream.',
+  'too-far-behind': 'Ignored a proposal because this node is too far behind.',
+  'two-values-at-one-round': 'Two different values were proposed for one entry in one round.',
+  'unread-members': 'Ignored a Prepare for a membership that this node has not applied yet.',
+  'value-too-large': 'Ignored a proposal whose value exceeds the size limit.',
+  'waiting-version': 'Ignored an application that does not run the active version.',
+};
+
+export type NoteCode = keyof typeof NOTE_CODES;
