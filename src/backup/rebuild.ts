@@ -10,6 +10,8 @@ import { NO_OP, type Decree } from '../core/types/decree.js';
 import {
   entry as entryOf,
   round as roundOf,
+  idOfAgent,
+  memberId,
   type AgentIndex,
   type Entry,
   type Round,
@@ -82,8 +84,8 @@ export function recoverLog(sources: readonly RecoverySource[]): RecoveredLog {
     best,
     known,
     accepted,
-    voters: voters.map((voter) => voter + 1),
-    present: presentOf(voters).map((voter) => voter + 1),
+    voters: voters.map(idOfAgent),
+    present: presentOf(voters).map(idOfAgent),
     doubts,
     is_all: lacking === undefined,
   };
@@ -322,7 +324,7 @@ function spentRound({ identity, state }: RecoverySource, accepted: readonly Decr
  */
 function singleMembership(address: Address, before: Membership, accepted: readonly Decree[]): Membership {
   const changes = accepted.flatMap((decree) => configurationOf(decree) ?? []);
-  const id = Math.max(before.next, ...changes.map(({ list }) => list?.next ?? 0));
+  const id = memberId(Math.max(before.next, ...changes.map(({ list }) => list?.next ?? 0)));
   const member = { id, address, journal: '', role: 'voter' } as const;
   return {
     no: Math.max(before.no, ...changes.map(({ no }) => no)) + 1,

@@ -7,6 +7,7 @@
  */
 import { isSameJournal } from '../cluster/members/greeting-rules.js';
 import type { Address } from '../core/types/address.js';
+import { idOfAgent } from '../core/types/ids.js';
 import { memberAt } from '../core/types/membership.js';
 import { MAX_SEGMENT_HEADER_BYTES } from '../journal/format.js';
 import { JournalError } from '../journal/journal-error.js';
@@ -82,7 +83,7 @@ export function whyDoubted(source: Source, sources: readonly Source[]): string |
   const is_logged = sources.some((other) => loggedJournal(other, source) === source.identity.journal);
   for (const other of sources) {
     if (!is_logged && hasOtherJournalFor(other, source)) {
-      return `${other.directory} has recorded another journal for member ${self + 1}, so this is a new disk`;
+      return `${other.directory} has recorded another journal for member ${idOfAgent(self)}, so this is a new disk`;
     }
     const note = other.journal.notes.get(self);
     if (
@@ -90,7 +91,7 @@ export function whyDoubted(source: Source, sources: readonly Source[]): string |
       isSameJournal(note.journal, source.identity.journal) &&
       batches < note.reached
     ) {
-      return `${other.directory} has recorded a longer journal for member ${self + 1}, so this is an older copy`;
+      return `${other.directory} has recorded a longer journal for member ${idOfAgent(self)}, so this is an older copy`;
     }
   }
   return undefined;

@@ -2,8 +2,15 @@ import { describeError, hasCode } from '../common/errors.js';
 import { formatAddress, nameOf, type Address } from '../core/types/address.js';
 import { formatAfterSnapshot } from '../core/types/configuration.js';
 import type { Decree } from '../core/types/decree.js';
-import { entry as entryOf, round, type Entry, type Round } from '../core/types/ids.js';
-import { indexOf, type Membership } from '../core/types/membership.js';
+import {
+  entry as entryOf,
+  round,
+  agentOfId,
+  type Entry,
+  type Round,
+  type MemberId,
+} from '../core/types/ids.js';
+import type { Membership } from '../core/types/membership.js';
 import type { Predecessor } from '../journal/identity.js';
 import { disk } from '../journal/storage.js';
 import { fetchAttachment } from '../net/log/fetch-attachment.js';
@@ -26,8 +33,7 @@ export interface Source {
   readonly credentials?: FetchOptions['credentials'];
   /** Its address in the membership. */
   readonly address: Address;
-  /** Its member id. */
-  readonly member: number;
+  readonly member: MemberId;
   /** The initial members of the cluster. */
   readonly agents: readonly Address[];
   readonly membership: Membership;
@@ -62,7 +68,7 @@ export async function takeBackup(
   const made = await NewDirectory.make(
     directory,
     { self, agents, cluster, before, joined, is_backup: true, is_all },
-    indexOf({ id: member }),
+    agentOfId(member),
   );
   try {
     if (source.committed > 0) await fill(made, source, progress);
@@ -155,7 +161,7 @@ function peersOf(source: Source): Pick<CopyOptions, 'peer' | 'name' | 'members'>
   const { node, agents, member, membership } = source;
   const others = membership.members.filter(({ id }) => id !== member);
   return [{ id: member, address: node }, ...others].map(({ id, address: peer }) => {
-    return { peer, name: nameOf(agents, indexOf({ id })), members: listOf(source) };
+    return { peer, name: nameOf(agents, agentOfId(id)), members: listOf(source) };
   });
 }
 
@@ -221,7 +227,7 @@ function stream(
     const fetch = fetchLog({
       peer: node,
       credentials,
-      name: nameOf(agents, indexOf({ id: member })),
+      name: nameOf(agents, agentOfId(member)),
       first: made.next,
       members: listOf(source),
       onEntry: (_entry, decree) => {

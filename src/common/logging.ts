@@ -11,7 +11,12 @@ export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export type LogDetails = Readonly<Record<string, string | number | boolean>>;
 
 /** Writes a log line. `code` is stable and searchable; `text` is a human-readable sentence. */
-export type Log<Code extends string = LogCode> = (level: LogLevel, code: Code, text: string, details?: LogDetails) => void;
+export type Log<Code extends string = LogCode> = (
+  level: LogLevel,
+  code: Code,
+  text: string,
+  details?: LogDetails,
+) => void;
 
 /** Limits untrusted text in a log line: enough to recognize it, too little to fill a disk. */
 const MAX_QUOTED_LENGTH = 300;

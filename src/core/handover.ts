@@ -11,7 +11,7 @@ import { isSettled } from './safety/proposer.js';
 import type { Outbox } from './state/outbox.js';
 import type { LeaderState } from './state/proposer-state.js';
 import type { AgentState } from './state/state.js';
-import { agentIndex, type AgentIndex } from './types/ids.js';
+import { agentOfId, memberId, type AgentIndex } from './types/ids.js';
 import type { Heartbeat } from './types/message.js';
 import type { ConfigurationEntry } from './types/configuration.js';
 import { runsActiveVersion } from './state/versions.js';
@@ -126,7 +126,7 @@ export function onTimer(agent: AgentState, out: Outbox): void {
  * agents allow it to.
  */
 export function onTransferHeartbeat(agent: AgentState, out: Outbox, from: AgentIndex, m: Heartbeat): void {
-  const successor = agentIndex((m.successor ?? 0) - 1);
+  const successor = agentOfId(memberId(m.successor ?? 0));
   const { config, proposer, not_ready } = agent;
   const is_successor = successor === config.self;
   // A retransmission: the campaign has already started.

@@ -37,7 +37,7 @@ export function traceEffect(log: Log, effect: Effect): void {
   switch (effect.type) {
     case 'persist': {
       const { record, position } = effect;
-      const code = `persist-${record.verdict}`;
+      const code = `persist-${record.verdict}` as const;
       return log('debug', code, `appending "${record.verdict}"`, { position, ...fieldsOf(record) });
     }
     case 'send': {

@@ -11,6 +11,7 @@ import {
   sameAddress,
   type Address,
 } from '../core/types/address.js';
+import { agentOfId, memberId } from '../core/types/ids.js';
 import {
   ACCEPT_WINDOW_ENTRIES,
   MAX_AGENTS,
@@ -19,7 +20,7 @@ import {
   MAX_VALUE_COST,
 } from '../core/types/limits.js';
 import { isClusterName, NEWEST_FORMAT } from '../core/types/configuration.js';
-import { indexOf, isId, readMembership, writeMembership, type Membership } from '../core/types/membership.js';
+import { isId, readMembership, writeMembership, type Membership } from '../core/types/membership.js';
 import { FORMAT_VERSION, segmentHeader, type Members, type Stamp } from './format.js';
 import { JournalError, RESTORE_ADVICE } from './journal-error.js';
 import { describeError, hasCode } from '../common/errors.js';
@@ -297,7 +298,7 @@ export function stampOf(identity: Identity): Stamp {
 
 /** The members as journal records refer to them. */
 export function membersOf({ agents, self, joined }: Identity): Members {
-  const index = joined === undefined ? indexOfAddress(agents, self) : indexOf(joined);
+  const index = joined === undefined ? indexOfAddress(agents, self) : agentOfId(memberId(joined.id));
   if (index === undefined) throw new RangeError(`${formatAddress(self)} is not among the agents`);
   return { agents, self: index };
 }

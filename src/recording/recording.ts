@@ -1,6 +1,7 @@
 import type { AgentState } from '../core/state/state.js';
 import { formatAddress } from '../core/types/address.js';
 import type { Event } from '../core/types/event.js';
+import { idOfAgent } from '../core/types/ids.js';
 import { addressAt } from '../core/types/membership.js';
 import type { Digest } from './digest.js';
 
@@ -65,5 +66,5 @@ export function isEvent(step: RecordedStep): step is RecordedEvent {
 export function addressOf({ config, learner }: AgentState): string {
   const { self, agents, joined = learner.membership } = config;
   const address = agents[self] ?? addressAt(joined, self);
-  return address === undefined ? `member ${self + 1}` : formatAddress(address);
+  return address === undefined ? `member ${idOfAgent(self)}` : formatAddress(address);
 }

@@ -37,7 +37,7 @@
 import { isBehind, target } from '../core/liveness/catchup.js';
 import type { LearnerState } from '../core/state/learner-state.js';
 import { formatAddress, nameOf, type Address } from '../core/types/address.js';
-import type { AgentIndex, Entry } from '../core/types/ids.js';
+import { idOfAgent, type AgentIndex, type Entry } from '../core/types/ids.js';
 import { addressAt, indexOf } from '../core/types/membership.js';
 import { textOf } from '../core/types/value.js';
 import { Driver, type DriverCallbacks } from '../driver/driver.js';
@@ -701,7 +701,8 @@ export class Node implements StatusSource {
     const { options, identity, state, security, clock } = this.#recovered;
     const { guard } = security;
     const pass =
-      guard && new NodeCredentials(options.data_dir, state.config.self + 1, 'operate', () => guard.keyring);
+      guard &&
+      new NodeCredentials(options.data_dir, idOfAgent(state.config.self), 'operate', () => guard.keyring);
     return new ReplicationPeers({
       state,
       driver: this.#driver,

@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib';
 import { describeError, hasCode } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 import { ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
-import { NO_CLIENT, type AgentIndex, type Entry } from '../core/types/ids.js';
+import { NO_CLIENT, idOfAgent, type AgentIndex, type Entry } from '../core/types/ids.js';
 import type { JournalRecord } from '../core/types/record.js';
 import type { Value } from '../core/types/value.js';
 import { JournalError } from '../journal/journal-error.js';
@@ -184,7 +184,7 @@ export class AttachmentStore {
       if (this.#stopped) break;
       try {
         const bytes = await fetch(name);
-        verifyAttachment(name, bytes, `${name} of member ${member + 1}`);
+        verifyAttachment(name, bytes, `${name} of member ${idOfAgent(member)}`);
         this.#last_source = member;
         return bytes;
       } catch (error) {

@@ -6,7 +6,7 @@ import { NewDirectory } from '../../src/backup/new-directory.js';
 import { rebuild } from '../../src/backup/rebuild.js';
 import { readRecoverySource } from '../../src/backup/recovery-source.js';
 import { decreeOf } from '../../src/core/types/decree.js';
-import { clientId, requestNumber, round } from '../../src/core/types/ids.js';
+import { clientId, requestNumber, round, memberId } from '../../src/core/types/ids.js';
 import { MAX_ROUND_JUMP } from '../../src/core/types/limits.js';
 import { firstMembers, indexOf } from '../../src/core/types/membership.js';
 import { CLIENT_IDS_PER_ROUND } from '../../src/core/types/message.js';
@@ -24,7 +24,7 @@ describe('recovering from a one-off backup that lacks its end', () => {
     const [backup, target] = [join(root(), 'backup'), join(root(), 'target')];
     const joined = { id: 2, membership: firstMembers([SELF]) };
     const identity = { self: SELF, agents: [SELF], joined, is_backup: true, segment_bytes: 4096 } as const;
-    const made = await NewDirectory.make(backup, identity, indexOf({ id: 1 }));
+    const made = await NewDirectory.make(backup, identity, indexOf({ id: memberId(1) }));
     const id = clientId(ROUND * CLIENT_IDS_PER_ROUND + 1);
     for (const [no, value] of ['intact', 'zeroed'].entries()) {
       made.append(decreeOf({ id, no: requestNumber(no), noset: false }, value));

@@ -12,7 +12,7 @@ import { install } from '../../src/core/safety/installation.js';
 import { decreeOfConfiguration } from '../../src/core/types/configuration.js';
 import { NO_OP } from '../../src/core/types/decree.js';
 import type { Address } from '../../src/core/types/address.js';
-import { agentIndex, entry, round } from '../../src/core/types/ids.js';
+import { agentIndex, entry, round, memberId } from '../../src/core/types/ids.js';
 import { firstMembers, type Member } from '../../src/core/types/membership.js';
 import { initialise, readIdentity } from '../../src/journal/identity.js';
 import { addresses, config, hello } from '../support/make.js';
@@ -20,7 +20,7 @@ import { OneAgent } from '../support/one-agent.js';
 import { urlOf } from '../support/project.js';
 
 const MEMBERS = firstMembers(addresses(3)).members;
-const FOURTH: Member = { id: 4, address: addresses(4)[3]!, journal: '', role: 'voter' };
+const FOURTH: Member = { id: memberId(4), address: addresses(4)[3]!, journal: '', role: 'voter' };
 
 /** Recovers from the directories of `present`, in a cluster of three that had begun to promote a fourth member. */
 function left(...present: number[]): RecoveredLog {

@@ -7,7 +7,7 @@ import { readRecoverySource } from '../../src/backup/recovery-source.js';
 import { takeBackup } from '../../src/backup/take.js';
 import { ATTACHMENTS_FORMAT, decreeOfConfiguration } from '../../src/core/types/configuration.js';
 import { NO_REQUEST, type Decree } from '../../src/core/types/decree.js';
-import { entry, round } from '../../src/core/types/ids.js';
+import { entry, round, memberId } from '../../src/core/types/ids.js';
 import { firstMembers } from '../../src/core/types/membership.js';
 import { MessageType, type LogResponse } from '../../src/core/types/message.js';
 import { textOf } from '../../src/core/types/value.js';
@@ -86,7 +86,7 @@ describe('taking a backup', () => {
         ...about,
         node,
         address: agents[0]!,
-        member: 1,
+        member: memberId(1),
         committed: entry(AT + 1),
         is_all: true,
       };
@@ -143,7 +143,14 @@ describe('taking a backup', () => {
     try {
       const node = { address: '127.0.0.1', port: String((server.address() as AddressInfo).port) };
       const about = { agents, membership: firstMembers(agents), cluster: undefined, round: round(1) };
-      const source = { ...about, node, address: agents[0]!, member: 1, committed: entry(7), is_all: true };
+      const source = {
+        ...about,
+        node,
+        address: agents[0]!,
+        member: memberId(1),
+        committed: entry(7),
+        is_all: true,
+      };
       expect(await takeBackup(source, join(directory, 'copy'))).to.equal(7);
       expect(await readdir(attachmentsPath(join(directory, 'copy')))).to.deep.equal([kept]);
       const reason = await takeBackup(source, join(directory, 'other')).catch(String);
@@ -173,7 +180,14 @@ describe('taking a backup', () => {
       const agents = [{ address: '127.0.0.1', port: '7001' }];
       const node = { address: '127.0.0.1', port: String((server.address() as AddressInfo).port) };
       const about = { agents, membership: firstMembers(agents), cluster: undefined, round: round(1) };
-      const source = { ...about, node, address: agents[0]!, member: 1, committed: entry(9), is_all: true };
+      const source = {
+        ...about,
+        node,
+        address: agents[0]!,
+        member: memberId(1),
+        committed: entry(9),
+        is_all: true,
+      };
       const copy = join(directory, 'copy');
       expect(await takeBackup(source, copy)).to.equal(9);
       expect(requested).to.deep.equal([0, 3, 3, 6]);

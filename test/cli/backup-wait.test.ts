@@ -7,7 +7,7 @@ import { readRecoverySource } from '../../src/backup/recovery-source.js';
 import type { LogDescription } from '../../src/cluster/members/member-requests.js';
 import { formatAddress, type Address } from '../../src/core/types/address.js';
 import { NO_REQUEST } from '../../src/core/types/decree.js';
-import { entry } from '../../src/core/types/ids.js';
+import { entry, memberId } from '../../src/core/types/ids.js';
 import { firstMembers, writeMembership } from '../../src/core/types/membership.js';
 import { MessageType, type Message } from '../../src/core/types/message.js';
 import { encodeMessage } from '../../src/wire/codec/codec.js';
@@ -68,7 +68,7 @@ class NewLeader {
     this.requests_left--;
     const name = formatAddress(this.address);
     return {
-      member: 1,
+      member: memberId(1),
       leader: name,
       agents: [name],
       membership: writeMembership(firstMembers([this.address])),

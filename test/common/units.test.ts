@@ -49,18 +49,18 @@ describe('common: rate limits, counters and logging', () => {
     const clock = new ManualClock();
     const { log, lines } = recordingLog();
     const limited = limitedLog(log, clock.now_ms);
-    for (let i = 0; i < 100; i++) limited('warn', 'flood', 'again');
+    for (let i = 0; i < 100; i++) limited('warn', 'accept-failed', 'again');
     const passed = lines.all.length;
     expect(passed).to.be.within(1, 10);
-    limited('info', 'other', 'a\nb', { remote: 'x\u001by' });
+    limited('info', 'abdicated', 'a\nb', { remote: 'x\u001by' });
     expect(lines.all.at(-1)).to.deep.equal({
       level: 'info',
-      code: 'other',
+      code: 'abdicated',
       text: 'a\\u{a}b',
       details: { remote: 'x\\u{1b}y' },
     });
     clock.time_ms += 1_000;
-    limited('warn', 'flood', 'again');
+    limited('warn', 'accept-failed', 'again');
     expect(lines.all.at(-1)!.details).to.deep.equal({ held_back: 100 - passed });
   });
 });

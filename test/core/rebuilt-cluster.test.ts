@@ -4,12 +4,12 @@ import { install } from '../../src/core/safety/installation.js';
 import { advance, learnChosen } from '../../src/core/safety/learner.js';
 import type { AgentState } from '../../src/core/state/state.js';
 import { decreeOfConfiguration, type ConfigurationEntry } from '../../src/core/types/configuration.js';
-import { agentIndex, entry } from '../../src/core/types/ids.js';
+import { agentIndex, entry, memberId } from '../../src/core/types/ids.js';
 import { firstMembers, indexOf, type Member, type Membership } from '../../src/core/types/membership.js';
 import { addresses, config } from '../support/make.js';
 
 const member = (id: number, role: Member['role']): Member => ({
-  id,
+  id: memberId(id),
   address: addresses(id)[id - 1]!,
   journal: '',
   role,

@@ -1,3 +1,4 @@
+import { memberId } from '../../src/core/types/ids.js';
 import type { Member, MemberList, Membership } from '../../src/core/types/membership.js';
 import { addresses } from './make.js';
 import type { SeededRandom } from './random.js';
@@ -22,7 +23,10 @@ export function anyChange(
     return { next, members: withRole(staying, voters, 'gone', random) };
   }
   const address = addresses(next)[next - 1]!;
-  return { next: next + 1, members: [...members, { id: next, address, journal: '', role: 'joining' }] };
+  return {
+    next: next + 1,
+    members: [...members, { id: memberId(next), address, journal: '', role: 'joining' }],
+  };
 }
 
 function withRole(

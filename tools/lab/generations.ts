@@ -1,6 +1,6 @@
 import type { Decree } from '../../src/core/types/decree.js';
 import type { VersionChange } from '../../src/core/types/app-version.js';
-import type { AgentIndex, Entry } from '../../src/core/types/ids.js';
+import { agentOfId, type AgentIndex, type Entry, type MemberId } from '../../src/core/types/ids.js';
 import { textOf } from '../../src/core/types/value.js';
 
 /** The application part of a configuration entry: a change of the active version, or an entry to skip. */
@@ -52,12 +52,10 @@ export class Generations {
       const { id, no, noset, value } = next.decree;
       if (id !== 0 || noset || no !== this.#no) continue;
       const { members, app } = JSON.parse(textOf(value)) as {
-        members?: { id: number; role: string }[];
+        members?: { id: MemberId; role: string }[];
         app?: ApplicationEntry;
       };
-      const voters = members
-        ?.filter(({ role }) => role === 'voter')
-        .map((member) => (member.id - 1) as AgentIndex);
+      const voters = members?.filter(({ role }) => role === 'voter').map((member) => agentOfId(member.id));
       if (voters !== undefined && !this.#change(voters)) continue;
       if (app !== undefined) this.#application_entries.set(this.#next, app);
       this.#no++;

@@ -1,5 +1,5 @@
 import type { Address } from '../../src/core/types/address.js';
-import type { AgentIndex } from '../../src/core/types/ids.js';
+import { agentOfId, idOfAgent, agentIndex, type AgentIndex } from '../../src/core/types/ids.js';
 import {
   firstMembers,
   indexOf,
@@ -27,13 +27,13 @@ export function listFrom(
 ): MemberList {
   const { voters = '', ...others } = roles;
   const wanted = Object.entries({ voter: voters, ...others }).flatMap(([role, agents]) =>
-    agents.split(',').map((agent) => [Number(agent) + 1, role as Member['role']] as const),
+    agents.split(',').map((agent) => [idOfAgent(agentIndex(Number(agent))), role as Member['role']] as const),
   );
   const gone = members.filter(({ id, role }) => role === 'voter' && !wanted.some(([one]) => one === id));
   const all = [...wanted, ...gone.map(({ id }) => [id, 'gone'] as const)].sort(([a], [b]) => a - b);
   const last = Math.max(next - 1, ...all.map(([id]) => id));
   return {
     next: last + 1,
-    members: all.map(([id, role]) => ({ id, address: addressOf(id - 1), journal: '', role })),
+    members: all.map(([id, role]) => ({ id, address: addressOf(agentOfId(id)), journal: '', role })),
   };
 }

@@ -432,7 +432,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   sole_voter_must_be_armed: [
     'The former sole voter waits for an arming entry.',
-    ['core/safety/claim', 'voter + 1', '$& && !$on'],
+    ['core/safety/claim', 'idOfAgent(voter)', '$& && !$on'],
   ],
   claim_timeout_is_success: [
     'A claim request that timed out counts as successful.',

@@ -1,5 +1,5 @@
 import { printable } from '../../common/logging.js';
-import type { AgentIndex, Entry } from '../../core/types/ids.js';
+import { idOfAgent, type AgentIndex, type Entry } from '../../core/types/ids.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import { list } from '../../cluster/members/plan.js';
 import type { Rollout } from '../../cluster/members/rollout.js';
@@ -157,7 +157,7 @@ function withoutActiveVersion(inputs: RolloutInputs): RolloutState {
   if (old !== undefined) {
     return blockedUnlessReported(
       inputs,
-      `member ${old.index + 1} runs the active version ${active_version}, but cannot lead yet`,
+      `member ${idOfAgent(old.index)} runs the active version ${active_version}, but cannot lead yet`,
     );
   }
   const cause = `no reachable voter runs the active version ${active_version}`;
@@ -170,7 +170,7 @@ function withoutActiveVersion(inputs: RolloutInputs): RolloutState {
   }
   const differs = run?.differs_at === entry;
   // An unreachable member may have the active version or a newer snapshot.
-  const absent = voters.flatMap(({ index, is_here }) => (is_here ? [] : index + 1));
+  const absent = voters.flatMap(({ index, is_here }) => (is_here ? [] : idOfAgent(index)));
   const mismatch = `${cause}, and ${differs ? `this version diverges at entry ${entry}` : unknownResponse(entry)}`;
   const { text, suggestion } =
     absent.length === 0
@@ -206,7 +206,7 @@ function cutoverState(inputs: RolloutInputs): Rollout {
   const reason =
     late.length === 0
       ? `it is replacing version ${active_version}`
-      : `waiting for the application on member ${list(late.map(({ index }) => index + 1))}`;
+      : `waiting for the application on member ${list(late.map(({ index }) => idOfAgent(index)))}`;
   return { state: 'taking-over', reason };
 }
 

@@ -3,7 +3,7 @@ import { isMarkedSkipped } from '../../core/safety/learner.js';
 import type { AgentState } from '../../core/state/state.js';
 import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
 import type { Event } from '../../core/types/event.js';
-import type { AgentIndex, Entry } from '../../core/types/ids.js';
+import { idOfAgent, type AgentIndex, type Entry } from '../../core/types/ids.js';
 import { indexOf } from '../../core/types/membership.js';
 import type { After } from '../../driver/ports.js';
 import type { Peers } from '../../cluster/members/peers.js';
@@ -88,7 +88,7 @@ export class Skips {
   async #whyExecuted(entry: Entry): Promise<string | undefined> {
     const { state, peers, hasProcessed } = this.#options;
     const { members } = state.learner.membership;
-    const others = members.filter(({ id, role }) => role !== 'gone' && id !== state.config.self + 1);
+    const others = members.filter(({ id, role }) => role !== 'gone' && id !== idOfAgent(state.config.self));
     const found = others.map(async (member) => {
       const index = indexOf(member);
       const { is_present, saved = 0 } = peers.peerState(index);

@@ -1,7 +1,8 @@
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Command } from 'commander';
-import { formatAddress, OptionError, parseAddress, type AgentOptions, type Log } from '../../index.js';
+import type { Log } from '../../common/logging.js';
+import { formatAddress, OptionError, parseAddress, type AgentOptions } from '../../index.js';
 import { unsupportedPlatform } from '../../journal/native-lock.js';
 import { unescapePattern, whyInvalidPatterns } from '../../keep/program/paths/ignore-flag.js';
 import { removeFence } from '../../keep/legacy/fence.js';

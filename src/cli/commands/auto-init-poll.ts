@@ -4,6 +4,7 @@ import { createServer, type Socket } from 'node:net';
 import type { EmptyNode, PollResponse, RunningNode } from '../../cluster/members/founding.js';
 import { isMembersRequest, respond } from '../../cluster/members/member-requests.js';
 import { readAddress } from '../../core/types/address.js';
+import { idOfAgent, agentIndex } from '../../core/types/ids.js';
 import { readMembership } from '../../core/types/membership.js';
 import { formatAddress, type Address } from '../../index.js';
 import { isVolumeId } from '../../journal/volume-id.js';
@@ -118,7 +119,7 @@ function readRunningNode({ agents, membership, founders }: Fields): RunningNode 
   const current = readMembership(membership)?.members;
   if (current === undefined || !isListOf(agents, isAddress)) return undefined;
   const isMember = (index: number): boolean =>
-    current.some(({ id, role }) => id === index + 1 && role !== 'gone');
+    current.some(({ id, role }) => id === idOfAgent(agentIndex(index)) && role !== 'gone');
   const volumes: readonly unknown[] = Array.isArray(founders) ? founders : [];
   return {
     state: 'running',

@@ -1,8 +1,8 @@
 import { Option, type Command } from 'commander';
 import { readRecoverySource, startWarning } from '../../backup/recovery-source.js';
 import { takeBackup, type Source } from '../../backup/take.js';
-import { entry, round } from '../../core/types/ids.js';
-import { addressAt, indexOf, readMembership } from '../../core/types/membership.js';
+import { entry, round, agentOfId } from '../../core/types/ids.js';
+import { addressAt, readMembership } from '../../core/types/membership.js';
 import { formatAddress, OptionError, parseAddress, type Address } from '../../index.js';
 import { readCredentials, type Credentials } from '../../keys/credentials.js';
 import type { LogDescription } from '../../cluster/members/member-requests.js';
@@ -136,7 +136,7 @@ async function sourceAt(
   return {
     node,
     credentials,
-    address: addressAt(membership, indexOf({ id: own.member })) ?? node,
+    address: addressAt(membership, agentOfId(own.member)) ?? node,
     member: own.member,
     agents: own.agents.map((agent) => parseAddress(agent, 'a member')),
     membership,

@@ -8,12 +8,13 @@ import {
 } from '../../backup/continuous/first-use.js';
 import { timelinesOf } from '../../backup/continuous/layout.js';
 import { removeInterruptedRestore } from '../../backup/new-directory.js';
+import type { Log } from '../../common/logging.js';
 import { hideCredentials } from '../../object-store/credentials.js';
 import { openStore } from '../../object-store/open-store.js';
 import { createStoreDirectory } from '../../object-store/directory-store.js';
 import { describeError, hasCode } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
-import { OptionError, type Address, type Log } from '../../index.js';
+import { OptionError, type Address } from '../../index.js';
 import { initialise, requireInitialisable } from '../../journal/identity.js';
 import { lockDirectory } from '../../journal/lock.js';
 import { identityPath } from '../../journal/segment.js';

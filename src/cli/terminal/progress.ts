@@ -1,5 +1,5 @@
+import type { Log } from '../../common/logging.js';
 import { durationText } from '../../core/types/duration.js';
-import type { Log } from '../../index.js';
 import { progressLine, progressText, type Progress } from './progress-text.js';
 import type { Task } from './task.js';
 import { atNextTick } from '../../common/ticks.js';

@@ -1,6 +1,6 @@
 import { describeError } from '../../common/errors.js';
 import { libc } from '../../common/linux.js';
-import type { Log } from '../../index.js';
+import type { Log } from '../../common/logging.js';
 
 const AF_UNIX = 1;
 const SOCK_DGRAM = 2;

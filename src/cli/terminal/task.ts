@@ -1,3 +1,4 @@
+import type { LogCode } from '../../common/log-codes.js';
 import type { CatchUpStatus } from '../../server/monitoring/status.js';
 
 /** A long-running activity of a node. */
@@ -6,7 +7,7 @@ export interface Task {
   readonly what: string;
   readonly unit: 'bytes' | 'entries';
   /** The log code; `progress` by default. */
-  readonly code?: string;
+  readonly code?: LogCode;
   /** Absent if unknown. */
   readonly done?: number | undefined;
   readonly total?: number | undefined;

@@ -15,7 +15,7 @@ import { statSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { sameAddress, type Address } from '../../core/types/address.js';
-import type { AgentIndex } from '../../core/types/ids.js';
+import { agentOfId, idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
 import { everyTenSeconds } from '../../keys/file-watch.js';
 import {
@@ -166,7 +166,7 @@ export class Security {
   #prove(trust: PeerAuth, { learner }: AgentState, socket: Socket, peer: Address): Socket {
     const member = learner.membership.members.findLast(({ address }) => sameAddress(address, peer));
     const index = this.#routes().findLast(({ address }) => sameAddress(address, peer))?.index;
-    const agent = index ?? (member && ((member.id - 1) as AgentIndex));
+    const agent = index ?? (member && agentOfId(member.id));
     if (agent !== undefined) return trust.prove(socket, agent);
     return socket.destroy(new Error('no member has this address'));
   }
@@ -195,7 +195,7 @@ function guardOf(
   places: readonly string[],
   given: CertificateWatch | undefined,
 ): AuthConfig {
-  const own = String(self + 1);
+  const own = String(idOfAgent(self));
   return {
     get keyring() {
       return trust.keyring;

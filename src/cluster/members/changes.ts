@@ -24,7 +24,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isHandingOver, knownLeader } from '../../core/liveness/election.js';
 import { formatAddress, sameAddress, type Address } from '../../core/types/address.js';
 import { FORMAT, formatAfterSnapshot } from '../../core/types/configuration.js';
-import type { AgentIndex } from '../../core/types/ids.js';
+import { idOfAgent, memberId, type AgentIndex } from '../../core/types/ids.js';
 import type { Event } from '../../core/types/event.js';
 import { MAX_AGENTS } from '../../core/types/limits.js';
 import { indexOf, type Member, type MemberList, type Membership } from '../../core/types/membership.js';
@@ -174,7 +174,7 @@ export class MembershipChanges {
   }
 
   #step(conditions = this.#conditionOf): Step | undefined {
-    return nextStep(this.#membership, this.#options.state.config.self + 1, conditions);
+    return nextStep(this.#membership, idOfAgent(this.#options.state.config.self), conditions);
   }
 
   /** Describes the change in progress, if any. */
@@ -200,7 +200,7 @@ export class MembershipChanges {
   get pending_election(): { readonly in_progress: string; readonly blocked_by: string } | undefined {
     const { electorate } = this.#options.state.proposer.term ?? {};
     if (electorate === undefined || electorate.generation === this.#membership.generation) return undefined;
-    const previous = list(electorate.voters.map((voter) => voter + 1));
+    const previous = list(electorate.voters.map(idOfAgent));
     return {
       in_progress: 'the new voters have not elected a leader yet',
       blocked_by: `until the new voters elect a leader, writes are committed by a majority of the previous voters: ${previous}`,
@@ -307,7 +307,7 @@ export class MembershipChanges {
     }
     const refusal = this.#whyNotAdd(address, role, known, instead);
     if (refusal !== undefined) return { ok: false, text: refusal };
-    const fresh: Member = { id: next, address, journal: '', role };
+    const fresh: Member = { id: memberId(next), address, journal: '', role };
     const others = members.flatMap((member) => {
       if (member.id !== instead?.id) return member;
       return member.role === 'voter' ? { ...member, leaving: next } : [];

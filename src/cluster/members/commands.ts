@@ -1,4 +1,5 @@
 import { formatAddress, type Address } from '../../core/types/address.js';
+import { idOfAgent } from '../../core/types/ids.js';
 import { addressAt, otherMember } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Identity } from '../../journal/identity.js';
@@ -41,5 +42,5 @@ export function removalOf(
 ): RemovedError {
   const via = other === undefined ? 'HOST:PORT' : formatAddress(other);
   const address = addressAt(learner.membership, config.self) ?? self;
-  return new RemovedError(config.self + 1, address, commandsVia(via, key !== undefined));
+  return new RemovedError(idOfAgent(config.self), address, commandsVia(via, key !== undefined));
 }

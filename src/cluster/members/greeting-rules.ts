@@ -9,7 +9,7 @@
  */
 import { formatAddress } from '../../core/types/address.js';
 import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
-import { agentIndex, type AgentIndex } from '../../core/types/ids.js';
+import { agentIndex, idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import type { Member } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { MemberMetadataMap } from '../../journal/member-metadata.js';
@@ -72,7 +72,7 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
   if (voted !== '' && !isSameJournal(voted, greeting.journal)) {
     return (
       `${peer} has a different journal from the one it voted with: its disk was replaced. Run ` +
-      `"${here.command(`replace ${from + 1} ${peer}`)}" and create a new data directory for it`
+      `"${here.command(`replace ${idOfAgent(from)} ${peer}`)}" and create a new data directory for it`
     );
   }
   const note = here.notes.get(from);
@@ -104,7 +104,7 @@ function otherClusterRefusal(here: GreetingContext, from: AgentIndex, { members 
     : 'Start it';
   return (
     `${nameOf(here, from)} belongs to ${describeOtherCluster(members, listOf(here))}. ${remedy} from its ` +
-    `data directory for this cluster, or remove it: "${here.command(`remove ${from + 1}`)}"`
+    `data directory for this cluster, or remove it: "${here.command(`remove ${idOfAgent(from)}`)}"`
   );
 }
 
@@ -123,7 +123,7 @@ export function identityConflictOf(
     return (
       `${peer} has recorded a different journal for this node: this node's disk was ` +
       'replaced, and its votes are lost. Restore the old disk, or run "paxosd replace ' +
-      `${here.self + 1} ${nameOf(here, here.self)}" on another member and create a ` +
+      `${idOfAgent(here.self)} ${nameOf(here, here.self)}" on another member and create a ` +
       'new data directory here. Until then the cluster continues without this node'
     );
   }
@@ -170,7 +170,7 @@ export function isSameJournal(a: string, b: string): boolean {
 
 export function nameOf({ memberOf }: Pick<GreetingContext, 'memberOf'>, index: AgentIndex): string {
   const member = memberOf(index);
-  return member === undefined ? `member ${index + 1}` : formatAddress(member.address);
+  return member === undefined ? `member ${idOfAgent(index)}` : formatAddress(member.address);
 }
 
 /**

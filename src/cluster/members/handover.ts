@@ -14,7 +14,7 @@
  */
 import { formatAddress } from '../../core/types/address.js';
 import type { Event } from '../../core/types/event.js';
-import type { AgentIndex } from '../../core/types/ids.js';
+import { idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import { addressAt } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import { whyNoSuccessor } from './member-list.js';
@@ -125,8 +125,9 @@ export class Handover {
     if (leader !== undefined && leader !== self) return { ok: true, leader };
     const why =
       this.#whyNot(successor) ??
-      `member ${successor + 1} did not become leader within ${leader_timeout_ms} ms`;
-    const subject = leader === undefined ? 'no leader is known now' : `member ${self + 1} remains the leader`;
+      `member ${idOfAgent(successor)} did not become leader within ${leader_timeout_ms} ms`;
+    const subject =
+      leader === undefined ? 'no leader is known now' : `member ${idOfAgent(self)} remains the leader`;
     return refused(`${why}; ${subject}`);
   }
 
@@ -199,7 +200,7 @@ export class Handover {
   #whyNot(peer: AgentIndex): string | undefined {
     const address = addressAt(this.#options.state.learner.membership, peer);
     const name = address === undefined ? '' : formatAddress(address);
-    return whyNoSuccessor(peer + 1, name, this.#options.peers.peerState(peer));
+    return whyNoSuccessor(idOfAgent(peer), name, this.#options.peers.peerState(peer));
   }
 
   /** Returns the eligible, caught-up voter that sent a message most recently and so is most likely alive. */

@@ -23,7 +23,7 @@
  * Exclusion only drops messages, which Paxos tolerates at any time. If nodes disagree about it, that costs
  * time and never data.
  */
-import type { AgentIndex } from '../../core/types/ids.js';
+import { agentOfId, idOfAgent, memberId, type AgentIndex } from '../../core/types/ids.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import { MessageType, type PeerMessage } from '../../core/types/message.js';
 
@@ -132,7 +132,7 @@ export function claimsLeadership({ type }: Pick<PeerMessage, 'type'>): boolean {
 /** Returns the `links` field of a greeting, such as `2:tcp,3:down`; undefined if all links work. */
 export function formatLinkFaults(faults: LinkFaults): string | undefined {
   if (faults.size === 0) return undefined;
-  return Array.from(faults, ([peer, fault]) => `${peer + 1}:${fault}`).join();
+  return Array.from(faults, ([peer, fault]) => `${idOfAgent(peer)}:${fault}`).join();
 }
 
 /** Ignores items that a later release may add. */
@@ -140,7 +140,7 @@ export function parseLinkFaults(text = ''): LinkFaults {
   const faults = new Map<AgentIndex, LinkFault>();
   for (const [, id, name] of text.matchAll(/(?:^|,)([1-9]\d{0,8}):(\w+)/g)) {
     const fault = LINK_FAULTS.find((known) => known === name);
-    if (fault !== undefined) faults.set((Number(id) - 1) as AgentIndex, fault);
+    if (fault !== undefined) faults.set(agentOfId(memberId(Number(id))), fault);
   }
   return faults;
 }

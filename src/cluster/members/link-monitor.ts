@@ -10,7 +10,7 @@
  * counted only while both nodes are running: each tick of this node and each greeting of the peer vouches for
  * one interval.
  */
-import type { AgentIndex } from '../../core/types/ids.js';
+import { idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import type { Greeting } from '../../core/types/message.js';
 import {
   excludedVoters,
@@ -336,7 +336,7 @@ function brokenLinks(reports: ReadonlyMap<AgentIndex, VoterReport>): BrokenLink[
   const broken: BrokenLink[] = [];
   for (const [voter, { faults }] of reports) {
     for (const [peer, fault] of faults) {
-      if (reports.has(peer)) broken.push({ member: voter + 1, peer: peer + 1, fault });
+      if (reports.has(peer)) broken.push({ member: idOfAgent(voter), peer: idOfAgent(peer), fault });
     }
   }
   return broken;

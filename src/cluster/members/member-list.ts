@@ -1,7 +1,7 @@
 import { target } from '../../core/liveness/catchup.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import { formatAddress } from '../../core/types/address.js';
-import type { AgentIndex } from '../../core/types/ids.js';
+import { idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import { indexOf, type Member, type Role } from '../../core/types/membership.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { AgentState } from '../../core/state/state.js';
@@ -176,8 +176,8 @@ export function memberList(
 
   const reachable = reachableVoters(state, stateOf, { ineligible, keeps, version, standby }, slow_members);
   return {
-    self: config.self + 1,
-    leader: leader === undefined ? null : leader + 1,
+    self: idOfAgent(config.self),
+    leader: leader === undefined ? null : idOfAgent(leader),
     members: present.map((member) => {
       const index = indexOf(member);
       const { id, role, leaving } = member;
@@ -318,7 +318,7 @@ function reachableVoters(
   return learner.membership.voters.flatMap((voter) => {
     const reported = voter === config.self ? { ...local, is_present: true } : stateOf(voter);
     return reported.is_present
-      ? [{ ...reported, id: voter + 1, is_slow: slow_members.includes(voter + 1) }]
+      ? [{ ...reported, id: idOfAgent(voter), is_slow: slow_members.includes(idOfAgent(voter)) }]
       : [];
   });
 }

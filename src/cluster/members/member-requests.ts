@@ -20,7 +20,14 @@ import { formatAddress, readAddress, type Address } from '../../core/types/addre
 import { target } from '../../core/liveness/catchup.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import { errorText, type ErrorCode } from '../../core/types/errors.js';
-import { entry, type AgentIndex, type Entry } from '../../core/types/ids.js';
+import {
+  entry,
+  idOfAgent,
+  memberId,
+  type AgentIndex,
+  type Entry,
+  type MemberId,
+} from '../../core/types/ids.js';
 import { addressAt, indexOf, writeMembership, type Member } from '../../core/types/membership.js';
 import { MessageType, type ClientRequest, type Message } from '../../core/types/message.js';
 import type { AgentState } from '../../core/state/state.js';
@@ -76,7 +83,7 @@ export interface MemberRequestsOptions {
 /** Describes a node's log for programs that copy it. */
 export interface LogDescription {
   /** The ID of the reporting member. */
-  readonly member: number;
+  readonly member: MemberId;
   readonly leader: string | null;
   /** The founding members. Later members appear in the log by ID. */
   readonly agents: readonly string[];
@@ -281,7 +288,8 @@ export class MemberRequests {
     const { changes } = this.#options.members;
     // Accept the ID of a member that has already been removed.
     const member =
-      this.#memberNamed(name) ?? (/^[1-9][0-9]{0,8}$/.test(name) ? { id: Number(name) } : undefined);
+      this.#memberNamed(name) ??
+      (/^[1-9][0-9]{0,8}$/.test(name) ? { id: memberId(Number(name)) } : undefined);
     return member === undefined ? { ok: false, text: changes.unknown(name) } : changed(await change(member));
   }
 
@@ -302,7 +310,7 @@ export class MemberRequests {
     }
     const to: AgentIndex | undefined = member && indexOf(member);
     const outcome = await handover.transfer(to);
-    return outcome.ok ? { ok: true, answer: { leader: outcome.leader + 1 } } : outcome;
+    return outcome.ok ? { ok: true, answer: { leader: idOfAgent(outcome.leader) } } : outcome;
   }
 
   /** Returns the information needed to read the log and identify the members in it. */
@@ -314,7 +322,7 @@ export class MemberRequests {
     const leader = knownLeader(state);
     const address = leader === undefined ? undefined : addressAt(learner.membership, leader);
     return {
-      member: config.self + 1,
+      member: idOfAgent(config.self),
       leader: address === undefined ? null : formatAddress(address),
       agents: config.agents.map(formatAddress),
       cluster: config.cluster,

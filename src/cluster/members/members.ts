@@ -1,4 +1,4 @@
-import type { AgentIndex } from '../../core/types/ids.js';
+import { idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import { newAddresses } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { ClientListener } from '../../net/clients/client-listener.js';
@@ -123,7 +123,7 @@ export class Members {
   /** Reserves connection slots so that peers can connect even when clients have reached the limit. */
   reserveSlots(): void {
     const { state, peers, reserve } = this.options;
-    const others = state.learner.membership.members.filter(({ id }) => id !== state.config.self + 1);
+    const others = state.learner.membership.members.filter(({ id }) => id !== idOfAgent(state.config.self));
     reserve(peers.hosts, others.length);
   }
 

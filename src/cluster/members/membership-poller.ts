@@ -1,6 +1,6 @@
 import { readAddress, type Address } from '../../core/types/address.js';
-import { entry as toEntry, type AgentIndex, type Entry } from '../../core/types/ids.js';
-import { indexOf, readMembership, type Membership } from '../../core/types/membership.js';
+import { entry as toEntry, agentOfId, memberId, type AgentIndex, type Entry } from '../../core/types/ids.js';
+import { readMembership, type Membership } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import { ownCredentials } from '../../keys/credentials.js';
 import type { Keyring } from '../../keys/keyring.js';
@@ -106,7 +106,7 @@ export function parseMembershipUpdate(text: string, list: string): MembershipUpd
     const addresses = Array.isArray(agents) ? agents.flatMap((one) => readAddress(one) ?? []) : [];
     const is_ours = listOf({ agents: addresses, cluster: cluster as string | undefined }) === list;
     if (!is_ours || read === undefined || !isCount(member) || !isCount(committed)) return undefined;
-    return { from: indexOf({ id: member }), membership: read, committed: toEntry(committed) };
+    return { from: agentOfId(memberId(member)), membership: read, committed: toEntry(committed) };
   } catch {
     return undefined;
   }

@@ -29,7 +29,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isBehind, target } from '../../core/liveness/catchup.js';
 import { formatAddress, indexOfName, sameAddress, type Address } from '../../core/types/address.js';
 import { FORMAT } from '../../core/types/configuration.js';
-import type { AgentIndex, Entry } from '../../core/types/ids.js';
+import { idOfAgent, type AgentIndex, type Entry } from '../../core/types/ids.js';
 import { isLeadershipCheck } from '../../core/types/limits.js';
 import {
   addressAt,
@@ -282,10 +282,10 @@ export class Peers {
         // For this node, `#checkReadiness` logs the condition.
         if (voter === self) return;
         if (exclusion === undefined) {
-          log('info', 'member-accepted', `member ${voter + 1} is no longer excluded`);
+          log('info', 'member-accepted', `member ${idOfAgent(voter)} is no longer excluded`);
         } else {
           const text =
-            `member ${voter + 1} can no longer lead or be promoted, ` +
+            `member ${idOfAgent(voter)} can no longer lead or be promoted, ` +
             `because it ${EXCLUSION_TEXTS[exclusion]}; "paxosd status" has the details`;
           log('warn', 'member-isolated', text);
         }
@@ -346,7 +346,7 @@ export class Peers {
         ([peer, { at_ms }]) =>
           now_ms - at_ms < WRONG_SOURCE_MS && !PEER_TRAITS[this.statusOf(peer)].is_sending,
       )
-      .map(([peer, { source }]) => ({ member: peer + 1, source }));
+      .map(([peer, { source }]) => ({ member: idOfAgent(peer), source }));
   }
 
   get slow_members(): number[] {
@@ -427,12 +427,12 @@ export class Peers {
   follow(): void {
     const { state, socket } = this.#options;
     const { members, next, no } = state.learner.membership;
-    for (const index of this.#unlogged.keys()) if (index + 1 < next) this.#unlogged.delete(index);
+    for (const index of this.#unlogged.keys()) if (idOfAgent(index) < next) this.#unlogged.delete(index);
     if (this.#newer_membership !== undefined && this.#newer_membership.no <= no) {
       this.#newer_membership = undefined;
     }
     const unread = [...this.#unlogged].map(([index, address]) => ({ index, address }));
-    const others = members.filter(({ id }) => id !== state.config.self + 1);
+    const others = members.filter(({ id }) => id !== idOfAgent(state.config.self));
     // A removed member gets no route if its address has been reused.
     const isThere = ({ role, address }: Member): boolean =>
       role !== 'gone' ||

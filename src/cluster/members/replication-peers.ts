@@ -18,7 +18,7 @@
 import type { Socket } from 'node:net';
 import { sameAddress, type Address } from '../../core/types/address.js';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { AgentIndex } from '../../core/types/ids.js';
+import { agentOfId, idOfAgent, memberId, type AgentIndex, type MemberId } from '../../core/types/ids.js';
 import { indexOf } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { LocalEndpoint } from '../../net/common/hosts.js';
@@ -197,9 +197,8 @@ export class ReplicationPeers {
     return failovers.length === 0 ? status : { ...status, failovers };
   }
 
-  /** This node's member ID, from 1. */
-  get self(): number {
-    return this.#options.state.config.self + 1;
+  get self(): MemberId {
+    return idOfAgent(this.#options.state.config.self);
   }
 
   /** This node's address in the member list. */
@@ -240,14 +239,14 @@ export class ReplicationPeers {
       const is_self = voter === state.config.self;
       const greeted_ms = release === undefined ? undefined : idle_ms;
       return {
-        node: voter + 1,
+        node: idOfAgent(voter),
         report: is_self ? this.#own : keeps,
         idle_ms: is_self ? 0 : greeted_ms,
         is_rejected: !is_self && refusal !== undefined,
         is_isolated: exclusion === 'isolated' || (this.is_pair && checks?.own_fault === 'tcp'),
         is_slow: pace === 'slow',
         flush_ms: peers.flushOf_ms(voter),
-        silent_peers: [...faults].filter(([, fault]) => fault === 'down').map(([peer]) => peer + 1),
+        silent_peers: [...faults].filter(([, fault]) => fault === 'down').map(([peer]) => idOfAgent(peer)),
       };
     });
   }
@@ -255,7 +254,7 @@ export class ReplicationPeers {
   /** See `probePort`. */
   queryPort(node: number, onAnswer: (answer: PortStatus) => void): () => void {
     const { state, here } = this.#options;
-    const address = peerAddress(state, here, indexOf({ id: node }));
+    const address = peerAddress(state, here, agentOfId(memberId(node)));
     if (address !== undefined) return probePort(here, address, onAnswer);
     const immediate = setImmediate(onAnswer, 'unknown');
     return () => clearImmediate(immediate);
@@ -315,7 +314,7 @@ export class ReplicationPeers {
 
   /** Whether a member is known to run a release that supports `format`. */
   supports(node: number, format: number): boolean {
-    return this.#options.peers.whyNotAll(format, (peer) => peer + 1 !== node) === undefined;
+    return this.#options.peers.whyNotAll(format, (peer) => idOfAgent(peer) !== node) === undefined;
   }
 
   get journal(): string {
@@ -389,7 +388,7 @@ export class ReplicationPeers {
 
   /** See `LinkMonitorOptions`. */
   probeTunnel(peer: AgentIndex, onSuccess: () => void): void {
-    const host = this.hostOf(peer + 1);
+    const host = this.hostOf(idOfAgent(peer));
     if (host !== undefined) this.#manager?.probeTunnels(host, onSuccess);
   }
 

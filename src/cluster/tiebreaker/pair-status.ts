@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { isUsingClaim, knownLeader } from '../../core/liveness/election.js';
 import { whyNoClaim } from '../../core/safety/claim.js';
 import type { AgentState } from '../../core/state/state.js';
+import { idOfAgent } from '../../core/types/ids.js';
 import { indexOf, type Member } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { CommandLine } from '../members/commands.js';
@@ -105,7 +106,7 @@ function timeText(time_ms: number): string {
 }
 
 function alone({ state, other, backup, command }: PairInputs, since_ms: number): PairStatus {
-  const self = state.config.self + 1;
+  const self = idOfAgent(state.config.self);
   const [voter, demoted] = other.role === 'voter' ? [other.id, self] : [self, other.id];
   return {
     state: 'alone',
@@ -166,7 +167,7 @@ function whyUnprotected(inputs: PairInputs): readonly [string, string] | undefin
   const access =
     'Check the bucket, the credentials and the network. Service continues while both members are up.';
   if (own.problem !== '') {
-    return [`member ${state.config.self + 1} cannot use the bucket: ${own.problem}`, access];
+    return [`member ${idOfAgent(state.config.self)} cannot use the bucket: ${own.problem}`, access];
   }
   if (theirs.problem !== '') return [`member ${other.id} cannot use the bucket: ${theirs.problem}`, access];
   if (inputs.sync_problem !== undefined) {

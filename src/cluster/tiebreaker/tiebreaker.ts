@@ -29,6 +29,7 @@ import { whyNoClaim } from '../../core/safety/claim.js';
 import type { AgentState } from '../../core/state/state.js';
 import { DIRECTORY_FORMAT, type ConfigurationEntry } from '../../core/types/configuration.js';
 import type { Event } from '../../core/types/event.js';
+import { agentOfId, idOfAgent } from '../../core/types/ids.js';
 import { indexOf, type Member, type Membership } from '../../core/types/membership.js';
 import type { After } from '../../driver/ports.js';
 import { ConditionWaiter } from '../common/condition-waiter.js';
@@ -264,7 +265,7 @@ export class Tiebreaker {
   }
 
   get #self(): number {
-    return this.#options.state.config.self + 1;
+    return idOfAgent(this.#options.state.config.self);
   }
 
   /** The logged marker; undefined if the log names no tiebreaker or another bucket than this node's. */
@@ -427,7 +428,7 @@ export class Tiebreaker {
   #demote(member: Member, why: string): void {
     const { state, peers, journal, time_ms, log } = this.#options;
     const journalOf = ({ id }: Member): string =>
-      id === this.#self ? journal : peers.journalOf(indexOf({ id }));
+      id === this.#self ? journal : peers.journalOf(agentOfId(id));
     const { term } = state.proposer;
     // The core would refuse the entry, and the log line would be repeated.
     if (term === undefined || state.learner.committed < term.gap + term.inherited.length) return;

@@ -11,7 +11,7 @@ import type { LeaderState } from '../state/proposer-state.js';
 import type { AgentState } from '../state/state.js';
 import { configurationOf, type ConfigurationEntry } from '../types/configuration.js';
 import type { Decree } from '../types/decree.js';
-import type { AgentIndex } from '../types/ids.js';
+import { idOfAgent, type AgentIndex } from '../types/ids.js';
 import { votersOf, type Membership } from '../types/membership.js';
 import { sameTiebreaker } from '../types/tiebreaker.js';
 
@@ -36,7 +36,7 @@ export function whyNoClaim(agent: ClaimContext): ClaimRefusal | undefined {
  */
 export function isEligible({ tiebreaker }: Membership, voter: AgentIndex): boolean {
   if (tiebreaker === undefined) return false;
-  const was_sole = tiebreaker.sole === voter + 1;
+  const was_sole = tiebreaker.sole === idOfAgent(voter);
   return tiebreaker.armed === true || was_sole;
 }
 

@@ -1,4 +1,4 @@
-import { agentIndex, type AgentIndex } from './ids.js';
+import { agentIndex, idOfAgent, type AgentIndex } from './ids.js';
 
 /**
  * An agent's host and decimal port. The host is a dotted IPv4 address, an IPv6 address without brackets, or a
@@ -82,7 +82,7 @@ const ID_PORT = '1';
 export function nameOf(agents: readonly Address[], agent: AgentIndex): Address {
   const known = agents[agent];
   if (known !== undefined && isDotted(known)) return known;
-  const id = agent + 1;
+  const id = idOfAgent(agent);
   return { address: `0.${id >> 16}.${(id >> 8) & 255}.${id & 255}`, port: ID_PORT };
 }
 

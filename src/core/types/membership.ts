@@ -1,5 +1,5 @@
 import { formatAddress, readAddress, type Address } from './address.js';
-import { agentIndex, type AgentIndex } from './ids.js';
+import { agentIndex, agentOfId, idOfAgent, type AgentIndex, type MemberId } from './ids.js';
 import { disarm, readTiebreaker, type LoggedTiebreaker } from './tiebreaker.js';
 
 /**
@@ -11,8 +11,7 @@ export type Role = (typeof ROLES)[number];
 
 /** A member as recorded in the log (spec.md, "Membership changes"). */
 export interface Member {
-  /** Permanent id: 1, 2, 3, … in order of joining. Its `AgentIndex` is one less. */
-  readonly id: number;
+  readonly id: MemberId;
   readonly address: Address;
   /**
    * The id of its journal; empty if not known yet. A member that returns with a different journal has lost
@@ -53,9 +52,13 @@ export type MemberList = Pick<Membership, 'next' | 'members'>;
 
 /** The founding membership. `agents` is in the order of `compareAddresses`. */
 export function firstMembers(agents: readonly Address[]): Membership {
-  const members = agents.map((address, i) => ({ id: i + 1, address, journal: '', role: 'voter' }) as const);
-  const voters = agents.map((_, i) => agentIndex(i));
-  return { no: 0, generation: 0, next: agents.length + 1, members, voters };
+  const members = agents.map((address, i): Member => ({
+    id: idOfAgent(agentIndex(i)),
+    address,
+    journal: '',
+    role: 'voter',
+  }));
+  return { no: 0, generation: 0, next: agents.length + 1, members, voters: votersOf(members) };
 }
 
 /**
@@ -79,16 +82,16 @@ export function votersOf(members: readonly Member[]): AgentIndex[] {
 }
 
 export function indexOf({ id }: Pick<Member, 'id'>): AgentIndex {
-  return agentIndex(id - 1);
+  return agentOfId(id);
 }
 
 export function memberAt({ members }: Pick<Membership, 'members'>, agent: AgentIndex): Member | undefined {
-  return members.find(({ id }) => id === agent + 1);
+  return members.find(({ id }) => id === idOfAgent(agent));
 }
 
 /** Whether the agent was removed and is no longer listed, not even as `gone`. */
 export function isRemoved(membership: Pick<Membership, 'members' | 'next'>, agent: AgentIndex): boolean {
-  return memberAt(membership, agent) === undefined && agent + 1 < membership.next;
+  return memberAt(membership, agent) === undefined && idOfAgent(agent) < membership.next;
 }
 
 /** The address of any other voter. */
@@ -162,6 +165,6 @@ function isCount(input: unknown): input is number {
   return input === 0 || isId(input);
 }
 
-export function isId(input: unknown): input is number {
+export function isId(input: unknown): input is MemberId {
   return Number.isSafeInteger(input) && Number(input) > 0;
 }

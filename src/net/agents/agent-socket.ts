@@ -20,7 +20,7 @@
 import type { RemoteInfo, Socket } from 'node:dgram';
 
 import { formatAddress, indexOfName, nameOf, type Address } from '../../core/types/address.js';
-import { agentIndex, type AgentIndex } from '../../core/types/ids.js';
+import { agentIndex, idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import { MAX_DATAGRAM_BYTES } from '../../core/types/limits.js';
 import {
   isPeerMessage,
@@ -256,7 +256,7 @@ class UdpAgentSocket implements AgentSocket {
       ({ index, address, largeSender }) =>
         (end.agent === undefined
           ? end.remote.startsWith(formatAddress({ ...address, port: '' }))
-          : end.agent === String(index + 1)) && largeSender.redeem(end, ticket, hello, this.#now_ms()),
+          : end.agent === String(idOfAgent(index))) && largeSender.redeem(end, ticket, hello, this.#now_ms()),
     );
   }
 

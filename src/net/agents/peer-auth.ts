@@ -18,7 +18,7 @@
  */
 import { connect, type Socket } from 'node:net';
 import type { Address } from '../../core/types/address.js';
-import type { AgentIndex } from '../../core/types/ids.js';
+import { agentOfId, idOfAgent, memberId, type AgentIndex } from '../../core/types/ids.js';
 import type { ClusterKey } from '../../keys/cluster-key.js';
 import {
   callAgent,
@@ -290,7 +290,7 @@ export class PeerAuth {
     }
     if (this.#options.plain) peer.due_ms = this.#options.now_ms() + SLOW_RETRY_MS;
     const why = error instanceof Error ? error.message : String(error);
-    const name = `member ${to + 1}`;
+    const name = `member ${idOfAgent(to)}`;
     // While plaintext is allowed, a peer that is down or has no key is expected.
     if (this.#options.plain) return;
     if (error instanceof HandshakeError && error.code === 'unknown') {
@@ -343,9 +343,9 @@ export function unknownKey({ self, peer, key_name, with_key, lacking }: UnknownK
 
 /** A member's name in the handshake is its id. */
 function nameOf(agent: AgentIndex): string {
-  return String(agent + 1);
+  return String(idOfAgent(agent));
 }
 
 function indexOfName(name: string): AgentIndex {
-  return (Number(name) - 1) as AgentIndex;
+  return agentOfId(memberId(Number(name)));
 }

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { readWholeFile } from '../../common/file-io.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
-import type { AgentIndex } from '../../core/types/ids.js';
+import { idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import { indexOf, memberAt } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { AgentOptions } from '../../cluster/common/options.js';
@@ -85,7 +85,7 @@ export class MemberSettings {
     return this.#members.flatMap(([peer, theirs]) => {
       const [text, effect] = this.#difference(theirs) ?? [];
       if (text === undefined) return this.#readProblems(peer, theirs?.error ?? '');
-      const problem = { text: `Node ${peer + 1} ${text}.`, advice: `${effect}. ${SAME_FLAGS}` };
+      const problem = { text: `Node ${idOfAgent(peer)} ${text}.`, advice: `${effect}. ${SAME_FLAGS}` };
       return [[problem.text, problem]];
     });
   }
@@ -93,7 +93,7 @@ export class MemberSettings {
   /** The error in the leader's greetings is that of its uploads, which `NodeBackup` reports. */
   #readProblems(peer: AgentIndex, error: string): [key: string, BackupProblem][] {
     if (error === '' || peer === knownLeader(this.state)) return [];
-    const text = `Node ${peer + 1} cannot read the backup: ${error}.`;
+    const text = `Node ${idOfAgent(peer)} cannot read the backup: ${error}.`;
     return [[`unreadable-${peer}`, { text, advice: UNREADABLE_ADVICE }]];
   }
 

@@ -1,6 +1,7 @@
 import { hostname } from 'node:os';
 import type { Address } from '../../core/types/address.js';
 import { knownLeader } from '../../core/liveness/election.js';
+import { idOfAgent } from '../../core/types/ids.js';
 import { WATCH_SHARE } from '../../driver/watches.js';
 import type { AgentState } from '../../core/state/state.js';
 import { numericAddress } from '../../net/agents/peer-resolver.js';
@@ -69,7 +70,7 @@ function newRequests(
   const { guard } = security;
   const members = (): Address[] => state.learner.membership.members.map(({ address }) => address);
   const passFor = (right: Right): NodeCredentials | undefined =>
-    guard && new NodeCredentials(options.data_dir, state.config.self + 1, right, () => guard.keyring);
+    guard && new NodeCredentials(options.data_dir, idOfAgent(state.config.self), right, () => guard.keyring);
   const passes = { read: passFor('read'), write: passFor('write') };
   // Written now, because the disk may be full by the first request. That request reports any error.
   for (const pass of Object.values(passes)) void pass?.path().catch(() => undefined);

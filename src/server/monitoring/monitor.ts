@@ -1,6 +1,6 @@
 import { statfs } from 'node:fs/promises';
 import { isBehind } from '../../core/liveness/catchup.js';
-import type { AgentIndex } from '../../core/types/ids.js';
+import { agentOfId, idOfAgent, memberId, type AgentIndex } from '../../core/types/ids.js';
 import { describeInvalidResponse } from '../../core/types/invalid-response.js';
 import type { AgentState } from '../../core/state/state.js';
 import { queryReport } from '../../net/agents/queries.js';
@@ -149,7 +149,7 @@ export class Monitor {
     const { majority_round_trip_ms, wrong_sources } = this.#options.peers;
     const { invalid_response, snapshot_fault } = this.#options.application;
     return {
-      member: this.#options.state.config.self + 1,
+      member: idOfAgent(this.#options.state.config.self),
       ready,
       reason,
       reason_code: code,
@@ -189,8 +189,8 @@ export class Monitor {
     const others = membership.voters.filter((voter) => voter !== config.self);
     this.#event_log.poll({
       reason: whyNotReady()?.text,
-      others: proposer.term && new Map(others.map((peer) => [peer + 1, isPresent(peer)] as const)),
-      idleOf: (member) => peers.peerState((member - 1) as AgentIndex).idle_ms,
+      others: proposer.term && new Map(others.map((peer) => [idOfAgent(peer), isPresent(peer)] as const)),
+      idleOf: (member) => peers.peerState(agentOfId(memberId(member))).idle_ms,
       flush_ms: this.#history.slowestFlush_ms(1),
       slow_ms: config.leader_timeout_ms * SLOW_FLUSH_SHARE,
     });

@@ -13,7 +13,7 @@
  *   its events are displayed for longer.
  */
 import type { Address } from '../../core/types/address.js';
-import type { AgentIndex } from '../../core/types/ids.js';
+import { agentOfId, idOfAgent, memberId, type AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
 import { CAUGHT_UP_ENTRIES, type MemberList, type MemberStatus } from '../../cluster/members/member-list.js';
 import type { PeerState } from '../../cluster/members/peer-state.js';
@@ -129,7 +129,7 @@ export class StatusCollector {
         const end = this.#options.query(address, (text) => {
           this.#pending.delete(index);
           const report = text === undefined ? undefined : readReport(text);
-          if (report?.member === index + 1) this.#take(report);
+          if (report?.member === idOfAgent(index)) this.#take(report);
           done();
         });
         this.#pending.set(index, end);
@@ -150,7 +150,7 @@ export class StatusCollector {
     const known = list();
     const { self, leader, answering, may_fail } = known;
     const { voters } = state.learner.membership;
-    const isPresent = (id: number): boolean => id === self || peerState((id - 1) as AgentIndex).is_present;
+    const isPresent = (id: number): boolean => id === self || peerState(agentOfId(memberId(id))).is_present;
     const reports = new Map(
       [...this.#answers]
         .filter(([id, { at_ms }]) => isPresent(id) && now_ms - at_ms < STALE_MS)
@@ -185,7 +185,7 @@ export class StatusCollector {
       troubles: problemsOf({
         list: known,
         reports,
-        refusalOf: (id) => (id === self ? undefined : peerState((id - 1) as AgentIndex).refusal),
+        refusalOf: (id) => (id === self ? undefined : peerState(agentOfId(memberId(id))).refusal),
         leader_timeout_ms: state.config.leader_timeout_ms,
         has_key: this.#options.has_key,
         failovers: kept?.failovers ?? [],

@@ -1,6 +1,7 @@
 import type { Address } from '../../../src/core/types/address.js';
 import { decreeOfConfiguration, FORMAT, type Configuration } from '../../../src/core/types/configuration.js';
 import type { Decree } from '../../../src/core/types/decree.js';
+import type { MemberId } from '../../../src/core/types/ids.js';
 import { applyToHashes, copyWindows, type HashWindow } from '../../../src/core/types/log-hashes.js';
 import { changeMembers, type Member, type Membership } from '../../../src/core/types/membership.js';
 import type { LocalSnapshot } from '../../../src/server/backup/protocol.js';
@@ -17,7 +18,7 @@ export interface Machine {
 
 /** A member's machine and the state that survives a restart of its node. */
 export interface Replica extends Pick<Contents, 'identity' | 'first'> {
-  readonly id: number;
+  readonly id: MemberId;
   readonly machine: Machine;
   first: Contents['first'];
   readonly snapshots: LocalSnapshot[];

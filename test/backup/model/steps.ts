@@ -1,7 +1,7 @@
 import { cpSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { ATTACHMENTS_FORMAT } from '../../../src/core/types/configuration.js';
-import { entry as entryOf } from '../../../src/core/types/ids.js';
+import { entry as entryOf, memberId } from '../../../src/core/types/ids.js';
 import { identityPath } from '../../../src/journal/segment.js';
 import { VERIFICATION_DIRECTORY } from '../../../src/server/backup/protocol.js';
 import { atFlags } from './checker.js';
@@ -190,7 +190,8 @@ const addMember: Step = {
     const leader = (await world.leader())!;
     const machine = world.newMachine(pickClockError(world, wrong_clock_rate));
     if ((await world.prepare(machine)) !== undefined) return;
-    const { members, next: id } = cluster.membership;
+    const { members, next } = cluster.membership;
+    const id = memberId(next);
     cluster.configure([...members, { id, address: machine.address, journal: '', role: 'voter' }]);
     const { agents, cluster: name, before = [] } = leader.replica.identity;
     const joined = { id, membership: cluster.membership };

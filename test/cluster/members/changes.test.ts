@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { newAgent } from '../../../src/core/agent.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import type { Event } from '../../../src/core/types/event.js';
-import type { AgentIndex } from '../../../src/core/types/ids.js';
+import { memberId, type AgentIndex } from '../../../src/core/types/ids.js';
 import { changeMembers, type Member, type MemberList } from '../../../src/core/types/membership.js';
 import type { Condition } from '../../../src/cluster/common/condition.js';
 import { MembershipChanges } from '../../../src/cluster/members/changes.js';
@@ -130,7 +130,7 @@ describe('membership changes', () => {
         learner.membership = changeMembers(learner.membership, list)!;
       };
       const { next, members } = learner.membership;
-      const fourth: Member = { id: next, address: NEW_ADDRESS, journal: 'j3', role: 'learner' };
+      const fourth: Member = { id: memberId(next), address: NEW_ADDRESS, journal: 'j3', role: 'learner' };
       apply({ next: next + 1, members: [...members, fourth] });
       learner.configuration = { cluster: 'c', format: 2 };
       let proposals = 0;
@@ -205,7 +205,7 @@ describe('membership changes', () => {
   it('refuse to replace a non-voter or an unknown member', async () => {
     const state = newAgent(config(0, 3));
     const { next, members } = state.learner.membership;
-    const joining: Member = { id: next, address: NEW_ADDRESS, journal: '', role: 'joining' };
+    const joining: Member = { id: memberId(next), address: NEW_ADDRESS, journal: '', role: 'joining' };
     const joined = changeMembers(state.learner.membership, {
       next: next + 1,
       members: [...members, joining],
@@ -225,7 +225,7 @@ describe('membership changes', () => {
   it('do not promote a member whose disk is full', () => {
     const { state } = new OneAgent(0, 3).lead();
     const { next, members } = state.learner.membership;
-    const joining: Member = { id: next, address: NEW_ADDRESS, journal: '', role: 'joining' };
+    const joining: Member = { id: memberId(next), address: NEW_ADDRESS, journal: '', role: 'joining' };
     state.learner.membership = changeMembers(state.learner.membership, {
       next: next + 1,
       members: [...members, joining],
@@ -239,7 +239,7 @@ describe('membership changes', () => {
     const changes = changesOf(state, [1, 2]);
     expect(changes.pending_election).to.equal(undefined);
     const { next, members } = state.learner.membership;
-    const voter: Member = { id: next, address: NEW_ADDRESS, journal: '', role: 'voter' };
+    const voter: Member = { id: memberId(next), address: NEW_ADDRESS, journal: '', role: 'voter' };
     state.learner.membership = changeMembers(state.learner.membership, {
       next: next + 1,
       members: [...members, voter],

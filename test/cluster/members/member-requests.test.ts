@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { newAgent, recover } from '../../../src/core/agent.js';
 import { NO_OP, NO_REQUEST } from '../../../src/core/types/decree.js';
-import { agentIndex, entry, round } from '../../../src/core/types/ids.js';
+import { agentIndex, entry, round, memberId } from '../../../src/core/types/ids.js';
 import { MessageType, type Message } from '../../../src/core/types/message.js';
 import type { KeptStatus } from '../../../src/cluster/members/program-status.js';
 import {
@@ -74,7 +74,7 @@ describe('a member of a rebuilt cluster', () => {
     const location = { address: '127.0.0.1', port: '7009' };
     const one = new OneAgent().lead();
     const { membership } = one.state.learner;
-    const added = { id: 4, address: location, journal: '', role: 'joining' } as const;
+    const added = { id: memberId(4), address: location, journal: '', role: 'joining' } as const;
     one.state.learner.membership = { ...membership, next: 5, members: [...membership.members, added] };
     const around = { before, state: one.state };
     for (const command of ['log', 'join 127.0.0.1:7009']) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { ClientId } from '../../../src/core/types/ids.js';
+import { memberId, type ClientId } from '../../../src/core/types/ids.js';
 import type { Member } from '../../../src/core/types/membership.js';
 import {
   MAX_SWITCHOVER_MS,
@@ -10,7 +10,7 @@ import { ProgramWatch, type ReplicationMember } from '../../../src/cluster/membe
 import { ReplicationPeers } from '../../../src/cluster/members/replication-peers.js';
 
 function member(id: number, role: Member['role'] = 'voter'): Member {
-  return { id, role, address: { address: `10.0.0.${id}`, port: '7001' }, journal: '' };
+  return { id: memberId(id), role, address: { address: `10.0.0.${id}`, port: '7001' }, journal: '' };
 }
 
 function replica(node: number, changes: Partial<ReplicationMember> = {}): ReplicationMember {
