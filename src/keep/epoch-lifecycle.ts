@@ -22,7 +22,7 @@ import type { LocalFailures } from './primary/local-failures.js';
 import { isLeaving } from './primary/state-machine.js';
 import type { ProgramState } from './primary/state.js';
 import type { DataSettings, ProgramData } from './program-data.js';
-import type { EpochEnd, Mode } from './program/data/mode.js';
+import type { EpochEnd, Mode } from './program/files/mode.js';
 import { StartLock } from './program/locks/start-lock.js';
 import type { UnreplicatedFiles } from './program/paths/unreplicated-files.js';
 import type { Program } from './program/process/supervisor.js';

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkKeepFlags } from '../../src/cli/arguments/keep-flags.js';
 import { IgnoreRules } from '../../src/keep/fs/ignore.js';
-import { KeptDirectory, type KeptDirectoryOptions } from '../../src/keep/program/data/kept-directory.js';
+import { KeptDirectory, type KeptDirectoryOptions } from '../../src/keep/program/files/kept-directory.js';
 import { PAXOSD, runToEnd } from '../support/process.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
-import { DiskSpace } from '../../src/keep/program/data/disk-space.js';
+import { DiskSpace } from '../../src/keep/program/files/disk-space.js';
 import { useSandbox } from '../cli/support.js';
 import { runToEnd } from '../support/process.js';
 import { PROJECT } from '../support/project.js';
@@ -69,7 +69,7 @@ describe('keep, the free space for a database', () => {
   const title = 'includes only those reserved blocks of ext4 that root can use';
 
   itUnless(whyUnavailable('ext4'))(title, async () => {
-    const module = join(PROJECT, 'dist/src/keep/program/data/disk-space.js');
+    const module = join(PROJECT, 'dist/src/keep/program/files/disk-space.js');
     const node = [process.execPath, '--input-type=module', '--eval', FILL_SCRIPT, module, path('volume')];
     const { code, stdout, stderr } = await runToEnd(mounted('ext4', path('.'), node).flat());
     expect(code, stderr).to.equal(0);

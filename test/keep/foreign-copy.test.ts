@@ -5,7 +5,7 @@ import {
   findForeignMarker,
   markedPathsAround,
   markedPathsBelow,
-} from '../../src/keep/program/data/foreign-copy.js';
+} from '../../src/keep/program/files/foreign-copy.js';
 import { writeMarker, type Marker } from '../../src/keep/program/locks/marker.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 

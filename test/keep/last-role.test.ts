@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { LastRole } from '../../src/keep/program/data/last-role.js';
+import { LastRole } from '../../src/keep/program/files/last-role.js';
 
 describe('keep, the role that a stopping node logs', () => {
   /** The text of member 1, which was promoted in epoch 4 and has seen no successor serve. */

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { closeSync } from 'node:fs';
 import { join } from 'node:path';
-import { freshnessOf } from '../../src/keep/program/data/freshness.js';
+import { freshnessOf } from '../../src/keep/program/files/freshness.js';
 import {
   markerPath,
   openLocked,

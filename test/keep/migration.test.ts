@@ -4,7 +4,7 @@ import { NO_EPOCH, type LogContents } from '../../src/keep/common/log-entries.js
 import { NO_UPGRADE } from '../../src/keep/legacy/mixed-cluster.js';
 import { Candidates } from '../../src/keep/primary/candidates.js';
 import { Migration } from '../../src/keep/primary/migration.js';
-import { chooseMode, type Mode } from '../../src/keep/program/data/mode.js';
+import { chooseMode, type Mode } from '../../src/keep/program/files/mode.js';
 
 function newMigration(mode: Mode, contents: LogContents = 'databases'): Migration {
   return new Migration({

@@ -6,7 +6,7 @@ import {
   DEADLINE_POLLS,
   POLLS_PER_PROBE,
   VolumeMonitor,
-} from '../../src/keep/program/data/volume-monitor.js';
+} from '../../src/keep/program/files/volume-monitor.js';
 import { eventually } from '../support/process.js';
 import { systemError } from '../support/system-faults.js';
 import { useTempDirectory } from '../support/temp-directory.js';

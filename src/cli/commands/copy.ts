@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { isDeepStrictEqual } from 'node:util';
-import { freshnessOf } from '../../keep/program/data/freshness.js';
+import { freshnessOf } from '../../keep/program/files/freshness.js';
 import { backUpDatabase } from '../../keep/sqlite/online-backup.js';
 import { standardError } from '../../cluster/common/output.js';
 import { CommandFailure } from '../terminal/failure.js';

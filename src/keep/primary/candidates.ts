@@ -25,7 +25,7 @@ import { membersEvent } from './primary-monitor.js';
 import { WaitLog } from './wait-log.js';
 import { MixedCluster } from '../legacy/mixed-cluster.js';
 import { preferAdoptingPrimary } from '../legacy/missed-writes.js';
-import type { Mode } from '../program/data/mode.js';
+import type { Mode } from '../program/files/mode.js';
 import { phaseOf } from '../../cluster/members/program-phase.js';
 
 /**

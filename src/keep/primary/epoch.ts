@@ -16,7 +16,7 @@ import type { StrayDatabases } from '../databases/node/stray-database.js';
 import type { CommandEnd, Program } from '../program/process/supervisor.js';
 import { DatabaseMonitor, lastWrite_ms, type PinMode } from '../databases/node/database-monitor.js';
 import { DirectoryCapture, type DirectoryCaptureOptions } from './directory-capture.js';
-import type { Mode } from '../program/data/mode.js';
+import type { Mode } from '../program/files/mode.js';
 
 /**
  * A new database that is still being written this long after the program began to listen is pinned anyway.

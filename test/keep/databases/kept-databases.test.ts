@@ -19,7 +19,7 @@ import { readDirectoryMarker } from '../../../src/keep/fs/state-directory.js';
 import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
 import { NO_UPGRADE } from '../../../src/keep/legacy/mixed-cluster.js';
 import { KeptDatabases } from '../../../src/keep/databases/node/kept-databases.js';
-import { freshnessOf } from '../../../src/keep/program/data/freshness.js';
+import { freshnessOf } from '../../../src/keep/program/files/freshness.js';
 import { markerPath, writeMarker } from '../../../src/keep/program/locks/marker.js';
 import type { ControlClient, Methods } from '../../../src/keep/replica/control.js';
 import { stampAt } from '../../../src/keep/sqlite/paths.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { IgnoreRules, journalPatterns } from '../../../src/keep/fs/ignore.js';
-import { KeptDirectory, type KeptDirectoryOptions } from '../../../src/keep/program/data/kept-directory.js';
+import { KeptDirectory, type KeptDirectoryOptions } from '../../../src/keep/program/files/kept-directory.js';
 import { describeWithReleases, releaseDirectory } from '../../support/releases.js';
 import { usePair } from './support.js';
 import { loggedPattern } from '../../../src/keep/legacy/logged-patterns.js';

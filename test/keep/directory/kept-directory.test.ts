@@ -5,8 +5,8 @@ import { dirname, join } from 'node:path';
 import { NO_EPOCH } from '../../../src/keep/common/log-entries.js';
 import { readDirectoryMarker } from '../../../src/keep/fs/state-directory.js';
 import { DirectoryCapture } from '../../../src/keep/primary/directory-capture.js';
-import { freshnessOf } from '../../../src/keep/program/data/freshness.js';
-import { KeptDirectory } from '../../../src/keep/program/data/kept-directory.js';
+import { freshnessOf } from '../../../src/keep/program/files/freshness.js';
+import { KeptDirectory } from '../../../src/keep/program/files/kept-directory.js';
 import type { CutRequest } from '../../../src/keep/capture/capture.js';
 import { ControlClient } from '../../../src/keep/replica/control.js';
 import { PROJECT } from '../../support/process.js';
@@ -182,7 +182,7 @@ describe('keep, directory: the node', () => {
     const is_root = process.geteuid?.() === 0;
     // `access` checks the real user ID, which cannot be changed back.
     const script = `
-      const { KeptDirectory } = await import('${PROJECT}dist/src/keep/program/data/kept-directory.js');
+      const { KeptDirectory } = await import('${PROJECT}dist/src/keep/program/files/kept-directory.js');
       if (${is_root}) process.setuid(${UNPRIVILEGED_UID});
       const [path, replica_dir] = process.argv.slice(1);
       console.log(new KeptDirectory({ path, replica_dir, databases: [], patterns: [] }).check());`;

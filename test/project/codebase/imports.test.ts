@@ -80,7 +80,7 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
     'program/health',
     'program/locks',
     'program/paths',
-    'program/data',
+    'program/files',
     'databases/node',
     'primary',
     'exec',

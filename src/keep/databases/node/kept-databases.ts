@@ -34,7 +34,7 @@ import { checkpointIfClosed } from '../../sqlite/checkpoint.js';
 import { haveEqualCommits, type DatabaseFiles } from '../../sqlite/committed-state.js';
 import { isAt, isMountPoint, isSameFile, resolveLinks, sizeOf, stampAt } from '../../sqlite/paths.js';
 import { unsupportedFileSystem } from '../../program/paths/keep-paths.js';
-import { type KeptDirectoryOptions } from '../../program/data/kept-directory.js';
+import { type KeptDirectoryOptions } from '../../program/files/kept-directory.js';
 import {
   ensureDirectory,
   markerPath,
@@ -45,18 +45,18 @@ import {
   type EpochState,
 } from '../../program/locks/marker.js';
 import { bytesWithJournals, discardedPath, setAsidePaths, unusedDatabasePath } from '../set-aside.js';
-import { CopyMonitor } from '../../program/data/copy-monitor.js';
+import { CopyMonitor } from '../../program/files/copy-monitor.js';
 import {
   consentByDeleting,
   findForeignMarker,
   foreignCopyText,
   markedPathsAround,
-} from '../../program/data/foreign-copy.js';
+} from '../../program/files/foreign-copy.js';
 import { legacyStoredCopy } from '../../legacy/markers.js';
 import { NO_UPGRADE, type UpgradeSettings } from '../../legacy/mixed-cluster.js';
 import { contentsOf, NO_EPOCH } from '../../common/log-entries.js';
 import type { Condition } from '../../../cluster/common/condition.js';
-import type { EpochEnd, KeptData } from '../../program/data/mode.js';
+import type { EpochEnd, KeptData } from '../../program/files/mode.js';
 
 export type KeptDatabasesOptions = Omit<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'>;
 
