@@ -46,6 +46,7 @@ import type { Scanner } from './scanner.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
 import type { Verifier } from './verifier.js';
 import type { Compare, Extent } from './journals/wal-tracker.js';
+import { MAPPED, UNWATCHED, type Silence } from './silence.js';
 
 /** One comparison of a file with the store. */
 export interface Reading {
@@ -78,7 +79,7 @@ export interface AttemptContext {
   readonly patches: Patches;
   readonly large: LargeFiles;
   /** The files that can change without an event or a new stamp, each with the cause (D12). */
-  readonly silent: Map<LocalFile, string>;
+  readonly silent: Map<LocalFile, Silence>;
   /** Lists the program's processes, and then reads their mappings. */
   readonly readMappings: () => Mappings;
   readonly onRead: (file: LocalFile, reading: Reading) => void;
@@ -220,7 +221,7 @@ export class CaptureAttempt {
     for (const file of others) {
       if (!open.mayHaveWriter(file)) continue;
       const unseen = open.isTracked(file) ? undefined : this.#readMappings().unseen_writes;
-      const cause = this.#mappingOf(file) === true ? 'it has a writable memory mapping' : unseen;
+      const cause = this.#mappingOf(file) === true ? MAPPED : unseen;
       if (cause !== undefined) silent.set(file, cause);
     }
     if (silent.size > 0 && !this.is_stopped) throw new PauseNeeded();
@@ -290,7 +291,7 @@ export class CaptureAttempt {
     // No later lease would end the silence of such a file, but a thread that has stopped is in no system
     // call.
     if (lease === 'failed' && this.#stop?.has_blocked_thread === false) return;
-    silent.set(file, 'it may be open for writing, and fs.inotify.max_user_watches is too low to watch it');
+    silent.set(file, UNWATCHED);
   }
 
   /**

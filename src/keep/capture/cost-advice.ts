@@ -11,6 +11,7 @@ import { IGNORED_IS_LOST } from '../common/errors.js';
 import { isDatabase } from '../fs/ignore.js';
 import { headOf, shown } from '../fs/paths.js';
 import { FULL_CAUSES, type FullCause } from './journals/journal-tracker.js';
+import type { Silence } from './silence.js';
 
 /** The start of a line in the Common Log Format, which Apache, nginx, Gunicorn and Gitea write. */
 const ACCESS_LOG_LINE = /^\S+ \S+ \S+ \[\d\d\/\w{3}\/\d{4}[: ][^\]\n]+\] "[^"\n]*" \d{3} /;
@@ -21,16 +22,25 @@ const WRITE_VERSION = { offset: 18, wal: 2 } as const;
 
 const DO_NOT_IGNORE = `Do not ignore a file that the program needs: ${IGNORED_IS_LOST}`;
 
-/** The remedy for a file that can change without an event. The message names the cause first. */
-export const SILENT_FILE_ADVICE = `Change that if possible. ${DO_NOT_IGNORE}`;
-
 const DATA_FILE_ADVICE = `If the program has a setting that compacts or splits the file, use it. ${DO_NOT_IGNORE}`;
+
+/** MariaDB allocates its redo log in full, with 96 MiB by default, and writes to it at each commit. */
+const REDO_LOG = {
+  suffix: '/ib_logfile0',
+  advice: `Make this redo log smaller, as with --innodb-log-file-size=4M. ${DO_NOT_IGNORE}`,
+} as const;
+
+/** The remedy for a file that can change without an event. The message names the cause first. */
+export function adviceForSilence({ remedy }: Silence): string {
+  return `${remedy}. ${DO_NOT_IGNORE}`;
+}
 
 /**
  * `path` is a byte path. `processes` lists the processes of the program. `cause` comes from the journal
  * tracker.
  */
 export function adviceFor(path: string, processes: () => readonly number[], cause?: FullCause): string {
+  if (path.endsWith(REDO_LOG.suffix)) return REDO_LOG.advice;
   try {
     const database = path.replace(/-(wal|journal)$/, '');
     if (isDatabase(database)) return `${databaseAdvice(database, cause)}. ${DO_NOT_IGNORE}`;

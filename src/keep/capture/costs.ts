@@ -7,8 +7,9 @@
 import type { Log } from '../../common/logging.js';
 import type { Abilities } from '../fs/file-system.js';
 import { lstat, shown } from '../fs/paths.js';
-import { adviceFor, SILENT_FILE_ADVICE } from './cost-advice.js';
+import { adviceFor, adviceForSilence } from './cost-advice.js';
 import type { FullCause } from './journals/journal-tracker.js';
+import type { Silence } from './silence.js';
 
 const MIB = 2 ** 20;
 
@@ -82,7 +83,7 @@ export class Costs {
   }
 
   /** A file has been compared in full. `silent` is why it can change without an event, if it can. */
-  note(path: string, bytes: number, ms: number, silent: string | undefined, cause?: FullCause): void {
+  note(path: string, bytes: number, ms: number, silent: Silence | undefined, cause?: FullCause): void {
     if (bytes < MIN_COSTLY_BYTES && silent === undefined) return this.clear(path);
     const file: CostlyFile = this.#files.get(path) ?? { count: 0, bytes: 0, durations_ms: [] };
     if (this.#files.size < MAX_TRACKED) this.#files.set(path, file);
@@ -94,7 +95,7 @@ export class Costs {
     if (!is_costly || !this.#files.has(path)) return;
     const is_new = file.text === undefined;
     if (silent === undefined) file.advice ??= adviceFor(path, this.#processes, cause);
-    const advice = silent === undefined ? file.advice : SILENT_FILE_ADVICE;
+    const advice = silent === undefined ? file.advice : adviceForSilence(silent);
     file.text = `${describeCost(path, file, silent)}. ${advice}`;
     if (is_new) this.#log('warn', 'keep-costly', file.text);
   }
@@ -164,12 +165,16 @@ function isKnown(test: () => boolean): boolean {
   }
 }
 
-function describeCost(path: string, { bytes, durations_ms }: CostlyFile, silent: string | undefined): string {
+function describeCost(
+  path: string,
+  { bytes, durations_ms }: CostlyFile,
+  silent: Silence | undefined,
+): string {
   const median_ms = durations_ms.toSorted((a, b) => a - b)[(durations_ms.length - 1) >> 1] ?? 0;
   const occasion =
     silent === undefined
       ? 'at each write'
-      : `before each response, with the program paused, because ${silent}`;
+      : `before each response, with the program paused, because ${silent.cause}`;
   return (
     `${shown(path)} (${Math.ceil(bytes / MIB)} MiB) delays responses by ${Math.ceil(median_ms)} ms: ` +
     `it is compared in full ${occasion}`

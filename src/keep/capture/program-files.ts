@@ -10,6 +10,7 @@ import { constants, readdirSync, readFileSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import { inspectProcess, linkTarget } from '../../process/processes.js';
 import { isGone } from '../fs/paths.js';
+import { HIDDEN_PROCESSES, IO_URING, LINUX_AIO, unreadableMappings, type Silence } from './silence.js';
 
 export interface Mappings {
   /**
@@ -17,7 +18,7 @@ export interface Mappings {
    */
   readonly shared: Map<string, boolean>;
   /** Why any file that is open for writing may change without an event; undefined if only mapped ones may. */
-  unseen_writes: string | undefined;
+  unseen_writes: Silence | undefined;
   /** Whether a mapping may be missing, for example because those of a process were unreadable. */
   is_incomplete: boolean;
 }
@@ -49,8 +50,7 @@ function namesIn(path: string): string[] {
 export function readMappings(pids: readonly number[]): Mappings {
   const mappings: Mappings = { shared: new Map(), unseen_writes: undefined, is_incomplete: false };
   if (HIDING_PROC.test(read('/proc/self/mounts'))) {
-    mappings.unseen_writes =
-      '/proc may hide processes of the program (hidepid, or ProtectProc= in the systemd unit)';
+    mappings.unseen_writes = HIDDEN_PROCESSES;
     mappings.is_incomplete = true;
   }
   for (const pid of pids) {
@@ -60,7 +60,7 @@ export function readMappings(pids: readonly number[]): Mappings {
     } catch (error) {
       if (isGone(error)) continue;
       if (!hasCode(error, 'EACCES') && !hasCode(error, 'EPERM')) throw error;
-      mappings.unseen_writes = `the node may not read ${directory}/maps without CAP_SYS_PTRACE`;
+      mappings.unseen_writes = unreadableMappings(directory);
       mappings.is_incomplete = true;
     }
   }
@@ -78,10 +78,8 @@ function addMappings(mappings: Mappings, directory: string): void {
       mappings.shared.set(key, write === 'w' || mappings.shared.get(key) === true);
     }
   }
-  if (text.includes(' /[aio]')) mappings.unseen_writes = 'the program uses Linux AIO';
-  else if (text.includes(RING) && mayWriteDirectly(directory)) {
-    mappings.unseen_writes = 'the program uses io_uring with direct I/O';
-  }
+  if (text.includes(' /[aio]')) mappings.unseen_writes = LINUX_AIO;
+  else if (text.includes(RING) && mayWriteDirectly(directory)) mappings.unseen_writes = IO_URING;
 }
 
 /** A direct write of io_uring completes without an event on older kernels, and on a polled ring. */

@@ -7,6 +7,7 @@ import { adviceFor } from '../../../src/keep/capture/cost-advice.js';
 import { Costs } from '../../../src/keep/capture/costs.js';
 import { FileReader } from '../../../src/keep/capture/file-reader.js';
 import { FrameHeaders } from '../../../src/keep/capture/journals/frame-headers.js';
+import { IO_URING, LINUX_AIO, MAPPED } from '../../../src/keep/capture/silence.js';
 import { awaitTick } from '../../../src/keep/fs/file-system.js';
 import { needsPython } from '../../support/python.js';
 import { describeTree, usePair, type Pair } from './support.js';
@@ -198,8 +199,20 @@ describe('keep, directory: the cost of a cut', () => {
 
     it('does not suggest ignoring a mapped file', () => {
       const costs = newCosts();
-      costs.note(fileWith('data.mdb', ''), MIB, 1, 'it has a writable memory mapping');
+      costs.note(fileWith('data.mdb', ''), MIB, 1, MAPPED);
       expect(costs.warnings[0]).to.include(LOSS).and.not.include('--keep-ignore');
+    });
+
+    it("names the settings for asynchronous I/O and for MariaDB's redo log", () => {
+      const costs = newCosts();
+      const path = fileWith('ib_logfile0', '');
+      for (const silence of [LINUX_AIO, IO_URING]) {
+        costs.note(path, 96 * MIB, 1, silence);
+        expect(costs.warnings[0]).to.include('--innodb-use-native-aio=0').and.include(LOSS);
+      }
+      expect(adviceFor(path, () => []))
+        .to.include('--innodb-log-file-size=4M')
+        .and.include(LOSS);
     });
 
     it('suggests ignoring an access log, and states the loss', () => {
