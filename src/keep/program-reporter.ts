@@ -16,7 +16,7 @@ import type { ProgramState } from './primary/state.js';
 import type { DataSettings, ProgramData } from './program-data.js';
 import { FirstRun } from './program/health/first-run.js';
 import { forStatus } from './common/for-status.js';
-import { programUrl, type Supervision } from './program/process/supervision.js';
+import { programEndpoint, type Supervision } from './program/process/supervision.js';
 import type { Program } from './program/process/supervisor.js';
 import type { UnreplicatedFiles } from './program/paths/unreplicated-files.js';
 import type { ProgramProxy } from './proxy/proxy.js';
@@ -185,6 +185,7 @@ export class ProgramReporter {
       : [];
     const ineligible = this.#ineligible ?? data.checkout_wait;
     const migration = data.migration.wait;
+    const front = fronts[0] && { listen: fronts[0].listen, is_http: proxy.fronts[0]?.mode === 'http' };
     const about = {
       program: run,
       connections: proxy.counts.connections,
@@ -193,7 +194,7 @@ export class ProgramReporter {
       grace_ms,
       // An absolute path may name a file outside the directory, which is specific to this machine.
       patterns: status.directory && directory?.patterns.filter((one) => !one.startsWith('/')),
-      url: programUrl(supervision, fronts[0]?.listen, cluster?.peers.address),
+      ...programEndpoint(supervision, front, cluster?.peers.address),
       ...status,
       epoch: state.epochs.epoch,
       wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),

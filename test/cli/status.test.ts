@@ -9,6 +9,7 @@ import type { AgentStatus } from '../../src/index.js';
 import type { BackupStatus } from '../../src/server/backup/status.js';
 import type { MemberView } from '../../src/server/monitoring/cluster-view.js';
 import { run } from './support.js';
+import { programEndpoint } from '../../src/keep/program/process/supervision.js';
 
 const STATUS: AgentStatus = {
   address: '127.0.0.1:7001',
@@ -99,6 +100,17 @@ describe('the status summary', () => {
     );
   });
 
+  it('shows a proxy port as a URL only in HTTP mode', () => {
+    const listen = { address: '127.0.0.1', port: '1883' };
+    const shown = (is_http: boolean, public_url?: string): string => {
+      const endpoint = programEndpoint({ public_url }, { listen, is_http }, undefined);
+      return summaryOf({ kept: { ...KEPT, member: 1, ...endpoint } });
+    };
+    expect(shown(false)).to.include('Address:     127.0.0.1:1883\n').and.not.include('http://');
+    expect(shown(true)).to.include('URL:         http://127.0.0.1:1883/\n');
+    expect(shown(false, 'https://notes.example/')).to.include('URL:         https://notes.example/\n');
+  });
+
   it('shows the verdict, a row per member and the application', () => {
     expect(summaryOf({}).split('\n')).to.deep.equal([
       'Healthy',
@@ -106,7 +118,8 @@ describe('the status summary', () => {
       '',
       'Replicated:  Yes. Every acknowledged write is on at least 2 of 3 nodes.',
       'Failover:    Partly. The service survives the loss of any one node, but 3 share a machine.',
-      'Backup:      None configured. Replicas cannot undo a deletion, so add --backup-to.',
+      'Backup:      None configured. Replicas cannot undo a deletion. Add --backup-to, or run',
+      '             "npx paxosd backup DIR" for a local cluster.',
       'Latency:     Not measured. There were no recent requests.',
       '',
       'NODE  ADDRESS         ROLE      STATE  LAG (ENTRIES)  RELEASE',

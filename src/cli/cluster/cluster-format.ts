@@ -55,7 +55,7 @@ export function nextSteps(
     front === undefined
       ? ['Try in another terminal:', ...requestLines(ports, leader.address, app)]
       : [
-          `The program is available through the proxies at ${listed(fronts)}. In a browser, open http://${front}/`,
+          `The program is available through the proxies at ${listed(fronts)}. If it serves HTTP, open http://${front}/`,
           'Try in another terminal:',
         ];
   lines.push(`  ${commandLine([...ownCommand(), 'status', ...http_ports])}`);

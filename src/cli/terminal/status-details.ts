@@ -148,9 +148,9 @@ function programRows({ kept }: AgentStatus): string[][] {
 
 function proxyRows({ kept }: AgentStatus): string[][] {
   if (kept === undefined) return [];
-  const { ports, connections, held_back, url } = kept;
+  const { ports, connections, held_back, url, tcp_address } = kept;
   const delays = held_back ? [`${held_back.p50_ms} ms`, `${held_back.p99_ms} ms`] : ['-', '-'];
-  return [[ports.join(', '), String(connections ?? '-'), ...delays, url ?? '-']];
+  return [[ports.join(', '), String(connections ?? '-'), ...delays, tcp_address ?? url ?? '-']];
 }
 
 function peerRows({ peers }: AgentStatus): string[][] {

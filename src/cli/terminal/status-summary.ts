@@ -24,7 +24,7 @@ export function summaryText(view: ShownView, nodes: readonly AgentStatus[], type
   const versions = (view.versions ?? []).flatMap((text) => text.split('\n'));
   return [
     `${headline}\n${summary}\n`,
-    fieldsText(overviewFields(view, nodes)),
+    fieldsText(overviewFields(view, nodes, typed)),
     table([MEMBER_HEADINGS, ...view.members.map((member) => memberRow(member, view.kept))]),
     fieldsText(fieldsOf(view, nodes)),
     section(
@@ -55,10 +55,10 @@ function fieldsText(fields: readonly Field[]): string {
 }
 
 /** Releases up to 0.5.0 have the fields of the backup only in each node's own status. */
-function overviewFields(view: ShownView, nodes: readonly AgentStatus[]): Field[] {
+function overviewFields(view: ShownView, nodes: readonly AgentStatus[], typed: Typist): Field[] {
   const backup = backupOf(nodes);
   const items = overviewOf({ ...(backup && { backup_state: backupView(backup, Date.now()) }), ...view });
-  return items.map(({ label, answer, detail }) => [label, `${answer}. ${detail}`]);
+  return items.map(({ label, answer, detail }) => [label, `${answer}. ${typed(detail)}`]);
 }
 
 function fieldsOf({ kept, alarms = '', calls = '' }: ShownView, nodes: readonly AgentStatus[]): Field[] {
@@ -71,7 +71,7 @@ function fieldsOf({ kept, alarms = '', calls = '' }: ShownView, nodes: readonly 
 }
 
 function programFields(kept: KeptView): Field[] {
-  const { member, since_ms, health, primary, file, bytes, url = '' } = kept;
+  const { member, since_ms, health, primary, file, bytes, url = '', tcp_address } = kept;
   const since = since_ms === null ? '' : ` for ${durationText(since_ms)}`;
   const stopped = health === undefined ? '' : ` (${conditionText(kept)}, on ${primary ?? 'the primary'})`;
   return [
@@ -80,7 +80,7 @@ function programFields(kept: KeptView): Field[] {
       member === null ? `not running${stopped}` : `on node ${member}${since} (${conditionText(kept)})`,
     ],
     ['Failed over', kept.last_failover ?? ''],
-    ['URL', url],
+    tcp_address === undefined ? ['URL', url] : ['Address', tcp_address],
     ['Data', bytes === 0 ? file : `${file} (${sizeText(bytes)})`],
   ];
 }

@@ -87,6 +87,8 @@ export interface ProgramReport {
   readonly file: string;
   /** The link to the program. Like `connections`, it is absent in older releases. */
   readonly url?: string | undefined;
+  /** The address in `url`, if that is a proxy port whose mode is not `http`. Releases up to 0.7.0 omit it. */
+  readonly tcp_address?: string | undefined;
   /** The number of clients that are connected to this node's proxy. */
   readonly connections?: number | undefined;
   readonly proxy?: ProxyTotals | undefined;
@@ -351,6 +353,7 @@ export function keptStatus(
     pid,
     health,
     url: report.url,
+    tcp_address: report.tcp_address,
     connections: report.connections,
     bytes,
     epoch,

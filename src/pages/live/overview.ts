@@ -118,7 +118,8 @@ function assessBackup({ backup_state: backup }: OverviewInputs): Assessment {
     return {
       severity: 'fair',
       answer: 'None configured',
-      detail: 'Replicas cannot undo a deletion, so add --backup-to.',
+      detail:
+        'Replicas cannot undo a deletion. Add --backup-to, or run "paxosd backup DIR" for a local cluster.',
     };
   }
   const { url, lag_ms, is_restorable, is_healthy, verified_ms_ago, placement } = backup;

@@ -19,7 +19,7 @@ const CONDITIONS: Readonly<Record<ProgramCondition, string>> = {
 /** Shows the managed program (`--keep`): its process, health and clients. */
 export function Program({ kept }: { kept: KeptView }): JSX.Element {
   const { program, file, bytes, member, since_ms, ports } = kept;
-  const { pid, health, connections, url, primary } = kept;
+  const { pid, health, connections, url, tcp_address, primary } = kept;
   const rows: readonly (readonly [string, string])[] = [
     ...(pid === undefined ? [] : [['pid', String(pid)] as const]),
     ...(connections === undefined ? [] : [['connections', number(connections)] as const]),
@@ -42,7 +42,8 @@ export function Program({ kept }: { kept: KeptView }): JSX.Element {
             {member === null && primary !== undefined && <span class="quiet"> · {primary}</span>}
           </p>
         )}
-        {url !== undefined && (
+        {tcp_address !== undefined && <p>{tcp_address}</p>}
+        {tcp_address === undefined && url !== undefined && (
           <p>
             <a href={url} rel="noreferrer">
               {url}

@@ -39,13 +39,19 @@ export interface Supervision {
   readonly health?: HealthCheckSettings | undefined;
 }
 
-/** Returns the link to the program through this node, whose member address is `own`. */
-export function programUrl(
-  { public_url }: Supervision,
-  listen: Address | undefined,
+/**
+ * Returns how clients reach the program through this node, whose member address is `own`. `front` is its first
+ * proxy port. Outside HTTP mode the protocol is unknown, so `url` is only a guess, and the status shows
+ * `tcp_address` instead.
+ */
+export function programEndpoint(
+  { public_url }: Pick<Supervision, 'public_url'>,
+  front: { readonly listen: Address; readonly is_http: boolean } | undefined,
   own: Address | undefined,
-): string | undefined {
-  if (public_url !== undefined || listen === undefined) return public_url;
-  const address = isWildcard(listen) ? own?.address : listen.address;
-  return address && `http://${formatAddress({ address, port: listen.port })}/`;
+): { readonly url?: string | undefined; readonly tcp_address?: string } {
+  if (public_url !== undefined || front === undefined) return { url: public_url };
+  const host = isWildcard(front.listen) ? own?.address : front.listen.address;
+  if (host === undefined) return {};
+  const address = formatAddress({ address: host, port: front.listen.port });
+  return { url: `http://${address}/`, ...(!front.is_http && { tcp_address: address }) };
 }
