@@ -7,7 +7,7 @@ mkdir -p "$1"
 cd "$1"
 shift
 [ $# -gt 0 ] || set -- bbolt better-sqlite3 cfssl django fossil gitea ihatemoney isso jupyterhub lmdb mariadb mumble \
-  node-sqlite pocketbase postgresql powerdns radicale redis roundup synapse trac
+  node-sqlite pocketbase postgresql powerdns radicale redis roundup synapse trac wordpress
 
 from_debian() {
   apt-get install -y --no-install-recommends --no-upgrade "$@"
@@ -71,6 +71,7 @@ for program in "$@"; do
     powerdns) from_debian pdns-server pdns-backend-sqlite3 ;;
     redis) from_debian redis-server ;;
     synapse) from_pypi synapse matrix-synapse ;;
+    wordpress) from_debian wordpress wordpress-theme-twentytwentythree apache2 libapache2-mod-php mariadb-server ;;
     *)
       echo "get.sh: unknown program $program" >&2
       exit 2
