@@ -117,7 +117,10 @@ groups:
             before the first start.
 
       - alert: PaxosdProgramFails
-        expr: sum by (job) (increase(paxosd_kept_starts_total[10m])) > 5
+        # The starts that "paxosd drill" causes do not count. Releases up to 0.7.0 lack that metric.
+        expr: >-
+          sum by (job) (increase(paxosd_kept_starts_total[10m]) - increase(paxosd_kept_drill_crashes_total[10m])
+          or increase(paxosd_kept_starts_total[10m])) > 5
         labels: { severity: warning }
         annotations:
           summary: The program of {{ $labels.job }} was started {{ $value | humanize }} times in 10 minutes.

@@ -262,6 +262,10 @@ export class ProgramManager {
       retainedPrimary: () => (cluster.failovers.monitor.verdict ? undefined : this.#state.epochs.node),
       onChange: () => checks.wake(),
       moveTo: (target) => this.#switchOver(cluster, target),
+      crashTo: (to) => {
+        this.#stats.crashedForDrill(to.node);
+        this.#dispatch({ type: 'crash', to });
+      },
       stop: () => this.#stop(cluster, checks),
       acceptTunnel: (socket) => this.#proxy.acceptTunnel(socket),
       probeTunnels: (host, onSuccess) => this.#proxy.probeTunnels(host, onSuccess),

@@ -195,6 +195,7 @@ export class ProgramReporter {
       // An absolute path may name a file outside the directory, which is specific to this machine.
       patterns: status.directory && directory?.patterns.filter((one) => !one.startsWith('/')),
       ...programEndpoint(supervision, front, cluster?.peers.address),
+      proxy_address: fronts[0] && formatAddress(fronts[0].listen),
       ...status,
       epoch: state.epochs.epoch,
       wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),

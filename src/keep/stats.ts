@@ -20,6 +20,7 @@ export class Stats {
   problem: string | undefined;
   #missed_write: string | undefined;
   #starts = 0;
+  #drill_crashes = 0;
   readonly #held_back = new Durations();
   readonly traffic = new ClientTraffic(() => performance.now());
 
@@ -36,6 +37,12 @@ export class Stats {
     this.problem = undefined;
   }
 
+  /** Counts and logs a kill for `paxosd drill`. */
+  crashedForDrill(successor: number): void {
+    this.log('info', 'keep-drill', `killing the program for a drill; member ${successor} starts it next`);
+    this.#drill_crashes++;
+  }
+
   /** Records how long output waited in the output gate. */
   released(waited_ms: number): void {
     this.#held_back.note(waited_ms);
@@ -50,6 +57,7 @@ export class Stats {
       ...about,
       bytes: forStatus(() => replicaBytes(replica_dir), 0),
       starts: this.#starts,
+      drill_crashes: this.#drill_crashes,
       held_back: this.#held_back,
       lately: this.traffic.recent_delay,
       response_time: this.traffic.recent_total ?? undefined,

@@ -562,3 +562,34 @@ describe('keep, the state machine of the primary', () => {
     });
   });
 });
+
+describe('keep, an abrupt switchover', () => {
+  const crash = { type: 'crash', to: { node: 2, session: 9 } } as const;
+
+  it('kills the program, releases nothing more, and counts no failure', () => {
+    const state = running();
+    apply(state, output(1), captured(1));
+    const chunk = state.last_request_id;
+    expect(apply(state, crash).map(({ type }) => type)).to.eql(['disconnect', 'kill', 'promote']);
+    expect(state.promotion).to.include({ epoch: 2, ...crash.to });
+    expect(
+      apply(state, () => ({ type: 'answered', request_id: chunk, answer: COUNTS, is_latest: true })),
+    ).to.eql([]);
+    expect(apply(state, { type: 'ended' })).to.eql([]);
+    expect(state).to.include({ failures: 0, last_crashed_epoch: 1 });
+  });
+
+  it('promotes a member again if the promotion is lost', () => {
+    const state = running();
+    apply(state, crash, (request_id) => ({ type: 'failed', request_id }));
+    expect(state.awaits_failover).to.equal(true);
+    expect(apply(state, { type: 'timer', timer: 'failover' }).map(({ type }) => type)).to.eql(['promote']);
+  });
+
+  it('is ignored until the program runs, because the initial files may not be replicated', () => {
+    const state = newProgramState(1);
+    const epochs = { ...MINE, has_files: false };
+    apply(state, { type: 'session', session: 7 }, { type: 'epoch', epochs }, { type: 'prepared', epoch: 1 });
+    expect(apply(state, crash)).to.eql([]);
+  });
+});

@@ -2,9 +2,9 @@
  * Parses the administrative commands on the client port, and routes each to the node that is responsible for
  * it (spec.md, "Cluster administration").
  *
- *     list, log, report       any node, from its own state
- *     move-program            the primary
- *     all other commands      the leader
+ *     list, log, report              any node, from its own state
+ *     move-program, crash-program    the primary
+ *     all other commands             the leader
  *
  * Another node responds with a redirect. To remove, replace or move the primary, the client is first
  * redirected to the primary, which switches over, and then to the leader, which makes the change.
@@ -44,6 +44,7 @@ import { acceptsMemberChange, type AgentOptions } from '../common/options.js';
 import { list } from './plan.js';
 import type { CommandTimeout } from '../common/command-timeout.js';
 import { phaseOf } from './program-phase.js';
+import { whyTooOldForCrash } from './switchover.js';
 
 type Requester = Pick<ClientConnection, 'send' | 'close' | 'is_local' | 'remote'> &
   Partial<Pick<ClientConnection, 'role'>>;
@@ -70,7 +71,10 @@ export interface MemberRequestsOptions {
   readonly members: Members;
   readonly decisions: EntryDecisions;
   readonly peers: Pick<Peers, 'hosts' | 'command'>;
-  readonly replication: Pick<ReplicationPeers, 'status' | 'primary' | 'move' | 'members' | 'self' | 'voters'>;
+  readonly replication: Pick<
+    ReplicationPeers,
+    'status' | 'primary' | 'move' | 'crash' | 'members' | 'self' | 'voters'
+  >;
   /** Returns this node's status report. */
   readonly report: () => object;
   readonly options: AgentOptions;
@@ -162,8 +166,9 @@ export class MemberRequests {
   async #route(verb: string, name: string, command: () => Promise<Outcome>): Promise<Outcome> {
     const { state, members } = this.#options;
     const stops_member = verb === 'remove' || verb === 'replace' || verb === 'move';
-    if (verb === 'move-program' || stops_member) await this.#awaitPrimary();
-    if (verb === 'move-program') return this.#onPrimary(command);
+    const is_switchover = verb === 'move-program' || verb === 'crash-program';
+    if (is_switchover || stops_member) await this.#awaitPrimary();
+    if (is_switchover) return this.#onPrimary(command);
     if (stops_member && this.#needsSwitchover(name)) return this.#onPrimary(() => this.#switchOver(verb));
     const leader = knownLeader(state);
     if (leader === undefined) return { ok: false, code: 'no-leader', text: whyNoLeader(members.list()) };
@@ -255,6 +260,7 @@ export class MemberRequests {
       return () => this.#options.decisions[verb](entry(Number(first))).then(decided);
     }
     if (verb === 'move-program' && second === '') return () => this.#move(first);
+    if (verb === 'crash-program' && first !== '' && second === '') return () => this.#crash(first);
     if (verb === 'transfer-leader' && second === '') return () => this.#transfer(first);
     return this.#parseMembershipCommand(verb, first, second);
   }
@@ -299,6 +305,14 @@ export class MemberRequests {
     if (name !== '' && member === undefined) return { ok: false, text: members.changes.unknown(name) };
     const outcome = await replication.move(member?.id);
     return outcome.ok ? { ok: true, answer: { member: outcome.member } } : outcome;
+  }
+
+  async #crash(name: string): Promise<Outcome> {
+    const { members, replication } = this.#options;
+    const member = this.#memberNamed(name);
+    if (member === undefined) return { ok: false, text: members.changes.unknown(name) };
+    const too_old = whyTooOldForCrash(members.list().members);
+    return too_old === undefined ? replication.crash(member.id) : { ok: false, text: too_old };
   }
 
   async #transfer(name: string): Promise<Outcome> {

@@ -89,6 +89,8 @@ export interface ProgramReport {
   readonly url?: string | undefined;
   /** The address in `url`, if that is a proxy port whose mode is not `http`. Releases up to 0.7.0 omit it. */
   readonly tcp_address?: string | undefined;
+  /** The listen address of the first `--front`. */
+  readonly proxy_address?: string | undefined;
   /** The number of clients that are connected to this node's proxy. */
   readonly connections?: number | undefined;
   readonly proxy?: ProxyTotals | undefined;
@@ -105,6 +107,8 @@ export interface ProgramReport {
   readonly epoch: number;
   /** How often this node has started the program. */
   readonly starts: number;
+  /** How often this node has killed the program for `paxosd drill`. */
+  readonly drill_crashes?: number | undefined;
   /** One line per unreplicated file; empty if the program does not run here. */
   readonly unkept: readonly string[];
   /** The files that those lines name. Absent if there are none, and in releases up to 0.5.0. */
@@ -209,6 +213,8 @@ export interface KeptStatus extends Omit<
   | 'problem'
   | 'not_ready'
   | 'proxy'
+  | 'proxy_address'
+  | 'drill_crashes'
   | 'fronts'
   | 'patterns'
   | 'traffic'

@@ -12,8 +12,8 @@
  *   clients, but only the log decides whose writes are accepted.
  * - `members` omits rejected and isolated peers, so they are neither candidates nor taken for the primary.
  *   `contacts` lists every voter.
- * - At most one `move` is in progress. A switchover succeeds only after the program has served on its target
- *   for some time (`SwitchoverMonitor`).
+ * - At most one `move` or `crash` is in progress. A switchover succeeds only after the program has served on
+ *   its target for some time (`SwitchoverMonitor`).
  */
 import type { Socket } from 'node:net';
 import { sameAddress, type Address } from '../../core/types/address.js';
@@ -41,6 +41,7 @@ import type { Members } from './members.js';
 import {
   SwitchoverMonitor,
   chooseSwitchoverTarget,
+  type CrashOutcome,
   type SwitchoverTarget,
   type SwitchoverOutcome,
 } from './switchover.js';
@@ -103,6 +104,8 @@ export interface LocalProgram {
   readonly onChange: () => void;
   /** Switches over to `target`. Resolves when the program has stopped here, or on a timeout. */
   readonly moveTo: (target: SwitchoverTarget) => Promise<void>;
+  /** Kills the program and promotes `target`, without a drain or a final cut. */
+  readonly crashTo: (target: SwitchoverTarget) => void;
   /** Switches over if necessary, and finishes the requests of this node's clients. */
   readonly stop: () => Promise<void>;
   /** Serves the clients that another member forwards over `socket`. */
@@ -113,6 +116,11 @@ export interface LocalProgram {
 
 /** The interval between checks for the completion of a switchover. */
 const POLL_MS = 20;
+
+const SWITCHOVER_IN_PROGRESS = {
+  ok: false,
+  text: 'a switchover is already in progress; try again when it has finished',
+} as const;
 
 /** A greeting must fit into one datagram. */
 const MAX_PROBLEM_LENGTH = 200;
@@ -452,24 +460,52 @@ export class ReplicationPeers {
   async move(wanted: number | undefined): Promise<SwitchoverOutcome> {
     const { self } = this;
     if (wanted === self) return { ok: true, member: self };
-    if (this.#manager === undefined || this.#is_moving) {
-      return { ok: false, text: 'a switchover is already in progress; try again when it has finished' };
-    }
-    const { members } = this.#options.state.learner.membership;
-    const target = chooseSwitchoverTarget(members, [...this.#excluded, ...this.members], self, wanted);
+    const manager = this.#manager;
+    if (manager === undefined || this.#is_moving) return SWITCHOVER_IN_PROGRESS;
+    const target = this.#chooseTarget(wanted, self);
     if (!target.ok) return target;
     this.#is_moving = true;
     try {
-      await this.#manager.moveTo(target);
-      return await this.#awaitSwitchover(target.node);
+      await manager.moveTo(target);
+      const monitor = new SwitchoverMonitor({ wanted: target.node, now_ms: this.#options.now_ms() });
+      return await this.#awaitSwitchover(target.node, monitor);
     } finally {
       this.#is_moving = false;
     }
   }
 
-  async #awaitSwitchover(wanted: number): Promise<SwitchoverOutcome> {
+  /**
+   * The abrupt form of `move`, in which `wanted` may be this node. A definite failure after the kill is an
+   * answer, so that a refusal always means that the program is untouched.
+   */
+  async crash(wanted: number): Promise<CrashOutcome> {
+    const manager = this.#manager;
+    if (manager === undefined || this.#is_moving) return SWITCHOVER_IN_PROGRESS;
+    const target = this.#chooseTarget(wanted, undefined);
+    if (!target.ok) return target;
+    this.#is_moving = true;
+    try {
+      const monitor = new SwitchoverMonitor({ wanted, now_ms: this.#options.now_ms() });
+      manager.crashTo(target);
+      const outcome = await this.#awaitSwitchover(wanted, monitor);
+      const outage_ms = Math.round(monitor.outage_ms);
+      if (outcome.ok) return { ok: true, answer: { member: wanted, outage_ms } };
+      return outcome.is_timeout === true ? outcome : { ok: true, answer: { failure: outcome.text } };
+    } finally {
+      this.#is_moving = false;
+    }
+  }
+
+  #chooseTarget(
+    wanted: number | undefined,
+    excluded: number | undefined,
+  ): ReturnType<typeof chooseSwitchoverTarget> {
+    const { members } = this.#options.state.learner.membership;
+    return chooseSwitchoverTarget(members, [...this.#excluded, ...this.members], excluded, wanted);
+  }
+
+  async #awaitSwitchover(wanted: number, monitor: SwitchoverMonitor): Promise<SwitchoverOutcome> {
     const { now_ms } = this.#options;
-    const monitor = new SwitchoverMonitor({ wanted, now_ms: now_ms() });
     for (;;) {
       const problem = this.#excluded.find(({ node }) => node === wanted)?.problem;
       if (problem !== undefined) {

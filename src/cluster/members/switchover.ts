@@ -1,5 +1,6 @@
 import { formatAddress } from '../../core/types/address.js';
 import type { Member } from '../../core/types/membership.js';
+import type { MemberStatus } from './member-list.js';
 import { phaseOf } from './program-phase.js';
 import { primaryAmong, rankOf, type ReplicationMember } from './program-status.js';
 
@@ -14,14 +15,49 @@ export type SwitchoverOutcome =
   /** `is_timeout`: the target may still become the primary. */
   | { readonly ok: false; readonly text: string; readonly is_timeout?: true };
 
-/** Returns the member `wanted` if it is eligible. Without `wanted`, chooses by `rankOf` and then by lag. */
+/** The result of an abrupt switchover, once the program has been killed. */
+export type CrashResult =
+  /** `outage_ms`: from the kill until the program first accepted connections on the target. */
+  | { readonly member: number; readonly outage_ms: number }
+  /** Why the program does not serve on the target. */
+  | { readonly failure: string };
+
+export type CrashOutcome =
+  | { readonly ok: true; readonly answer: CrashResult }
+  | (SwitchoverOutcome & { readonly ok: false });
+
+const FIRST_CRASH_RELEASE = '0.8.0';
+
+/**
+ * Returns why no program may be crashed on request, or undefined. A drill makes each member the primary, and an
+ * earlier release could not crash its program in turn. An unreachable member's release may be unknown.
+ */
+export function whyTooOldForCrash(
+  members: readonly Pick<MemberStatus, 'id' | 'presence' | 'release'>[],
+): string | undefined {
+  const older = members.find(({ presence, release }) =>
+    release === null
+      ? presence === 'here'
+      : release.localeCompare(FIRST_CRASH_RELEASE, 'en', { numeric: true }) < 0,
+  );
+  if (older === undefined) return undefined;
+  return (
+    `member ${older.id} runs ${older.release ?? 'an early release'}, and a drill needs ` +
+    `${FIRST_CRASH_RELEASE} or later on all members; finish the upgrade first`
+  );
+}
+
+/**
+ * Returns the member `wanted` if it is eligible. Without `wanted`, chooses by `rankOf` and then by lag. The
+ * member `excluded` is never chosen.
+ */
 export function chooseSwitchoverTarget(
   members: readonly Member[],
   reports: readonly ReplicationMember[],
-  primary: number,
+  excluded: number | undefined,
   wanted: number | undefined,
 ): (SwitchoverTarget & { readonly ok: true }) | { readonly ok: false; readonly text: string } {
-  const others = members.filter(({ id, role }) => id !== primary && role !== 'gone');
+  const others = members.filter(({ id, role }) => id !== excluded && role !== 'gone');
   const candidates = others.filter(({ id }) => wanted === undefined || id === wanted);
   const reasons = candidates.flatMap((member) => whyNoTarget(member, reports) ?? []);
   const [best] = reports
@@ -56,6 +92,8 @@ export class SwitchoverMonitor {
   #served_ms = 0;
   /** The time of the previous poll, if the target was serving then. */
   #serving_at_ms: number | undefined;
+  /** The time from the start of the monitor until the current run began to serve on the target. */
+  outage_ms = 0;
 
   constructor(options: { readonly wanted: number; readonly now_ms: number }) {
     this.#wanted = options.wanted;
@@ -81,6 +119,7 @@ export class SwitchoverMonitor {
     if (this.#serving_at_ms !== undefined) this.#served_ms += now_ms - this.#serving_at_ms;
     this.#serving_at_ms = phaseOf(target) === 'serving' && primary === this.#wanted ? now_ms : undefined;
     if (primary === this.#wanted) {
+      if (this.#served_ms === 0) this.outage_ms = waited_ms;
       if (this.#served_ms < STEADY_MS) return undefined;
       return target.problem === undefined
         ? { ok: true, member: primary }

@@ -59,6 +59,11 @@ export type ProgramEvent =
    */
   | { readonly type: 'move'; readonly to: Member; readonly is_shutdown?: boolean }
   /**
+   * The abrupt form of `move`, for `paxosd drill`: kill the running program, drop its buffered output and its
+   * unreplicated commits, and promote `to`, which may be this node. This does not count as a failure.
+   */
+  | { readonly type: 'crash'; readonly to: Member }
+  /**
    * This node was promoted in an epoch for changesets, which it cannot write. Promote it again, for a tree.
    */
   | { readonly type: 'convert' }

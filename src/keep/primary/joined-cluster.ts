@@ -38,7 +38,8 @@ export class JoinedCluster {
       epochs.node === node &&
       state.last_primary_epoch === epochs.epoch &&
       (primary === undefined || primary.target?.is_failover === true);
-    const is_planned = is_stopping || (primary?.target !== undefined && !has_failed);
+    const is_drill = epochs.node === node && state.last_crashed_epoch === epochs.epoch;
+    const is_planned = is_stopping || is_drill || (primary?.target !== undefined && !has_failed);
     if (promotion !== undefined && !is_planned) this.failovers.onPromote(epochs, promotion, has_failed);
   }
 }

@@ -12,7 +12,7 @@
  * It waits for an earlier run to exit, replaces the program's files with the replicated ones, has the log
  * confirm the epoch, and starts the program. While that runs, `cycle.ts` replicates its changes and releases
  * its output. In a switchover the program is stopped, its last changes are replicated, and the successor is
- * promoted.
+ * promoted. The abrupt form (`crash`) skips both stages: it ends the epoch as a failover does.
  *
  * There are three detours. A failed preparation is repeated after `unprepared`. A program that exits, or is
  * `restarting`, returns to `confirming`. After three failures in a minute it is `resting`, and the node
@@ -134,6 +134,8 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
       primary.target = event.to;
       primary.is_shutdown ||= event.is_shutdown === true;
       return;
+    case 'crash':
+      return crash(state, out, event.to);
     case 'convert':
       if (primary?.stage === 'preparing' && state.promotion === undefined) {
         promote(state, out, { node: state.node, session: state.session, entry_format: 'tree' });
@@ -207,6 +209,17 @@ function endEpoch(state: ProgramState, out: ProgramEffect[]): void {
   if (state.program === 'none' || state.program === 'dying') return;
   state.program = 'dying';
   out.push({ type: 'kill' });
+}
+
+/**
+ * Before the program runs, this node may have the only copy of the initial files, so no successor is promoted
+ * then. If the promotion is lost, `watchPrimary` finds the abandoned epoch and promotes a member again.
+ */
+function crash(state: ProgramState, out: ProgramEffect[], successor: Member): void {
+  if (state.primary?.stage !== 'running') return;
+  state.last_crashed_epoch = state.primary.epoch;
+  endEpoch(state, out);
+  promote(state, out, successor);
 }
 
 /** Schedules a failover while the primary is ineligible or has abandoned its epoch. */

@@ -121,6 +121,8 @@ export interface ProgramState {
   epochs: Epochs;
   /** The last epoch in which this node was the primary. */
   last_primary_epoch: number;
+  /** The last epoch that a `crash` event has ended. Its successor's promotion is not a failover. */
+  last_crashed_epoch: number;
   leads: boolean;
   eligible: readonly Member[];
   /** Whether the primary is missing from `eligible`, but no successor is to be promoted yet. */
@@ -151,6 +153,7 @@ export function newProgramState(
     session: 0,
     epochs: NO_EPOCH,
     last_primary_epoch: 0,
+    last_crashed_epoch: 0,
     leads: false,
     eligible: [],
     awaits_primary: false,

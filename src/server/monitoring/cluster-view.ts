@@ -148,6 +148,8 @@ export interface SelfReport {
   /** `sharedSettings`, and the `--front` flags if there are any. Releases up to 0.5.0 omit both. */
   readonly settings?: Readonly<Record<string, string>> | undefined;
   readonly fronts?: readonly PortMapping[] | undefined;
+  /** The listen address of the first `--front`. Releases up to 0.7.0 omit it. */
+  readonly proxy_address?: string | undefined;
   /** See `hasDefaultRetry`. Releases up to 0.7.0 omit it. */
   readonly has_default_retry?: true;
   /** The shortest recent round trip to a majority of the voters; absent if unknown, and up to 0.6.0. */

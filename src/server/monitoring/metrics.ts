@@ -335,6 +335,11 @@ function keptProgram({ status, kept }: MetricSources): Metric[] {
       proxy?.refused_total ?? 0,
     ),
     counter('kept_starts_total', 'Starts of the managed program on this node.', kept.starts),
+    counter(
+      'kept_drill_crashes_total',
+      'Kills of the managed program on this node by paxosd drill. Each causes one start in the cluster.',
+      kept.drill_crashes ?? 0,
+    ),
     {
       type: 'histogram',
       name: 'paxosd_kept_held_back_seconds',

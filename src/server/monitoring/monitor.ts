@@ -170,6 +170,7 @@ export class Monitor {
       ...(status.backup && { backup: status.backup }),
       settings: sharedSettings(this.#options.state.config, this.#options.settings, program),
       fronts: program?.fronts,
+      proxy_address: program?.proxy_address,
       ...(hasDefaultRetry(program) && { has_default_retry: true }),
       majority_round_trip_ms,
       ...(wrong_sources.length > 0 && { wrong_sources }),

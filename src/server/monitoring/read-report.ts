@@ -233,6 +233,7 @@ export function readReport(text: string): SelfReport | undefined {
     differs_at: numberOrNull(fields['differs_at']),
     ...optionalText(fields, 'invalid_response'),
     ...optionalText(fields, 'snapshot_fault'),
+    ...optionalText(fields, 'proxy_address'),
     is_open: fields['is_open'] === true,
     kept: keptIn(fields['kept']),
     ...(isNumber(round_trip_ms) && { majority_round_trip_ms: round_trip_ms }),

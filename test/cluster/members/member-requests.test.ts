@@ -195,3 +195,33 @@ describe('a move-program request', () => {
     }
   });
 });
+
+describe('a crash-program request', () => {
+  function withReleases(...releases: readonly (string | null)[]): Partial<MemberRequestsOptions> {
+    const members = releases.map((release, i) => ({ id: i + 1, presence: 'here', release }));
+    const crash = (member: number) => Promise.resolve({ ok: true, answer: { member, outage_ms: 7 } });
+    return {
+      members: { list: () => ({ members }) },
+      replication: { self: SELF, primary: { node: SELF }, crash },
+    } as never;
+  }
+
+  it('is executed by the primary, with the authority of move-program', async () => {
+    const around = withReleases('0.8.0', '0.10.0', '1.0.0');
+    expect(await responseTo({ around }, 'crash-program 2')).to.include({
+      value: '{"member":2,"outage_ms":7}',
+    });
+    expect(await responseTo({ primary: 2 }, 'crash-program 3')).to.include({ leaderaddress: '10.0.0.2' });
+    expect(await responseTo({ around, is_local: false }, 'crash-program 2'))
+      .to.have.property('error')
+      .that.matches(/^not-allowed/);
+  });
+
+  it('is refused while any member runs an earlier release', async () => {
+    for (const release of ['0.7.0', null]) {
+      expect(await responseTo({ around: withReleases('0.8.0', '0.8.0', release) }, 'crash-program 2'))
+        .to.have.property('error')
+        .that.matches(/^change-refused: member 3 runs .* finish the upgrade/);
+    }
+  });
+});

@@ -118,6 +118,7 @@ export class Incarnation {
       );
     }
     if (event.type === 'captured' && effects.some(({ type }) => type === 'promote')) this.#expectEmpty();
+    if (event.type === 'crash' && effects.some(({ type }) => type === 'promote')) this.#expectAbrupt(effects);
     for (const effect of effects) this.#execute(effect);
     const { program } = this;
     const is_kept = program === undefined || program.is_killed || program.epoch >= this.#reported_epoch;
@@ -268,6 +269,21 @@ export class Incarnation {
       length === this.#confirmed,
       'move',
       () => `${length - this.#confirmed} commits are not replicated`,
+    );
+  }
+
+  /** Checks that an abrupt switchover gives the program no chance to save, and replicates nothing more. */
+  #expectAbrupt(effects: readonly ProgramEffect[]): void {
+    const { counters, checker } = this.world;
+    counters.add('abrupt switchovers');
+    if (this.node.machine.file.commits.length > this.#confirmed) {
+      counters.add('abrupt switchovers with unreplicated commits');
+    }
+    const types = effects.map(({ type }) => type).filter((type) => !type.endsWith('-timer'));
+    checker.expect(
+      types.join() === 'disconnect,kill,promote',
+      'crash',
+      () => `an abrupt switchover has the effects ${types.join()}`,
     );
   }
 

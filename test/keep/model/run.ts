@@ -33,6 +33,8 @@ const SOMETIMES = [
   'primaries isolated from the members',
   'program crashes',
   'switchovers requested',
+  'abrupt switchovers',
+  'abrupt switchovers with unreplicated commits',
   'sessions renewed',
   'lagging replicas',
   'commits missed',
@@ -72,6 +74,9 @@ const REST_MS = 65_000;
 /** The interval at which each node updates its view of the members. */
 const VIEW_MS = 80;
 
+/** In one of this many seeds, the switchovers are abrupt, as in a drill. */
+const SEEDS_PER_DRILL = 4;
+
 /** One run. The seed determines all random choices. */
 class Run implements World {
   readonly schedule = new Schedule();
@@ -83,6 +88,7 @@ class Run implements World {
   readonly nodes: Node[];
   /** The node with the initial database, if any. */
   readonly #owner: Node | undefined;
+  readonly #switchover: 'move' | 'crash';
   #leader: Node | undefined;
   /** A healthy node that can reach the log but no other member. */
   #isolated: Node | undefined;
@@ -99,6 +105,7 @@ class Run implements World {
   ) {
     this.random = new Random(seed, 'keep');
     this.checker = new Checker(only_clients);
+    this.#switchover = seed % SEEDS_PER_DRILL === 0 ? 'crash' : 'move';
     const { random, schedule, checker, counters } = this;
     this.log = new Log(random, schedule, checker, counters, () => {
       for (const node of this.nodes) node.follow();
@@ -247,7 +254,7 @@ class Run implements World {
       'commits missed': () => node.handle({ type: 'lost-track' }),
       'switchovers requested': () => {
         const to = random.pick(this.nodes).incarnation;
-        if (to !== undefined) node.handle({ type: 'move', to: memberOf(to) });
+        if (to !== undefined) node.handle({ type: this.#switchover, to: memberOf(to) });
       },
       'chunks from other sessions': () => {
         const { epoch, no } = log.epochs;

@@ -104,6 +104,19 @@ describe('monitoring', function () {
     expect(await firing(samples(1, 3), samples(1, 1))).to.eql(['PaxosdProgramFails']);
   });
 
+  withPromtool('does not count the starts that a drill has caused', async () => {
+    const samples = (starts: number, crashes: number): Samples =>
+      new Map([
+        ['paxosd_is_leader{instance="a",job="paxosd"}', 1],
+        ['paxosd_kept_starts_total{instance="a",job="paxosd"}', 1],
+        ['paxosd_kept_drill_crashes_total{instance="a",job="paxosd"}', crashes],
+        ['paxosd_kept_starts_total{instance="b",job="paxosd"}', starts],
+        ['paxosd_kept_drill_crashes_total{instance="b",job="paxosd"}', 0],
+      ]);
+    expect(await firing(samples(3, 2), samples(1, 0))).to.eql([]);
+    expect(await firing(samples(5, 2), samples(1, 0))).to.eql(['PaxosdProgramFails']);
+  });
+
   withPromtool('alerts when any node reports an unhealthy backup', async () => {
     const samples = (healthy: number): Samples =>
       new Map([
