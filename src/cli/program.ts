@@ -12,6 +12,7 @@ import { addConfigFlags } from './config/config-flag.js';
 import { addConform } from '../../tools/conform/cli.js';
 import { addCopy } from './commands/copy.js';
 import { addDone } from './commands/done.js';
+import { addDrill } from './drill/command.js';
 import { addEntryCommands } from './commands/entries.js';
 import { addExec } from './commands/exec.js';
 import { addInit } from './commands/init.js';
@@ -69,6 +70,7 @@ export function createProgram(): Command {
   addMemberChanges(program);
   addTransferLeader(program);
   addMoveProgram(program);
+  addDrill(program);
   addExec(program);
   addEntryCommands(program);
   addDone(program);

@@ -15,8 +15,8 @@ const LACKING: ReadonlySet<string> = new Set([
   'commander.helpDisplayed',
 ]);
 
-/** Shell syntax that follows the arguments. */
-const SHELL = /\s(?:[|>;&#)]|2>).*$/s;
+/** The command and its arguments, up to any shell syntax outside single quotes. */
+const WORDS = /^(?:'[^']*'|.)*?(?=\s(?:[|>;&#)]|2>)|$)/s;
 
 /** Parses a `paxosd` command line without executing it. Returns the usage error, or undefined if it is valid. */
 export async function usageErrorOf(line: string, is_complete: boolean): Promise<string | undefined> {
@@ -24,7 +24,7 @@ export async function usageErrorOf(line: string, is_complete: boolean): Promise<
   for (const command of program.commands) [command, ...command.commands].forEach(disarm);
   disarm(program);
   // Brackets mark optional arguments, and an ellipsis marks omitted ones.
-  const words = split(line.replace(SHELL, ''))
+  const words = split(WORDS.exec(line)?.[0] ?? line)
     .slice(1)
     .map((word) => word.replace(/^\[([A-Z:]+)\]$/, '$1').replace(/…$/, ''))
     .map((word) => FILLED[word] ?? word)

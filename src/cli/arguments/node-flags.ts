@@ -141,7 +141,7 @@ const NODE_FLAGS: { readonly [Name in keyof Settings]?: NodeFlag<Settings[Name]>
   insecure: { help: 'suppress the warning about running without a cluster key' },
   allow_remote_done: { help: 'accept Done messages ("paxosd done") from other machines' },
   allow_remote_members: {
-    help: 'accept add, remove, replace, move, transfer-leader, move-program, rewrite and skip from machines that are not members',
+    help: 'accept add, remove, replace, move, transfer-leader, move-program, drill, rewrite and skip from machines that are not members',
   },
 };
 

@@ -78,6 +78,11 @@ export async function ownAddress(flags: AddressFlags, network = SYSTEM): Promise
   return `there is no route to ${join.map(formatAddress).join(', ')}`;
 }
 
+/** Whether `host`, a name or an IP address, refers to this machine. */
+export async function isThisMachine(host: string, network = SYSTEM): Promise<boolean> {
+  return (await localAmong(await network.resolve(host), network)).size > 0;
+}
+
 async function localAmong(hosts: readonly string[], network: LocalNetwork): Promise<Set<string>> {
   const local = new Set<string>();
   for (const host of hosts) {

@@ -9,7 +9,7 @@ type Groups = Readonly<Record<string, string>>;
 export const COMMAND_GROUPS: Groups = {
   'Run nodes': 'cluster setup init start done config key',
   'Monitor a cluster': 'status members',
-  'Operate a program (--run)': 'move-program exec copy',
+  'Operate a program (--run)': 'drill move-program exec copy',
   'Back up and restore': 'backup restore recover',
   'Change the members': 'add remove replace move transfer-leader',
   'Operate an application (--app)': 'rehearse rewrite skip post',

@@ -231,11 +231,15 @@ export function summaryOf(purpose: Purpose, { data_directory, keep, original, is
   return `Create a cluster${data}.${outage}`;
 }
 
-function conclusionOf(name: string, join: readonly Address[], { asked, members }: ShownView): string {
+function conclusionOf(name: string, join: readonly Address[], { asked, members, kept }: ShownView): string {
   const done = `This machine is member ${asked} of the cluster ${name}.`;
   const remaining = join.filter((node) => !members.some(({ address }) => address === formatAddress(node)));
   const own = readAddress(members.find(({ id }) => id === asked)?.address ?? '');
-  if (remaining.length === 0 || own === undefined) return `${done}\n`;
+  if (remaining.length === 0 || own === undefined) {
+    if (!kept) return `${done}\n`;
+    const drill = commandLine(['paxosd', 'drill', '--config', pathsFor(name).config]);
+    return `${paragraph(`${done} Reboot each machine once, and then test that the data survives a crash:`)}\n  ${drill}\n`;
+  }
   const from = commandLine(['ssh', `root@${own.address}`, 'paxosd', 'setup', name, '--export']);
   const hosts = remaining.map(({ address }) => address).join(' and ');
   return (

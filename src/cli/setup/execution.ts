@@ -1,15 +1,13 @@
 /** Shows a plan, obtains the user's consent, and executes it. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { openSync } from 'node:fs';
-import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { ReadStream } from 'node:tty';
 import { describeError } from '../../common/errors.js';
 import { OptionError } from '../../index.js';
 import { createFiles } from '../derive/files.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print, printed } from '../terminal/print.js';
+import { isYes, Prompt } from '../terminal/prompt.js';
 import { commandLine } from '../terminal/shell.js';
 import { SYSTEM_PATH } from './machine.js';
 import { describeStep, type Step } from './plan.js';
@@ -27,21 +25,17 @@ export function planText(summary: string, steps: readonly Step[]): string {
 
 /** Asks at the terminal, because the standard input may carry the output of `--export`. */
 export async function requireConsent(): Promise<void> {
-  let terminal: ReadStream;
-  try {
-    terminal = new ReadStream(openSync('/dev/tty', 'r'));
-  } catch {
+  const prompt = Prompt.open();
+  if (prompt === undefined) {
     throw new OptionError(
       'there is no terminal to confirm the plan. Nothing was changed. Add --yes to execute it',
     );
   }
   print('Execute this plan? [y/N] ');
   await printed();
-  const answer = await createInterface({ input: terminal })[Symbol.asyncIterator]().next();
-  terminal.destroy();
-  if (answer.done === true || !/^y(es)?$/i.test(answer.value.trim())) {
-    throw new CommandFailure('the plan was not confirmed. Nothing was changed');
-  }
+  const answer = await prompt.readLine();
+  prompt.close();
+  if (!isYes(answer)) throw new CommandFailure('the plan was not confirmed. Nothing was changed');
 }
 
 export async function execute(steps: readonly Step[]): Promise<void> {

@@ -91,7 +91,7 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
   'src/server': ['backup', 'monitoring', 'http', 'recorder'],
   'src/pages': ['common', 'live'],
   'tools/conform': ['common', 'harness', 'clients', 'apps', 'agents'],
-  'src/cli': ['arguments', 'terminal', 'config', 'derive', 'manual', 'cluster', 'commands', 'setup'],
+  'src/cli': ['arguments', 'terminal', 'config', 'derive', 'manual', 'cluster', 'commands', 'setup', 'drill'],
 };
 
 /** Additional modules that may be imported for types only. */

@@ -24,7 +24,10 @@ function typedIn(markdown: string): string[] {
 function examplesOf(command: Command): string[] {
   let help = '';
   command.configureOutput({ writeOut: (text) => (help += text) }).outputHelp();
-  const lines = help.split('\n').filter((line) => line.startsWith('  paxosd '));
+  const lines = help
+    .replaceAll(/\\\n +/g, '')
+    .split('\n')
+    .filter((line) => line.startsWith('  paxosd '));
   return lines.map((line) => line.trim().replace(/ {2,}.*$/, ''));
 }
 

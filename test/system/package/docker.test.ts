@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { commandLine } from '../../../src/cli/terminal/shell.js';
 import { readText } from '../../project/docs/markdown.js';
 import { substitute } from '../../support/patterns.js';
 import { containerGuide } from './systems/guide.js';
@@ -108,8 +109,14 @@ function onThreeHosts(): void {
       before_start: containerGuide('notes-config:/old'),
     });
 
-    it('runs the program on each host', () =>
-      underLoad(() => hosts.first.run(containerGuide('move-program'))));
+    it('passes the drill', async () => {
+      const python = (code: string): string =>
+        `python3 -c "from urllib.request import urlopen; url = 'http://$PAXOSD_DRILL_ADDRESS/'; ${code}"`;
+      const write = python("urlopen(url, b'text=$PAXOSD_DRILL_ID')");
+      const check = python("assert b'$PAXOSD_DRILL_ID' in urlopen(url).read()");
+      const flags = commandLine(['--yes', '--write', write, '--check', check]);
+      await underLoad(() => hosts.first.run(`${containerGuide('paxosd drill').trim()} ${flags}`));
+    });
 
     it("passes on the client's address and scheme, and no forged ones", async () => {
       const forged = ['--header', 'X-Forwarded-For: 203.0.113.7', '--header', 'X-Forwarded-Proto: http'];

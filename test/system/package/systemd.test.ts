@@ -124,6 +124,15 @@ describeSystems('the deployment guide under systemd', () => {
     });
   });
 
+  it('passes the drill', async () => {
+    const records = '$PAXOSD_DRILL_ADDRESS/api/collections/notes/records';
+    const drill = guide('paxosd drill')
+      .replace("$PAXOSD_DRILL_ADDRESS/'", `${records}'`)
+      .replace('$PAXOSD_DRILL_ADDRESS/ |', `${records}?filter=text~%22$PAXOSD_DRILL_ID%22 |`);
+    expect(await deployment.systems[0].run(`${drill.trim()} --yes`)).to.include('4 of 4 writes found');
+    await deployment.notes.verify();
+  });
+
   it('switches over to each machine', async () => {
     await deployment.notes.writeDuring(async (more) => {
       for (const member of [2, 3, 1]) {
