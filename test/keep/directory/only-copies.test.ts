@@ -1,14 +1,7 @@
 import { expect } from 'chai';
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { awaitTick } from '../../../src/keep/fs/file-system.js';
-import { TICK_MS } from '../../../src/keep/fs/state-directory.js';
-import { describeTree, usePair, type Pair } from './support.js';
-
-/** Waits until a new timestamp is later than every time that a marker has recorded so far. */
-function passTime(): void {
-  for (const end_ms = Date.now() + 2 * TICK_MS; Date.now() <= end_ms;) awaitTick();
-}
+import { describeTree, passTime, usePair, type Pair } from './support.js';
 
 describe('keep, directory: files that exist on one machine only', () => {
   const newPair = usePair();

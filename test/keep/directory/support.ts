@@ -18,7 +18,8 @@ import { itWithMutants } from '../../support/mutants.js';
 import { runSliced } from '../../../src/keep/common/work.js';
 import type { Cut, CutRequest } from '../../../src/keep/capture/capture.js';
 import { raw } from '../../../src/keep/fs/paths.js';
-import { readDirectoryMarker } from '../../../src/keep/fs/state-directory.js';
+import { awaitTick } from '../../../src/keep/fs/file-system.js';
+import { readDirectoryMarker, TICK_MS } from '../../../src/keep/fs/state-directory.js';
 import type { DirectorySettings } from '../../../src/keep/replica/control.js';
 import { DirectoryService } from '../../../src/keep/replica/directory-service.js';
 import { exportReplica } from '../../../src/keep/replica/export.js';
@@ -257,6 +258,11 @@ export function describeTree(top: string): Description {
   };
   visit('');
   return description;
+}
+
+/** Waits until a new timestamp is later than every time that a marker has recorded so far. */
+export function passTime(): void {
+  for (const end_ms = Date.now() + 2 * TICK_MS; Date.now() <= end_ms;) awaitTick();
 }
 
 export function usePair(): () => Pair {
