@@ -13,18 +13,13 @@ import { syncBuiltinESMExports } from 'node:module';
 import { dirname, join } from 'node:path';
 import { copyDatabase } from '../../src/cli/commands/copy.js';
 import { NODE_LOCK } from '../../src/keep/fs/state-directory.js';
-import {
-  markerPath,
-  openLocked,
-  rolePath,
-  writeMarker,
-  type Marker,
-} from '../../src/keep/program/locks/marker.js';
+import { openLocked, rolePath, writeMarker, type Marker } from '../../src/keep/program/locks/marker.js';
 import { EVERY } from '../support/depth.js';
 import { useSqlite } from '../keep/support.js';
 import { paxosd, runToEnd } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { useSystemFaults } from '../support/system-faults.js';
+import { markerPath } from '../../src/keep/common/reserved-names.js';
 
 const RUNNING: Marker = {
   journal: 'j',

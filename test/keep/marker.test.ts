@@ -2,14 +2,9 @@ import { expect } from 'chai';
 import { closeSync } from 'node:fs';
 import { join } from 'node:path';
 import { freshnessOf } from '../../src/keep/program/files/freshness.js';
-import {
-  markerPath,
-  openLocked,
-  SharedLock,
-  writeMarker,
-  type EpochState,
-} from '../../src/keep/program/locks/marker.js';
+import { openLocked, SharedLock, writeMarker, type EpochState } from '../../src/keep/program/locks/marker.js';
 import { useTempDirectory } from '../support/temp-directory.js';
+import { markerPath } from '../../src/keep/common/reserved-names.js';
 
 describe('keep, the marker of a database', () => {
   const directory = useTempDirectory();

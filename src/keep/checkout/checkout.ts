@@ -64,7 +64,7 @@ import { isKnownOwner } from '../store/owner.js';
 import type { Commit, Store } from '../store/store.js';
 import { MIXED } from '../fs/compare.js';
 import { databaseOfJournal, isLeftoverMemory, renewWalStamp } from './companions.js';
-import { isSetAsideDatabase, type Destination, type Displaced } from './displaced.js';
+import { type Destination, type Displaced } from './displaced.js';
 import type { FileUsers } from './file-users.js';
 import { DirectoryAttributes } from './directory-attributes.js';
 import { ForeignCommits } from './foreign-commits.js';
@@ -87,6 +87,7 @@ import { dropSuperJournal, interruptedJournals } from './super-journals.js';
 import type { Link, LocalFile, Tree } from '../fs/tree.js';
 import { isEntryError, Unmovable, UnmovableError } from './unmovable.js';
 import { staleJournals } from '../legacy/stale-journals.js';
+import { isSetAsideDatabase } from '../common/reserved-names.js';
 
 export interface CheckoutOptions {
   readonly tree: Tree;

@@ -36,6 +36,14 @@ import { KeepError } from '../common/errors.js';
 import { identityOf, list, lstat, raw, shown, toBytePath } from '../fs/paths.js';
 import type { DirectoryMarker } from '../fs/state-directory.js';
 import type { Tree } from '../fs/tree.js';
+import {
+  DISCARDED,
+  expiredDiscardedName,
+  isExpiredDiscardedName,
+  isSetAsideName,
+  setAsideName,
+  UNREPLICATED,
+} from '../common/reserved-names.js';
 
 /**
  * Further directories are created inside the last one, so that the status lists few. None is ever deleted.
@@ -60,22 +68,12 @@ const MAX_KEPT_NAME_BYTES = 200;
 /** Returns the `before-N` directories. */
 export function setAsideDirectories(state_path: string): string[] {
   const names = pathExists(state_path) ? readdirSync(state_path) : [];
-  return names.filter((name) => /^before-\d+$/.test(name)).map((name) => join(state_path, name));
+  return names.filter((name) => isSetAsideName(name)).map((name) => join(state_path, name));
 }
 
 /** Returns the directories with files that a rollback has removed, as far as they exist. */
 export function discardedDirectories(state_path: string): string[] {
-  return ['discarded', 'unreplicated']
-    .map((name) => join(state_path, name))
-    .filter((path) => pathExists(path));
-}
-
-/**
- * Whether a path is one to which `--keep FILE` sets a database aside. While that flag is given, such a path is
- * private and never replicated, so the marker's periods prove nothing about it once the flag is removed.
- */
-export function isSetAsideDatabase(relative: string): boolean {
-  return /\.before-\d+(-wal|-shm|-journal)?$|\.paxosd\//.test(relative);
+  return [DISCARDED, UNREPLICATED].map((name) => join(state_path, name)).filter((path) => pathExists(path));
 }
 
 export type Destination = 'discarded' | 'unreplicated' | 'set-aside';
@@ -204,7 +202,7 @@ export class Displaced {
 
   #newUnreplicated(): string {
     let number = 1;
-    const pathOf = (): string => join(this.#state_path, 'unreplicated', String(number));
+    const pathOf = (): string => join(this.#state_path, UNREPLICATED, String(number));
     while (pathExists(pathOf())) number++;
     const text =
       'moving new files that may never have been replicated, ' +
@@ -214,11 +212,11 @@ export class Displaced {
   }
 
   #newDiscarded(): string {
-    const path = join(this.#state_path, 'discarded');
+    const path = join(this.#state_path, DISCARDED);
     const previous = lstat(toBytePath(path));
-    if (previous !== undefined) renameSync(path, `${path}.${previous.ino}`);
+    if (previous !== undefined) renameSync(path, join(this.#state_path, expiredDiscardedName(previous.ino)));
     // A removal that fails is repeated by the next call.
-    for (const name of readdirSync(this.#state_path).filter((one) => /^discarded\.\d+$/.test(one))) {
+    for (const name of readdirSync(this.#state_path).filter(isExpiredDiscardedName)) {
       void rm(join(this.#state_path, name), { recursive: true, force: true }).catch(() => undefined);
     }
     const text = `moving outdated files, which may have unacknowledged writes, to ${path}. The next such files replace them`;
@@ -229,10 +227,10 @@ export class Displaced {
   #newSetAside(origin: string): string {
     const present = setAsideDirectories(this.#state_path);
     this.countSetAside(origin, present.length);
-    const last = join(this.#state_path, `before-${MAX_SET_ASIDE_DIRECTORIES}`);
+    const last = join(this.#state_path, setAsideName(MAX_SET_ASIDE_DIRECTORIES));
     const parent = present.length < MAX_SET_ASIDE_DIRECTORIES ? this.#state_path : last;
     for (let i = 1; ; i++) {
-      const path = join(parent, `before-${i}`);
+      const path = join(parent, setAsideName(i));
       if (!pathExists(path)) return path;
     }
   }

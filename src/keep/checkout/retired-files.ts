@@ -27,6 +27,7 @@ import { describeProcesses, processesWithOpen } from '../../process/processes.js
 import { KeepError } from '../common/errors.js';
 import { list, lstat, openFile, raw, shown, toBytePath } from '../fs/paths.js';
 import { BEFORE_SHARED, hasWholeFileReader, WAL_WRITE } from '../sqlite/locks.js';
+import { RETIRED, UNREPLICATED } from '../common/reserved-names.js';
 
 export interface RetiredFilesOptions {
   /** The node's private directories, at least one on each file system that has replicated files. */
@@ -60,7 +61,7 @@ export class RetiredFiles {
 
   constructor(options: RetiredFilesOptions) {
     this.#options = options;
-    this.#directories = [...new Set(options.state_paths)].map((path) => `${toBytePath(path)}/retired`);
+    this.#directories = [...new Set(options.state_paths)].map((path) => `${toBytePath(path)}/${RETIRED}`);
   }
 
   /** One line for each file that another process still has open. */
@@ -155,7 +156,7 @@ export class RetiredFiles {
     const is_memory = name.endsWith('-shm') || name.endsWith('-lock.mdb');
     const is_redundant = is_memory || fstatSync(fd).nlink > 1 || name.startsWith(prefixOf(fd));
     if (is_redundant) return rmSync(raw(link), { force: true });
-    const to = `${dirname(dirname(link))}/unreplicated/${name}`;
+    const to = `${dirname(dirname(link))}/${UNREPLICATED}/${name}`;
     mkdirSync(raw(dirname(to)), { recursive: true, mode: 0o700 });
     renameSync(raw(link), raw(to));
     const text =

@@ -11,10 +11,10 @@ import { closeSync, renameSync, type BigIntStats } from 'node:fs';
 import { dirname } from 'node:path';
 import { errorCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import { UNMOVABLE_PREFIX } from '../fs/ignore.js';
 import { identityOf, lstat, openFile, raw, shown } from '../fs/paths.js';
 import type { Link, LocalFile, Tree } from '../fs/tree.js';
 import { OR_IGNORE } from '../common/errors.js';
+import { unmovableName } from '../common/reserved-names.js';
 
 /** The errors that concern one entry, and not the volume. */
 const ENTRY_ERRORS = new Set(['EACCES', 'EPERM', 'EBUSY', 'EXDEV', 'ENAMETOOLONG']);
@@ -61,10 +61,10 @@ export class Unmovable {
     if (tree.ignore.protects(shown_path.slice(tree.path.length + 1))) return false;
     try {
       let number = 1;
-      while (lstat(`${parent}/${UNMOVABLE_PREFIX}${number}`) !== undefined) number++;
-      renameSync(raw(path), raw(`${parent}/${UNMOVABLE_PREFIX}${number}`));
+      while (lstat(`${parent}/${unmovableName(number)}`) !== undefined) number++;
+      renameSync(raw(path), raw(`${parent}/${unmovableName(number)}`));
       const text =
-        `renamed ${shown(shown_path)} to ${UNMOVABLE_PREFIX}${number}, which is not replicated: ` +
+        `renamed ${shown(shown_path)} to ${unmovableName(number)}, which is not replicated: ` +
         'the node has no permission to change or move it. Review it, and remove it as root';
       this.#log('warn', 'keep-unmovable', text);
       return true;

@@ -6,39 +6,24 @@
  * the previous one. database-checkout.ts chooses between them.
  */
 import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
 import { OPEN_A_COPY } from '../checkout/displaced.js';
 import { sizeOf } from '../sqlite/paths.js';
 import { tryLink } from '../store/copy.js';
 import { JOURNALS } from '../store/database-layout.js';
-
-/** Further `DATABASE.before-N` files go into `DATABASE.paxosd`. None is ever deleted. */
-export const MAX_SET_ASIDE = 10;
-
-/** The leftover of the last epoch that ended with unacknowledged commits. */
-export function discardedPath(database: string): string {
-  return `${database}.discarded`;
-}
+import { discardedPath, isSetAsideOf, overflowPath, setAsidePath } from '../common/reserved-names.js';
 
 /** Returns the `DATABASE.before-N` files, oldest first. */
 export function setAsidePaths(database: string): string[] {
   return [database, overflowPath(database)].flatMap(numberedCopiesOf);
 }
 
-/**
- * A later `--keep DIR` ignores this directory, but only the first MAX_SET_ASIDE names next to the database.
- */
-function overflowPath(database: string): string {
-  return join(`${database}.paxosd`, basename(database));
-}
-
 function numberedCopiesOf(database: string): string[] {
   if (!pathExists(dirname(database))) return [];
-  const prefix = `${basename(database)}.before-`;
   return readdirSync(dirname(database))
-    .filter((name) => name.startsWith(prefix) && /^\d+$/.test(name.slice(prefix.length)))
+    .filter((name) => isSetAsideOf(database, name))
     .sort((a, b) => a.length - b.length || a.localeCompare(b))
     .map((name) => join(dirname(database), name));
 }
@@ -59,9 +44,7 @@ export function unusedDatabasePath(pathOf: (number: number) => string): string {
 
 /** Moves a database that may hold the user's data to an unused `DATABASE.before-N`. */
 export function setAsideDatabase(path: string, log: Log): void {
-  const to = unusedDatabasePath(
-    (number) => `${number <= MAX_SET_ASIDE ? path : overflowPath(path)}.before-${number}`,
-  );
+  const to = unusedDatabasePath((number) => setAsidePath(path, number));
   mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
   moveDatabase(path, to);
   const text =

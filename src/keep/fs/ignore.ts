@@ -14,10 +14,7 @@ import { WAL_VERSION } from '../sqlite/wal-index.js';
 import { canIgnoreJournal, plainPattern, sparesJournals } from '../legacy/logged-patterns.js';
 import { ANY, expressionOf, splitDatabases, trimmed } from './ignore-patterns.js';
 import { headOf, lstat } from './paths.js';
-
-/** Starts the name of a directory that the checkout could only rename (`Unmovable`). A number follows. */
-export const UNMOVABLE_PREFIX = '.paxosd-unmovable-';
-const UNMOVABLE = new RegExp(`(?:^|/)\\${UNMOVABLE_PREFIX}\\d+$`);
+import { isUnmovablePath } from '../common/reserved-names.js';
 
 /**
  * The suffixes of the files without which a SQLite database loses commits: WAL, journal and super-journal.
@@ -62,7 +59,7 @@ export class IgnoreRules {
     if (this.#sparing_expression?.test(path) === true) {
       return !JOURNAL.test(path) || this.matches(path.replace(JOURNAL, ''), () => false) || isDirectory();
     }
-    return (this.#directory_expression?.test(path) === true || UNMOVABLE.test(path)) && isDirectory();
+    return (this.#directory_expression?.test(path) === true || isUnmovablePath(path)) && isDirectory();
   }
 
   /** As `matches`, for a path whose ancestors may be ignored. */

@@ -47,9 +47,7 @@ import { isMountPoint } from '../sqlite/paths.js';
 import { flushFile, flushFiles, flushFileSync } from '../store/flush.js';
 import { isGone, raw, unlessGone } from './paths.js';
 import type { LocalFile, Tree } from './tree.js';
-
-/** The name of the state directory if it is inside the replicated directory. */
-export const INNER_STATE = '.paxosd';
+import { INNER_STATE, outerStatePath } from '../common/reserved-names.js';
 
 /** The file in the state directory that a node locks while it runs. */
 export const NODE_LOCK = 'node.lock';
@@ -62,7 +60,7 @@ export const SHARING_LOCK = 'sharing.lock';
 export const USERS_LOCK = 'users.lock';
 
 export function possibleStatePaths(directory: string): [inner: string, outer: string] {
-  return [join(directory, INNER_STATE), `${directory}.paxosd`];
+  return [join(directory, INNER_STATE), outerStatePath(directory)];
 }
 
 /**

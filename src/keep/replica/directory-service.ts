@@ -68,6 +68,7 @@ import type { Replica, ReplicaListener } from './replica.js';
 import { MIXED } from '../fs/compare.js';
 import { isTree } from '../common/log-entries.js';
 import { convertedDatabases } from '../legacy/entry-format.js';
+import { outerStatePath, WORK } from '../common/reserved-names.js';
 
 export interface DirectoryServiceOptions {
   readonly replica: Replica;
@@ -304,7 +305,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   #newUsers({ state_path, databases, filter }: DirectorySettings, tree: Tree): FileUsers {
     return new FileUsers({
       tree,
-      state_paths: [state_path, ...databases.map((path) => `${path}.paxosd`)],
+      state_paths: [state_path, ...databases.map(outerStatePath)],
       test_paths: filter === undefined ? [state_path] : databases.map((path) => dirname(path)),
       isReplicated: (path) => (filter === undefined ? isInTree(tree, path) : databases.includes(shown(path))),
       log: this.#log,
@@ -323,7 +324,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     const checkout =
       tree instanceof DatabaseTree
         ? new DatabaseCheckout({ ...options, tree })
-        : new Checkout({ ...options, work_path: toBytePath(join(settings.state_path, 'work')) });
+        : new Checkout({ ...options, work_path: toBytePath(join(settings.state_path, WORK)) });
     return new CheckoutScheduler({
       ...parts,
       checkout,

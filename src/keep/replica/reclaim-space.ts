@@ -13,7 +13,8 @@ import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
 import { ROOT, type InodeTable } from '../store/inode-table.js';
 import { list, lstat, raw, toBytePath } from '../fs/paths.js';
-import { discardedPath, removeDatabase } from '../databases/set-aside.js';
+import { removeDatabase } from '../databases/set-aside.js';
+import { DISCARDED, discardedPath } from '../common/reserved-names.js';
 
 /** A volume that was full needs up to this much free space before its node is eligible again. */
 export const RECOVERED_BYTES = 64 * 2 ** 20;
@@ -29,7 +30,7 @@ export function reclaimSpace(
   const report = (path: string): void =>
     log('warn', 'keep-aside', `deleted ${path}, because the volume is nearly full`);
   try {
-    const discarded = `${state_path}/discarded`;
+    const discarded = `${state_path}/${DISCARDED}`;
     if (pathExists(discarded) && isShort(state_path)) {
       const count = removeSuperseded(toBytePath(discarded), ROOT, table);
       if (count > 0) report(`the outdated versions of ${count} replicated files in ${discarded}`);

@@ -20,7 +20,7 @@ import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
 import { NO_UPGRADE } from '../../../src/keep/legacy/mixed-cluster.js';
 import { KeptDatabases } from '../../../src/keep/databases/node/kept-databases.js';
 import { freshnessOf } from '../../../src/keep/program/files/freshness.js';
-import { markerPath, writeMarker } from '../../../src/keep/program/locks/marker.js';
+import { writeMarker } from '../../../src/keep/program/locks/marker.js';
 import type { ControlClient, Methods } from '../../../src/keep/replica/control.js';
 import { stampAt } from '../../../src/keep/sqlite/paths.js';
 import { needsPython } from '../../support/python.js';
@@ -28,6 +28,7 @@ import { usePair, type Machine } from '../directory/support.js';
 import { encodeChangeset } from '../legacy/encoder.js';
 import { useSqlite } from '../support.js';
 import { databaseOf, promote, query, withDatabases } from './support.js';
+import { markerPath } from '../../../src/keep/common/reserved-names.js';
 
 describe("keep, a node's view of the databases of --keep FILE", function () {
   needsPython();

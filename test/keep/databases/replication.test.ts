@@ -23,7 +23,6 @@ import { formatChunk, formatPromotion, MAX_FILES } from '../../../src/keep/commo
 import { runSliced } from '../../../src/keep/common/work.js';
 import { extractDatabase } from '../../../src/keep/databases/extract-database.js';
 import { LONG_WAL_BYTES } from '../../../src/keep/databases/pinned-database.js';
-import { MAX_SET_ASIDE } from '../../../src/keep/databases/set-aside.js';
 import { contentPath } from '../../../src/keep/store/contents.js';
 import { inodeOfDatabase } from '../../../src/keep/store/database-layout.js';
 import { ROOT } from '../../../src/keep/store/inode-table.js';
@@ -33,6 +32,7 @@ import { usePair, type Machine, type Pair } from '../directory/support.js';
 import { encodeChangeset } from '../legacy/encoder.js';
 import { crashInCommit, useSqlite } from '../support.js';
 import { databaseOf, promote, query, withDatabases } from './support.js';
+import { MAX_SET_ASIDE } from '../../../src/keep/common/reserved-names.js';
 
 const PAGE_BYTES = 4_096;
 

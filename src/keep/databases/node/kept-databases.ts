@@ -37,14 +37,13 @@ import { unsupportedFileSystem } from '../../program/paths/keep-paths.js';
 import { type KeptDirectoryOptions } from '../../program/files/kept-directory.js';
 import {
   ensureDirectory,
-  markerPath,
   openLocked,
   readMarker,
   SharedLock,
   writeMarker,
   type EpochState,
 } from '../../program/locks/marker.js';
-import { bytesWithJournals, discardedPath, setAsidePaths, unusedDatabasePath } from '../set-aside.js';
+import { bytesWithJournals, setAsidePaths, unusedDatabasePath } from '../set-aside.js';
 import { CopyMonitor } from '../../program/files/copy-monitor.js';
 import {
   consentByDeleting,
@@ -57,6 +56,7 @@ import { NO_UPGRADE, type UpgradeSettings } from '../../legacy/mixed-cluster.js'
 import { contentsOf, NO_EPOCH } from '../../common/log-entries.js';
 import type { Condition } from '../../../cluster/common/condition.js';
 import type { EpochEnd, KeptData } from '../../program/files/mode.js';
+import { discardedPath, markerPath, outerStatePath } from '../../common/reserved-names.js';
 
 export type KeptDatabasesOptions = Omit<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'>;
 
@@ -90,7 +90,7 @@ export class KeptDatabases implements KeptData {
   }
 
   get #state_path(): string {
-    return `${this.paths[0] ?? ''}.paxosd`;
+    return outerStatePath(this.paths[0] ?? '');
   }
 
   /** Returns why the node must not start with these files, or undefined. */

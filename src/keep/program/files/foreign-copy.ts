@@ -14,7 +14,8 @@ import { basename, dirname, join } from 'node:path';
 import { pathExists } from '../../../common/file-io.js';
 import { possibleStatePaths } from '../../fs/state-directory.js';
 import { forStatus } from '../../common/for-status.js';
-import { markerPath, readMarker, rolePath, type Marker } from '../locks/marker.js';
+import { readMarker, rolePath, type Marker } from '../locks/marker.js';
+import { markerPath } from '../../common/reserved-names.js';
 
 /** The search for the markers of databases ends after this many directories. */
 const MAX_SEARCHED = 1_000;

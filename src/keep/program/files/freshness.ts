@@ -16,8 +16,9 @@ import { toBytePath } from '../../fs/paths.js';
 import { NODE_LOCK, possibleStatePaths } from '../../fs/state-directory.js';
 import { isPlaceholder } from '../../legacy/placeholder.js';
 import { resolveLinks } from '../../sqlite/paths.js';
-import { isLocked, markerPath, readMarker, rolePath, type Marker } from '../locks/marker.js';
+import { isLocked, readMarker, rolePath, type Marker } from '../locks/marker.js';
 import { isStatelessMarker } from '../../legacy/markers.js';
+import { markerPath } from '../../common/reserved-names.js';
 
 /**
  * Whether a working file has the cluster's current data. `stale`: another node may have accepted later

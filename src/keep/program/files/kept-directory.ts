@@ -31,15 +31,7 @@ import type { PathAlias } from '../../fs/aliases.js';
 import { discardedDirectories, setAsideDirectories } from '../../checkout/displaced.js';
 import { IgnoreRules, journalPatterns } from '../../fs/ignore.js';
 import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../../fs/paths.js';
-import {
-  extendDirectoryMarker,
-  INNER_STATE,
-  limitDirectoryMarker,
-  NODE_LOCK,
-  readDirectoryMarker,
-  SHARING_LOCK,
-  statePathOf,
-} from '../../fs/state-directory.js';
+import { extendDirectoryMarker, limitDirectoryMarker, NODE_LOCK, readDirectoryMarker, SHARING_LOCK, statePathOf } from '../../fs/state-directory.js';
 import { MAX_WATCH_SHARE } from '../../fs/watches.js';
 import {
   ReplicaUnavailableError,
@@ -52,16 +44,7 @@ import { resolveLinks, tryResolveLinks } from '../../sqlite/paths.js';
 import { JOURNALS } from '../../store/database-layout.js';
 import { unescapePattern, whyInvalidPatterns } from '../paths/ignore-flag.js';
 import { isDirectory, whyUnsupported } from '../paths/keep-paths.js';
-import {
-  ensureDirectory,
-  markerPath,
-  openLocked,
-  readMarker,
-  replaceMarker,
-  rolePath,
-  type EpochState,
-} from '../locks/marker.js';
-import { discardedPath, MAX_SET_ASIDE } from '../../databases/set-aside.js';
+import { ensureDirectory, openLocked, readMarker, replaceMarker, rolePath, type EpochState } from '../locks/marker.js';
 import { CopyMonitor } from './copy-monitor.js';
 import { whyContainsOtherNode, whyInsideOtherNode } from '../locks/nested-paths.js';
 import { formatPatterns, patternsToAdopt, PromotionDelay } from '../paths/pattern-change.js';
@@ -80,6 +63,7 @@ import type { Condition } from '../../../cluster/common/condition.js';
 import type { EpochEnd, KeepFlags, KeptData } from './mode.js';
 import { AdoptionOffer } from '../../legacy/missed-writes.js';
 import { loggedPattern, plainPattern } from '../../legacy/logged-patterns.js';
+import { INNER_STATE, reservedPathsOf } from '../../common/reserved-names.js';
 
 export interface KeptDirectoryOptions {
   /**
@@ -258,15 +242,7 @@ export class KeptDirectory implements KeptData {
 
   /** The files that this node itself has in the directory. */
   get #private_paths(): string[] {
-    const leftovers = this.databases.flatMap((database) => {
-      const set_aside = Array.from({ length: MAX_SET_ASIDE }, (_, i) => `${database}.before-${i + 1}`);
-      const copies = [discardedPath(database), ...set_aside];
-      return [
-        markerPath(database),
-        `${database}.paxosd`,
-        ...copies.flatMap((copy) => ['', ...JOURNALS].map((end) => copy + end)),
-      ];
-    });
+    const leftovers = this.databases.flatMap((database) => reservedPathsOf(database, JOURNALS));
     const { path } = this;
     const inside = [this.#own_directory, ...leftovers].filter((one) => isWithin(one, path));
     return [INNER_STATE, ...inside.map((one) => relative(path, one))];

@@ -14,6 +14,7 @@ import { pathExists, writeFullySync } from '../../../common/file-io.js';
 import { tryLock, tryLockRange } from '../../../journal/native-lock.js';
 import { openToUse } from '../../sqlite/database-file.js';
 import type { DatabaseFiles } from '../../sqlite/committed-state.js';
+import { markerPath } from '../../common/reserved-names.js';
 
 /**
  * `running`: the node is the primary, or was when it crashed. `unconfirmed`: the primary cannot reach a
@@ -59,10 +60,6 @@ interface StoppedFile {
 
 /** Any user who can open the database can run `paxosd copy`, which reads the marker. */
 export const MARKER_MODE = 0o644;
-
-export function markerPath(database: string): string {
-  return `${database}.held`;
-}
 
 /** All databases of `--keep DIR` share the marker of this path in its state directory. */
 export function rolePath(state_path: string): string {

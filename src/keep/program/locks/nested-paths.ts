@@ -20,11 +20,9 @@ import {
 } from '../../fs/state-directory.js';
 import { isRangeLocked } from '../../sqlite/locks.js';
 import { readMarker, rolePath } from './marker.js';
+import { replicatedPathOf, isStatePath } from '../../common/reserved-names.js';
 
 const MAX_SEARCHED_DIRECTORIES = 1_000;
-
-/** Removing this from the path of a state directory leaves the replicated path. */
-const STATE_SUFFIX = /\/?\.paxosd$/;
 
 /** Returns why the resolved `path` cannot be replicated, if it is part of another node's directory. */
 export function whyInsideOtherNode(path: string): string | undefined {
@@ -48,8 +46,8 @@ export function whyContainsOtherNode(
   const directories = [top];
   for (const directory of directories) {
     for (const subdirectory of subdirectoriesOf(directory)) {
-      if (STATE_SUFFIX.test(subdirectory)) {
-        const path = subdirectory.replace(STATE_SUFFIX, '');
+      if (isStatePath(subdirectory)) {
+        const path = replicatedPathOf(subdirectory);
         const is_own = path === top || databases.includes(path);
         if (!is_own && isInUse(subdirectory) && !isIgnored(rules, top, path)) {
           return describeOverlap(path, top);

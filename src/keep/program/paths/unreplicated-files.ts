@@ -31,6 +31,7 @@ import {
   withoutParentsOf,
 } from './outside-files.js';
 import { isNodeEntry, ownDirectoryOf } from './own-directory.js';
+import { belongsToDatabase, isStatePath, outerStatePath } from '../../common/reserved-names.js';
 
 /** The minimum interval between scans, and the ratio of that interval to the duration of a scan. */
 const SCAN_MS = 5_000;
@@ -55,9 +56,6 @@ const LARGE_BYTES = 4 * GIB;
 
 /** Directories of code and caches, which any machine can recreate. */
 const IGNORED = new Set(['__pycache__', 'node_modules']);
-
-/** The suffixes of the files that SQLite and paxosd put next to a database. */
-const OWN_SUFFIX = /^(\.held|\.paxosd|(\.discarded|\.before-\d+)?(-wal|-shm|-journal)?)$/;
 
 export interface UnreplicatedFilesOptions {
   readonly run: string;
@@ -355,8 +353,8 @@ export class UnreplicatedFiles {
    * longer in use is no evidence of that, because it also remains when `--keep` is changed to a wrong path.
    */
   #belongsToOtherNode(path: string): boolean {
-    const state_path = `${path}.paxosd`;
-    if (path.endsWith('.paxosd')) return true;
+    const state_path = outerStatePath(path);
+    if (isStatePath(path)) return true;
     if (!isAccessible(state_path)) return false;
     const is_outdated = (statOf(join(state_path, 'marker'))?.mtimeMs ?? Infinity) < this.#started_ms;
     if (!is_outdated || statOf(path)?.isDirectory() !== true) return true;
@@ -372,8 +370,6 @@ export class UnreplicatedFiles {
     } else if (directory !== undefined) {
       if (isWithin(path, directory) || isTransient(path) || this.#belongsToOtherNode(path)) return true;
     }
-    return this.#own.some(
-      (file) => isWithin(path, file) || (path.startsWith(file) && OWN_SUFFIX.test(path.slice(file.length))),
-    );
+    return this.#own.some((file) => isWithin(path, file) || belongsToDatabase(file, path));
   }
 }
