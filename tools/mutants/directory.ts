@@ -40,50 +40,58 @@ export const DIRECTORY_MUTANTS = {
   ],
   foreign_commit_separated: [
     'Rollback: a WAL with a foreign commit is set aside without its database.',
-    ['keep/checkout/checkout', 'if (this.#foreign_commits.setAside(', 'if (!$on) $&'],
+    ['keep/checkout/destination', "return 'foreign-commit'", 'if (!$on) $&'],
   ],
   file_without_data_retained: [
     'Rollback: leftover shared memory is retained.',
-    ['keep/checkout/checkout', 'isLeftoverMemory(path, stats)', '!$on && $&'],
+    ['keep/checkout/destination', "return 'no-data'", 'if (!$on) $&'],
   ],
   replicated_file_retained: [
     'Rollback: a file with replicated contents is retained.',
-    ['keep/checkout/checkout', 'this.#contentAt(stats) !== undefined ||', '!$on && $&'],
+    ['keep/checkout/destination', "return 'replicated'", 'if (!$on) $&'],
   ],
   retired_write_deleted: [
     'Rollback: a retired file is deleted although it was written.',
-    ['keep/checkout/retired-files', 'is_memory ||', '$on || $&'],
+    [
+      'keep/checkout/destination',
+      "if (facts.kind === 'retired')",
+      "if ($on && facts.kind === 'retired') return 'replicated'; $&",
+    ],
   ],
   unknown_origin_trusted: [
     'Rollback: a file of unknown origin counts as watched.',
-    ['keep/checkout/checkout', '`/${name}`, is_foreign: true', '$& && !$on'],
+    ['keep/checkout/destination', "return 'unknown-origin'", 'if (!$on) $&'],
   ],
   unwatched_file_trusted: [
     'Rollback: a file that changed while the node was not watching counts as watched.',
-    ['keep/checkout/checkout', 'if (this.#isForeign(stats))', 'if (!$on) $&'],
+    ['keep/checkout/destination', "return 'unwatched'", 'if (!$on) $&'],
   ],
   ignored_file_trusted: [
     'Rollback: an ignored file counts as watched.',
-    ['keep/checkout/checkout', '|| is_ignored', '$& && !$on'],
+    ['keep/checkout/destination', "return 'ignored'", 'if (!$on) $&'],
   ],
   reserved_name_trusted: [
     'Rollback: a database that `--keep FILE` has set aside counts as watched.',
-    ['keep/checkout/checkout', 'isSetAsideDatabase(relative)', '$& && !$on'],
+    ['keep/checkout/destination', "return 'reserved-name'", 'if (!$on) $&'],
   ],
   settled_file_retained: [
     'Rollback: a file that the cluster has deleted is retained for ever.',
-    ['keep/checkout/checkout', 'if (is_unsettled !== true)', 'if (!$on) $&'],
+    ['keep/checkout/destination', "return 'settled'", 'if (!$on) $&'],
   ],
   superseded_file_retained: [
     'Rollback: every unacknowledged write is retained for ever.',
-    ['keep/checkout/checkout', "table.get(id)?.type === 'file'", '!$on && $&'],
+    ['keep/checkout/destination', "return 'superseded'", 'if (!$on) $&'],
   ],
   new_file_discarded: [
     'Rollback: a file that the log has never had is discarded.',
-    ['keep/checkout/checkout', "'unreplicated'", "$on ? 'discarded' : $&"],
+    [
+      'keep/checkout/destination',
+      "if (facts.kind === 'file') return",
+      "if ($on && facts.kind === 'file') return 'superseded'; $&",
+    ],
   ],
   new_database_discarded: [
     'Rollback: a database that the log has never had is discarded.',
-    ['keep/databases/database-checkout', 'is_replicated && was_watched', '$on && was_watched || $&'],
+    ['keep/checkout/destination', "return 'new-database'", "if ($on) return 'superseded'; $&"],
   ],
 } satisfies Record<string, Row>;

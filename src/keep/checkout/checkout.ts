@@ -15,24 +15,14 @@
  * 2. Parked entries (`#disposeParked`). The work directory is emptied.
  * 3. Contents (`#updateFile`). `FileWriter` copies the appended bytes.
  *
- * A file that must leave the directory is in one of three classes, which `#remove` distinguishes:
- *
- * - *Redundant*: it holds no data, or it is *proven* to have only replicated contents, because its stamp
- *   (size, mtime and ctime) is unchanged since it was written from the store or compared with it. It is
- *   deleted.
- * - *Foreign*: it or a directory above it changed outside the periods in which this node was watching before
- *   this checkout began, or it is ignored. It may be the user's only copy, so it is set aside in `before-N`,
- *   where paxosd never deletes it.
- * - Any other file changed in one of those periods, so the log has all of its acknowledged writes. It moves
- *   to `discarded`, which the next rollback replaces, or to `unreplicated` if the log may never have had it
- *   (displaced.ts).
- *
- * The one exception is a SQLite database into whose WAL another process has committed. It is set aside with
- * that WAL, even if it is proven (foreign-commits.ts).
+ * For a file that must leave the directory, `#remove` gathers the facts, and `destinationOf` decides whether
+ * it is deleted or retained. A file is *proven* to have only replicated contents if its stamp (size, mtime and
+ * ctime) is unchanged since it was written from the store or compared with it. An entry is *foreign* if it or
+ * a directory above it changed while this node was not watching.
  *
  * Invariants:
  *
- * - Only a redundant file is deleted, and only a proven file is updated in place (D8).
+ * - Only `destinationOf` lets a file be deleted, and only a proven file is updated in place (D8).
  * - A file that another process has open is never changed, and leaves only through `FileUsers.remove` (D18,
  *   D19).
  * - A name or file whose update fails stays marked, so the next pass retries it.
@@ -64,7 +54,7 @@ import { isKnownOwner } from '../store/owner.js';
 import type { Commit, Store } from '../store/store.js';
 import { MIXED } from '../fs/compare.js';
 import { databaseOfJournal, isLeftoverMemory, renewWalStamp } from './companions.js';
-import { type Destination, type Displaced } from './displaced.js';
+import type { Displaced } from './displaced.js';
 import type { FileUsers } from './file-users.js';
 import { DirectoryAttributes } from './directory-attributes.js';
 import { ForeignCommits } from './foreign-commits.js';
@@ -88,6 +78,7 @@ import type { Link, LocalFile, Tree } from '../fs/tree.js';
 import { isEntryError, Unmovable, UnmovableError } from './unmovable.js';
 import { staleJournals } from '../legacy/stale-journals.js';
 import { isSetAsideDatabase } from '../common/reserved-names.js';
+import { destinationOf, type Contents, type FileFacts, type Provenance } from './destination.js';
 
 export interface CheckoutOptions {
   readonly tree: Tree;
@@ -108,14 +99,13 @@ interface Entry extends Link {
   readonly inode: Inode | undefined;
 }
 
-/** Where an entry was before its removal. If `is_foreign`, it is set aside unless it is proven redundant. */
-interface Origin {
+/** Where an entry was before its removal, and the facts that it inherits from the directories above it. */
+interface Origin extends Pick<FileFacts, 'provenance' | 'is_after_last_cut'> {
   readonly relative: string;
-  readonly is_foreign: boolean;
-  /**
-   * Whether it, or a removed directory above it, changed after the last cut that is known to be replicated.
-   */
-  readonly is_unsettled?: boolean;
+}
+
+function unknownOrigin(relative: string): Origin {
+  return { relative, provenance: 'unknown', is_after_last_cut: true };
 }
 
 /** On a replica the node needs these permissions on every directory. */
@@ -163,9 +153,9 @@ export class Checkout {
       onMoved: (file) => this.#scheduleReplacement(file),
     });
     mkdirSync(raw(work_path), { recursive: true, mode: OWNER_ACCESS });
-    // An interrupted pass has left these entries. Their origin is unknown, so they count as foreign.
+    // An interrupted pass has left these entries.
     for (const name of list(work_path)) {
-      this.#parked.set(`${work_path}/${name}`, { relative: `/${name}`, is_foreign: true });
+      this.#parked.set(`${work_path}/${name}`, unknownOrigin(`/${name}`));
     }
     const top = lstat(tree.path);
     if (top === undefined || !options.displaced.wasWatched(top)) this.#foreign.add(tree.root);
@@ -355,7 +345,7 @@ export class Checkout {
     const file = inode && this.#recognize(path, stats, id, inode);
     if (file !== undefined) {
       const needs_class = file.type === 'directory' && !this.#classified.has(file);
-      if (needs_class && this.#isForeignEntry(entry, stats)) this.#foreign.add(file);
+      if (needs_class && this.#provenanceOf(entry, stats) !== 'watched') this.#foreign.add(file);
       if (needs_class && this.#mayBeMovedIn(entry, stats)) this.#moved_in.add(file);
       this.#recordName(entry, file);
       return;
@@ -421,8 +411,8 @@ export class Checkout {
     const relative = path.slice(this.#tree.path.length);
     const cause = this.#tryEvict(path, stats, {
       relative,
-      is_foreign: this.#isForeignEntry(entry, stats),
-      is_unsettled: this.#moved_in.has(directory) || this.#options.displaced.isUnsettled(stats),
+      provenance: this.#provenanceOf(entry, stats),
+      is_after_last_cut: this.#moved_in.has(directory) || this.#options.displaced.isAfterLastCut(stats),
     });
     if (cause === undefined) return;
 
@@ -435,13 +425,12 @@ export class Checkout {
     this.#unmovable.leave({ directory, name }, path, stats, cause);
   }
 
-  /** Whether the occupant of the entry's path, which has `stats`, may be the user's only copy. */
-  #isForeignEntry({ directory, path }: Entry, stats: BigIntStats): boolean {
+  /** `stats` are those of the occupant of the entry's path. */
+  #provenanceOf({ directory, path }: Entry, stats: BigIntStats): Provenance {
     // Moving a directory in leaves the ctimes of its contents unchanged, so they inherit its class.
-    if (this.#foreign.has(directory)) return true;
-    if (this.#isForeign(stats)) return true;
+    if (this.#foreign.has(directory) || this.#isForeign(stats)) return 'unwatched';
     // A replicated file may take the name of an ignored directory, whose contents exist only here.
-    return this.#tree.isIgnored(path, typeOf(stats));
+    return this.#tree.isIgnored(path, typeOf(stats)) ? 'ignored' : 'watched';
   }
 
   /**
@@ -449,7 +438,7 @@ export class Checkout {
    */
   #mayBeMovedIn({ directory }: Entry, stats: BigIntStats): boolean {
     if (this.#moved_in.has(directory)) return true;
-    return stats.ctimeNs !== stats.mtimeNs && this.#options.displaced.isUnsettled(stats);
+    return stats.ctimeNs !== stats.mtimeNs && this.#options.displaced.isAfterLastCut(stats);
   }
 
   /**
@@ -468,10 +457,7 @@ export class Checkout {
       const stats = lstat(short);
       this.#forgetName(directory, name);
       if (stats === undefined || tree.isIgnored(path, typeOf(stats) ?? 'file')) return;
-      const cause = this.#tryEvict(short, stats, {
-        relative: path.slice(tree.path.length),
-        is_foreign: true,
-      });
+      const cause = this.#tryEvict(short, stats, unknownOrigin(path.slice(tree.path.length)));
       if (cause !== undefined) throw new UnmovableError(path, cause);
     } finally {
       closeSync(fd);
@@ -563,31 +549,42 @@ export class Checkout {
     if (file !== undefined) this.#parked_at.set(file, to);
   }
 
-  /** Deletes a file only if it is proven to have replicated contents, or holds no data. */
+  /** Takes anything but a directory to its destination. */
   #remove(path: string, stats: BigIntStats, origin: Origin): void {
-    const { relative } = origin;
-    if (this.#foreign_commits.setAside(path, relative)) return;
-    const file = this.#tree.byStats(stats);
-    if (file !== undefined) renewWalStamp(file, path, stats);
-    const is_redundant =
-      typeOf(stats) === undefined || this.#contentAt(stats) !== undefined || isLeftoverMemory(path, stats);
     const { users, displaced } = this.#options;
+    const { relative, provenance, is_after_last_cut } = origin;
+    const commit = this.#foreign_commits.involving(path, relative);
+    const { destination, reason } = destinationOf({
+      kind: 'file',
+      contents: commit === undefined ? this.#examineContents(path, stats) : 'foreign-commit',
+      provenance,
+      has_reserved_name: isSetAsideDatabase(relative),
+      is_after_last_cut,
+      is_in_store: this.#isInStore(relative),
+    });
+    if (commit !== undefined && reason === 'foreign-commit') return this.#foreign_commits.setAside(commit);
     const remove = (): void => {
-      if (is_redundant) this.#changeName(stats, () => unlinkSync(raw(path)));
-      else displaced.move(path, stats, this.#tree.path + relative, relative, this.#destinationOf(origin));
+      if (destination === 'delete') this.#changeName(stats, () => unlinkSync(raw(path)));
+      else displaced.move(path, stats, this.#tree.path + relative, relative, destination);
     };
     if (stats.isFile()) users.remove(path, remove);
     else remove();
   }
 
-  #destinationOf({ relative, is_foreign, is_unsettled }: Origin): Destination {
-    if (is_foreign || isSetAsideDatabase(relative)) return 'set-aside';
-    if (is_unsettled !== true) return 'discarded';
+  #examineContents(path: string, stats: BigIntStats): Contents {
+    const file = this.#tree.byStats(stats);
+    if (file !== undefined) renewWalStamp(file, path, stats);
+    if (typeOf(stats) === undefined) return 'no-data';
+    if (this.#contentAt(stats) !== undefined) return 'replicated';
+    return isLeftoverMemory(path, stats) ? 'no-data' : 'unproven';
+  }
+
+  #isInStore(relative: string): boolean {
     // A journal is of no use without its database.
     const names = (databaseOfJournal(relative) ?? relative).slice(1).split('/');
     const { table } = this.#store;
     const id = names.reduce((parent, name) => table.child(parent, name) ?? 0, ROOT);
-    return table.get(id)?.type === 'file' ? 'discarded' : 'unreplicated';
+    return table.get(id)?.type === 'file';
   }
 
   /**
@@ -689,18 +686,23 @@ export class Checkout {
     if (stats?.isDirectory() === true) {
       this.#enter(path, stats);
       for (const name of list(path)) {
-        const child = lstat(`${path}/${name}`);
-        const relative = `${origin.relative}/${name}`;
-        const is_watched = child !== undefined && !this.#isForeign(child);
-        const is_ignored = this.#tree.ignore.matches(relative.slice(1), () => child?.isDirectory() === true);
-        const is_foreign = origin.is_foreign || !is_watched || is_ignored;
-        const is_unsettled =
-          origin.is_unsettled === true || (child !== undefined && this.#options.displaced.isUnsettled(child));
-        yield* this.#dispose(`${path}/${name}`, { relative, is_foreign, is_unsettled });
+        const child = `${path}/${name}`;
+        yield* this.#dispose(child, this.#originBelow(origin, name, lstat(child)));
       }
       rmdirSync(raw(path));
     } else if (stats !== undefined) this.#remove(path, stats, origin);
     yield;
+  }
+
+  /** Returns the origin of an entry in a parked directory. */
+  #originBelow(parent: Origin, name: string, stats: BigIntStats | undefined): Origin {
+    const relative = `${parent.relative}/${name}`;
+    if (stats === undefined) return unknownOrigin(relative);
+    const is_after_last_cut = parent.is_after_last_cut || this.#options.displaced.isAfterLastCut(stats);
+    if (parent.provenance !== 'watched') return { ...parent, relative, is_after_last_cut };
+    if (this.#isForeign(stats)) return { relative, provenance: 'unwatched', is_after_last_cut };
+    const is_ignored = this.#tree.ignore.matches(relative.slice(1), () => stats.isDirectory());
+    return { relative, provenance: is_ignored ? 'ignored' : 'watched', is_after_last_cut };
   }
 
   *#updateFile(file: LocalFile): Work {
@@ -725,7 +727,7 @@ export class Checkout {
 
   #removeStaleJournals(file: LocalFile): void {
     for (const { path, stats } of staleJournals(this.#tree, file)) {
-      this.#remove(path, stats, { relative: path.slice(this.#tree.path.length), is_foreign: true });
+      this.#remove(path, stats, unknownOrigin(path.slice(this.#tree.path.length)));
     }
   }
 

@@ -1,28 +1,19 @@
 /**
  * Retains the files that the checkout must remove from a replica's directory but cannot prove redundant (D8).
+ * destination.ts chooses between three places in the node's state directory:
  *
- * Such a file may have bytes that the log lacks. Deleting it could destroy a user's only copy, but retaining
- * every one for ever would fill the disk, because each failover can leave some. They therefore have three
- * destinations in the node's state directory:
+ * - `discarded` is only a precaution. Each `Displaced` replaces the previous one when it first needs one, and
+ *   reclaim-space.ts may delete from it earlier.
+ * - `unreplicated/N` is deleted only by the user.
+ * - So is `before-N`, whose files are *set aside*. A warning names the place.
  *
- * - `discarded` is for files that last changed while this node watched the directory, before the current
- *   checkout began. For example, a primary crashes after its program has written to `app.db`, but before that
- *   write is replicated. No client has seen the write, so the file is retained only as a precaution. Each
- *   `Displaced` replaces the previous `discarded` when it first needs one, and reclaim-space.ts may delete
- *   from it earlier.
- * - `unreplicated/N` is for those among them that changed after the last replicated cut, and whose path the
- *   cluster lacks. Most are uploads that no client has seen acknowledged, but a user may have moved one in
- *   just before or after the crash. Only the user deletes them.
- * - `before-N` is for all other files, which are *set aside*. For example, a user copies `notes.txt` into the
- *   directory while the node is stopped. A warning names the place, and only the user deletes it.
- *
- * `wasWatched` and `isUnsettled` distinguish them by the file's ctime. The marker (fs/state-directory.ts)
- * lists the periods in which the node watched the directory. They count only under the same ignore patterns,
- * because a file that was ignored at the time was never replicated.
+ * `wasWatched` and `isAfterLastCut` supply the facts that follow from a file's ctime and the directory marker,
+ * as it was when this checkout began. Its periods count only under the same ignore patterns, because a file
+ * that was ignored at the time was never replicated.
  *
  * Invariants:
  *
- * - In doubt, as without a marker, a file is set aside and not discarded.
+ * - Without a marker, no file counts as watched.
  * - A move never overwrites a file and never follows a symbolic link. If the name is taken in `discarded`,
  *   the file is set aside; if it is taken in `before-N`, another such directory is started.
  * - Nothing in `before-N` or `unreplicated` is ever deleted.
@@ -44,6 +35,7 @@ import {
   setAsideName,
   UNREPLICATED,
 } from '../common/reserved-names.js';
+import type { Destination } from './destination.js';
 
 /**
  * Further directories are created inside the last one, so that the status lists few. None is ever deleted.
@@ -75,8 +67,6 @@ export function setAsideDirectories(state_path: string): string[] {
 export function discardedDirectories(state_path: string): string[] {
   return [DISCARDED, UNREPLICATED].map((name) => join(state_path, name)).filter((path) => pathExists(path));
 }
-
-export type Destination = 'discarded' | 'unreplicated' | 'set-aside';
 
 export class Displaced {
   readonly #state_path: string;
@@ -123,7 +113,7 @@ export class Displaced {
   }
 
   /** Whether the last change to a file or directory may never have reached the log. */
-  isUnsettled({ ctimeMs }: BigIntStats): boolean {
+  isAfterLastCut({ ctimeMs }: BigIntStats): boolean {
     return ctimeMs >= (this.#marker?.settled_ms ?? 0);
   }
 
@@ -153,7 +143,13 @@ export class Displaced {
   }
 
   /** `origin` is the file's absolute path in the replicated directory, and `relative` its path below it. */
-  move(path: string, stats: BigIntStats, origin: string, relative: string, to: Destination): void {
+  move(
+    path: string,
+    stats: BigIntStats,
+    origin: string,
+    relative: string,
+    to: Exclude<Destination, 'delete'>,
+  ): void {
     if (to !== 'set-aside') {
       this.noteRenamed(stats);
       const is_moved = moveInto(this.#directoryFor(to), relative, path);

@@ -3,8 +3,8 @@
  *
  * For example, a user inserts a row in a `sqlite3` shell on the wrong machine, and leaves the shell open.
  * That changes `app.db-wal`, which the checkout sets aside. But `app.db` is still proven, so the checkout
- * would overwrite or delete it, and the WAL is useless without it. This class therefore sets both aside, in
- * the same `before-N`.
+ * would overwrite or delete it, and the WAL is useless without it. Both are therefore set aside, in the
+ * same `before-N`.
  *
  * That costs a copy of the database, so it is done only if the program cannot have written the WAL. A
  * rollback journal needs no such rule, because its commit changes the main file.
@@ -25,6 +25,14 @@ export interface ForeignCommitsOptions {
   readonly users: FileUsers;
   /** Called for each file of the tree that has left the directory. */
   readonly onMoved: (file: LocalFile) => void;
+}
+
+/** A database whose WAL another process has written. `relative` is its original path below the directory. */
+export interface ForeignCommit {
+  readonly path: string;
+  readonly relative: string;
+  /** The status of the database and of its WAL. */
+  readonly stats: readonly BigIntStats[];
 }
 
 const WAL = '-wal';
@@ -50,28 +58,26 @@ export class ForeignCommits {
     return path !== undefined && this.#find(path, path.slice(tree.path.length)) !== undefined;
   }
 
-  /**
-   * Call before a file is removed. `relative` is its original path below the directory. If it is a database
-   * with such a commit, or its WAL, this sets both aside and returns true.
-   */
-  setAside(path: string, relative: string): boolean {
-    const { tree, users, displaced, onMoved } = this.#options;
+  /** Returns the commit if this file is its database or its WAL. */
+  involving(path: string, relative: string): ForeignCommit | undefined {
     const end = path.endsWith(WAL) ? -WAL.length : undefined;
-    const database = { path: path.slice(0, end), relative: relative.slice(0, end) };
-    const found = this.#find(database.path, database.relative);
-    if (found === undefined) return false;
+    return this.#find(path.slice(0, end), relative.slice(0, end));
+  }
+
+  /** Sets the database aside together with its WAL. */
+  setAside(database: ForeignCommit): void {
+    const { tree, users, displaced, onMoved } = this.#options;
     const wal = { path: database.path + WAL, relative: database.relative + WAL };
     // The WAL goes first, so that one that cannot be moved does not cost a database at every retry.
     users.remove(database.path, () => displaced.setAsideTogether([wal, database]));
-    for (const stats of found) {
+    for (const stats of database.stats) {
       const file = tree.byStats(stats);
       if (file !== undefined) onMoved(file);
     }
-    return true;
   }
 
-  /** Returns the status of a database and of its WAL, if another process has written to the latter. */
-  #find(path: string, relative: string): readonly BigIntStats[] | undefined {
+  /** `path` and `relative` are those of the database. */
+  #find(path: string, relative: string): ForeignCommit | undefined {
     const { tree, known, displaced } = this.#options;
     const is_too_long = (path + WAL).length >= PATH_MAX || basename(path + WAL).length > MAX_NAME_BYTES;
     const wal = is_too_long ? undefined : lstat(path + WAL);
@@ -82,7 +88,7 @@ export class ForeignCommits {
     if (['', WAL].some((suffix) => tree.isIgnored(tree.path + relative + suffix, 'file'))) return undefined;
     // A primary that has crashed leaves no record of its files, and its last writes may not count as watched.
     const is_another_writer = displaced.hasChangedSinceStart(wal) || known.has(identityOf(main));
-    return is_another_writer ? [main, wal] : undefined;
+    return is_another_writer ? { path, relative, stats: [main, wal] } : undefined;
   }
 
   /** Whether a WAL was proven, and has at most a new ctime since. See `renewWalStamp`. */

@@ -28,6 +28,7 @@ import { KeepError } from '../common/errors.js';
 import { list, lstat, openFile, raw, shown, toBytePath } from '../fs/paths.js';
 import { BEFORE_SHARED, hasWholeFileReader, WAL_WRITE } from '../sqlite/locks.js';
 import { RETIRED, UNREPLICATED } from '../common/reserved-names.js';
+import { destinationOf, type RetiredFacts } from './destination.js';
 
 export interface RetiredFilesOptions {
   /** The node's private directories, at least one on each file system that has replicated files. */
@@ -153,9 +154,8 @@ export class RetiredFiles {
 
   #dispose(link: string, fd: number): void {
     const name = basename(link);
-    const is_memory = name.endsWith('-shm') || name.endsWith('-lock.mdb');
-    const is_redundant = is_memory || fstatSync(fd).nlink > 1 || name.startsWith(prefixOf(fd));
-    if (is_redundant) return rmSync(raw(link), { force: true });
+    const { destination } = destinationOf({ kind: 'retired', contents: contentsOf(name, fd) });
+    if (destination === 'delete') return rmSync(raw(link), { force: true });
     const to = `${dirname(dirname(link))}/${UNREPLICATED}/${name}`;
     mkdirSync(raw(dirname(to)), { recursive: true, mode: 0o700 });
     renameSync(raw(link), raw(to));
@@ -171,6 +171,12 @@ export class RetiredFiles {
     this.#files.clear();
     for (const { fd } of files) closeSync(fd);
   }
+}
+
+/** `name` is that of the link. If the file has another name, deleting the link loses nothing either. */
+function contentsOf(name: string, fd: number): RetiredFacts['contents'] {
+  if (name.endsWith('-shm') || name.endsWith('-lock.mdb')) return 'no-data';
+  return fstatSync(fd).nlink > 1 || name.startsWith(prefixOf(fd)) ? 'replicated' : 'unproven';
 }
 
 /** The start of a link's name. It changes with each write. */

@@ -14,10 +14,8 @@
  * 3. If a file is still unproven, remove the whole database from its path (`#displace`).
  * 4. Update, create or delete each file, and admit readers again.
  *
- * Step 3 has three outcomes. A database with the same commits as the store is deleted. A replicated one whose
- * unproven files changed while this node was watching, before this checkout began, has only unacknowledged
- * commits beyond the log, and becomes `DATABASE.discarded`. Any other may be the user's only copy, and
- * becomes `DATABASE.before-N`.
+ * In step 3, `destinationOf` decides whether the database is deleted, or becomes `DATABASE.discarded` or
+ * `DATABASE.before-N`.
  *
  * Invariants:
  *
@@ -51,6 +49,7 @@ import type { Owners } from '../fs/owners.js';
 import type { KnownFiles, MarkerWriter } from '../fs/state-directory.js';
 import type { LocalFile } from '../fs/tree.js';
 import { prepareConversion, UNCONVERTED_CONTENT } from '../legacy/changeset-checkout.js';
+import { destinationOf, type DatabaseFacts } from '../checkout/destination.js';
 
 export interface DatabaseCheckoutOptions {
   readonly tree: DatabaseTree;
@@ -253,19 +252,21 @@ export class DatabaseCheckout implements Updater {
   *#displace(number: number, unproven: readonly DatabaseFile[]): Work {
     const { displaced, users, marker, log } = this.#options;
     const path = this.#tree.databases[number] ?? '';
-    // A placeholder (legacy/placeholder.ts) holds no data.
-    const is_placeholder = unproven.length === 1 && isPlaceholder(path);
-    const is_redundant = is_placeholder || (yield* this.#hasCommitsOfStore(number));
-    // In place of an empty file, the user may have moved a database that the log has never had.
+    const contents = yield* this.#examineContents(number, unproven);
     const main = inodeOfDatabase(this.#store, number, '') ?? 0;
-    const is_replicated = (this.#store.table.get(main)?.size ?? 0) > 0;
     const was_watched = unproven.every(
       ({ local }) => local !== undefined && displaced.wasWatched(local.stats),
     );
+    const { destination } = destinationOf({
+      kind: 'database',
+      contents,
+      provenance: was_watched ? 'watched' : 'unwatched',
+      is_in_store: (this.#store.table.get(main)?.size ?? 0) > 0,
+    });
     users.remove(toBytePath(path), () => {
-      if (is_redundant) {
+      if (destination === 'delete') {
         removeDatabase(path);
-      } else if (is_replicated && was_watched) {
+      } else if (destination === 'discarded') {
         discardDatabase(path, log);
       } else {
         marker.suspend(true);
@@ -274,6 +275,11 @@ export class DatabaseCheckout implements Updater {
         setAsideDatabase(path, log);
       }
     });
+  }
+
+  *#examineContents(number: number, unproven: readonly DatabaseFile[]): Work<DatabaseFacts['contents']> {
+    if (unproven.length === 1 && isPlaceholder(this.#tree.databases[number] ?? '')) return 'no-data';
+    return (yield* this.#hasCommitsOfStore(number)) ? 'replicated' : 'unproven';
   }
 
   /**

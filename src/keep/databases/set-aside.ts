@@ -3,7 +3,7 @@
  *
  * A database that may hold the user's data becomes `DATABASE.before-N`, which paxosd never overwrites or
  * deletes. One that has only unacknowledged commits beyond the log becomes `DATABASE.discarded`, and replaces
- * the previous one. database-checkout.ts chooses between them.
+ * the previous one. checkout/destination.ts chooses between them.
  */
 import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
