@@ -56,7 +56,6 @@ import {
   sizeOfStamp,
   unreadableFile,
 } from '../fs/paths.js';
-import { TICK_MS } from '../fs/state-directory.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
 import { fenceRecords } from '../legacy/fence.js';
 import { findChanged, CaptureAttempt, type Reading, type AttemptContext } from './attempt.js';
@@ -81,6 +80,7 @@ import { hasBlockedThread, readMappings, stopStamp } from './program-files.js';
 import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
 import { Verifier } from './verifier.js';
 import { WalDatabases } from './journals/wal-databases.js';
+import { TICK_MS } from '../fs/directory-marker.js';
 
 export interface CutRequest {
   /** Whether output waits for this cut. */

@@ -25,7 +25,6 @@ import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import { identityOf, list, lstat, raw, shown, toBytePath } from '../fs/paths.js';
-import type { DirectoryMarker } from '../fs/state-directory.js';
 import type { Tree } from '../fs/tree.js';
 import {
   DISCARDED,
@@ -36,6 +35,7 @@ import {
   UNREPLICATED,
 } from '../common/reserved-names.js';
 import type { Destination } from './destination.js';
+import type { DirectoryMarker } from '../fs/directory-marker.js';
 
 /**
  * Further directories are created inside the last one, so that the status lists few. None is ever deleted.

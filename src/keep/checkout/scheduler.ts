@@ -3,7 +3,7 @@
  * the `Updater`. Passes repeat until the directory equals the store, and a failed one is retried after a
  * second. A promotion calls `settle` instead of waiting for the timer.
  *
- * At most one pass runs at a time. The directory marker (fs/state-directory.ts) allows a later checkout to
+ * At most one pass runs at a time. The directory marker (fs/directory-marker.ts) allows a later checkout to
  * discard files. It is extended to the whole directory only after a pass has checked every name, because
  * until then a file may be the user's only copy.
  */
@@ -14,7 +14,7 @@ import { runSliced, type Work } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import type { Commit } from '../store/store.js';
 import type { CheckoutOptions } from './checkout.js';
-import type { MarkerWriter } from '../fs/state-directory.js';
+import type { MarkerWriter } from '../fs/directory-marker.js';
 
 /** Changes are collected for this long, so that a page that changes often is copied once. */
 const DELAY_MS = 100;
@@ -132,14 +132,14 @@ export class CheckoutScheduler {
     const { tree, marker, known, onDamaged } = this.#options;
     const wait = async (): Promise<void> => {
       await nextTurn();
-      marker.touch();
+      marker.report({ type: 'activity' });
     };
     const began_ms = Date.now();
     try {
       await nextTurn();
       tree.watches.drain();
       this.#stopped.signal.throwIfAborted();
-      if (!this.checkout.is_current) marker.touch();
+      if (!this.checkout.is_current) marker.report({ type: 'activity' });
       await runSliced(this.checkout.update(), this.#stopped.signal, wait);
     } catch (error) {
       if (error instanceof DamagedReplicaError) onDamaged(error);
@@ -147,7 +147,7 @@ export class CheckoutScheduler {
       if (isOutOfSpace(error) && !(error instanceof KeepError)) this.#options.onFull();
       // Another process may be writing to the files. If the marker covered this time, the next session would
       // take those writes for unacknowledged ones, and discard them.
-      if (error instanceof KeepError && !this.is_stopped) marker.suspend(true);
+      if (error instanceof KeepError && !this.is_stopped) marker.report({ type: 'only-copies' });
       this.problem = describeError(error);
       this.is_conflict = error instanceof KeepError && error.code === 'in-use';
       throw error;
@@ -161,9 +161,7 @@ export class CheckoutScheduler {
     this.is_ready ||= this.#was_complete || this.checkout.is_current;
     this.#was_complete = true;
     known.clear();
-    marker.noteSettled(began_ms);
-    marker.suspend(false);
-    marker.coverAll();
+    marker.report({ type: 'pass-completed', began_ms });
   }
 
   get is_stopped(): boolean {

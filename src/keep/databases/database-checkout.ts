@@ -46,10 +46,11 @@ import { FileWriter } from '../checkout/file-writer.js';
 import type { Updater } from '../checkout/scheduler.js';
 import { identityOf, shown, stampOf, toBytePath } from '../fs/paths.js';
 import type { Owners } from '../fs/owners.js';
-import type { KnownFiles, MarkerWriter } from '../fs/state-directory.js';
+import type { KnownFiles } from '../fs/state-directory.js';
 import type { LocalFile } from '../fs/tree.js';
 import { prepareConversion, UNCONVERTED_CONTENT } from '../legacy/changeset-checkout.js';
 import { destinationOf, type DatabaseFacts } from '../checkout/destination.js';
+import type { MarkerWriter } from '../fs/directory-marker.js';
 
 export interface DatabaseCheckoutOptions {
   readonly tree: DatabaseTree;
@@ -58,7 +59,7 @@ export interface DatabaseCheckoutOptions {
   readonly displaced: Pick<Displaced, 'wasWatched' | 'countSetAside'>;
   readonly users: FileUsers;
   readonly owners: Owners;
-  readonly marker: Pick<MarkerWriter, 'suspend'>;
+  readonly marker: Pick<MarkerWriter, 'report'>;
   readonly log: Log;
 }
 
@@ -269,7 +270,7 @@ export class DatabaseCheckout implements Updater {
       } else if (destination === 'discarded') {
         discardDatabase(path, log);
       } else {
-        marker.suspend(true);
+        marker.report({ type: 'only-copies' });
         displaced.countSetAside(toBytePath(path), setAsidePaths(path).length);
         this.#deleteProvenJournals(number);
         setAsideDatabase(path, log);

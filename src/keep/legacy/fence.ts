@@ -9,11 +9,12 @@
 import { readdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { isRealDirectory, PATH_MAX, toBytePath } from '../fs/paths.js';
-import { readDirectoryMarker, statePathOf } from '../fs/state-directory.js';
+import { statePathOf } from '../fs/state-directory.js';
 import { databaseCount } from '../store/database-layout.js';
 import { ROOT } from '../store/inode-table.js';
 import { MAX_NAME_BYTES, type ChangeRecord } from '../store/records.js';
 import { isLegacyMarker } from './missed-writes.js';
+import { readDirectoryMarker } from '../fs/directory-marker.js';
 
 /** The error message of the failed checkout shows this name. */
 const NAME = 'upgrade-paxosd-on-this-node'.padEnd(MAX_NAME_BYTES, '-');

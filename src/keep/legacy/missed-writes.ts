@@ -9,11 +9,12 @@
  */
 import { uptime } from 'node:os';
 import { isRealDirectory, list, lstat, shown } from '../fs/paths.js';
-import { readDirectoryMarker, statePathOf, type DirectoryMarker } from '../fs/state-directory.js';
+import { statePathOf } from '../fs/state-directory.js';
 import type { Tree } from '../fs/tree.js';
 import type { Epochs } from '../common/log-entries.js';
 import type { Log } from '../../common/logging.js';
 import type { ReplicationMember } from '../../cluster/members/program-status.js';
+import { readDirectoryMarker, type DirectoryMarker } from '../fs/directory-marker.js';
 
 /**
  * A node records the end of its marker's period in advance, so after a crash that end is at most this much

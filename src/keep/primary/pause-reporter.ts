@@ -1,6 +1,6 @@
 /**
  * Tells the replica process when the program is paused for lack of a majority. A file that changes during a
- * pause may be the user's only copy, so a rollback then sets it aside permanently (fs/state-directory.ts).
+ * pause may be the user's only copy, so a rollback then sets it aside permanently (fs/directory-marker.ts).
  *
  * The program's own writes should not cause that. A pause is therefore reported at the next poll, when the
  * program has stopped, and its end is reported before the program continues.

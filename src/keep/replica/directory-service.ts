@@ -50,8 +50,6 @@ import { reclaimSpace } from './reclaim-space.js';
 import {
   addKnownFiles,
   loadKnownFiles,
-  MarkerWriter,
-  readDirectoryMarker,
   resetState,
   revokeKnownFiles,
   saveKnownFiles,
@@ -69,6 +67,7 @@ import { MIXED } from '../fs/compare.js';
 import { isTree } from '../common/log-entries.js';
 import { convertedDatabases } from '../legacy/entry-format.js';
 import { outerStatePath, WORK } from '../common/reserved-names.js';
+import { MarkerWriter, readDirectoryMarker } from '../fs/directory-marker.js';
 
 export interface DirectoryServiceOptions {
   readonly replica: Replica;
@@ -129,9 +128,6 @@ const SAVE_MS_PER_FILE = 3;
 /** The resolution of file timestamps is at most this. */
 const TIMESTAMP_MS = 2_000;
 
-/** The marker is this far ahead while the program runs, because a crash can precede the event of a write. */
-const PROGRAM_LEASE_MS = 6_000;
-
 /**
  * How long a cut waits for the local replica to apply the previous one before it returns without progress.
  */
@@ -172,9 +168,9 @@ export class DirectoryService implements Methods, ReplicaListener {
     const session = this.#session;
     if (session !== undefined && this.#isOver(session)) this.#close();
     else if (session !== undefined && commit !== undefined) {
-      session.marker.owner = { ...session.marker.owner, entry: this.#options.replica.store.contents.entry };
+      session.marker.entry = this.#options.replica.store.contents.entry;
       session.is_unsaved = true;
-      if (session.scheduler === undefined) session.marker.coverAll();
+      if (session.scheduler === undefined) session.marker.report({ type: 'commit-applied' });
       else if (commit.has_settings && session.settings.filter === undefined) {
         session.tree.ignore = rulesOf(this.#options.replica.store.ignore, session.settings);
       }
@@ -427,7 +423,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     session.primary = primary;
     tree.onEvent = (kind) => {
       // Until the first commit, every file in the directory is the user's only copy.
-      if (scheduler !== undefined || this.#isInStore(settings)) marker.touch();
+      if (scheduler !== undefined || this.#isInStore(settings)) marker.report({ type: 'activity' });
       if (kind === 'change') this.#noteChange(session, primary);
       if (kind !== 'ignored') this.#noteEvent(primary);
     };
@@ -435,7 +431,7 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   #noteChange({ marker }: Session, primary: Primary): void {
     try {
-      marker.noteChange();
+      marker.report({ type: 'file-changed' });
     } catch (error) {
       this.#fail(primary, error);
     }
@@ -447,7 +443,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       if (session?.primary !== undefined) {
         // The queued events precede this request.
         session.tree.watches.drain();
-        session.marker.notePause(is_paused);
+        session.marker.report({ type: is_paused ? 'paused' : 'resumed' });
       }
       resolve(true);
     });
@@ -562,7 +558,9 @@ export class DirectoryService implements Methods, ReplicaListener {
       primary.is_adopting = false;
       logAdoptionComplete(this.#log);
     }
-    if (primary.complete_ms > 0) this.#session?.marker.noteSettled(primary.complete_ms);
+    if (primary.complete_ms > 0) {
+      this.#session?.marker.report({ type: 'cut-replicated', requested_ms: primary.complete_ms });
+    }
     const requested_ms = Date.now();
     primary.events = 0;
     primary.is_idle = !request.has_output;
@@ -573,7 +571,9 @@ export class DirectoryService implements Methods, ReplicaListener {
     primary.chunks += cut.chunks.length;
     if (cut.outcome === 'complete') primary.complete_ms = requested_ms;
     const session = this.#session;
-    if (session && this.#isInStore(session.settings)) session.marker.suspend(primary.capture.has_only_copies);
+    if (session && this.#isInStore(session.settings)) {
+      session.marker.report({ type: primary.capture.has_only_copies ? 'only-copies' : 'no-only-copies' });
+    }
     return cut;
   }
 
@@ -588,7 +588,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     const is_replaced =
       primary.filter !== undefined && error instanceof KeepError && !isDiskError(error.cause);
     if (is_replaced || (primary.capture.has_only_copies && this.#isInStore(session.settings))) {
-      session.marker.suspend(true);
+      session.marker.report({ type: 'only-copies' });
     }
     return primary.failure;
   }
@@ -648,8 +648,10 @@ export class DirectoryService implements Methods, ReplicaListener {
   #maintain(session: Session, { pids, entry, is_serving }: Parameters<Methods['status']>[0]): void {
     const { store } = this.#options.replica;
     const { settings, tree, marker, primary } = session;
-    marker.owner = { journal: settings.journal, entry: Math.max(entry, store.contents.entry) };
-    if (primary !== undefined && this.#isInStore(settings) && pids.length > 0) marker.touch(PROGRAM_LEASE_MS);
+    marker.entry = Math.max(entry, store.contents.entry);
+    if (primary !== undefined && this.#isInStore(settings) && pids.length > 0) {
+      marker.report({ type: 'program-running' });
+    }
     reclaimSpace(settings, store.table, false, this.#log);
     const interval_ms = Math.max(SAVE_MS, tree.size * SAVE_MS_PER_FILE);
     if (primary === undefined && Date.now() - session.saved_ms > interval_ms) void this.#save(session);
@@ -769,7 +771,9 @@ export class DirectoryService implements Methods, ReplicaListener {
     session.tree.watches.drain();
     if (session === this.#session) this.#close();
     this.#ended = undefined;
-    if (this.#isInStore(session.settings) && this.#session === undefined) session.marker.end();
+    if (this.#isInStore(session.settings) && this.#session === undefined) {
+      session.marker.report({ type: 'released' });
+    }
     await session.saving;
     session.is_unsaved ||= session.primary !== undefined;
     await this.#save(session);
@@ -792,7 +796,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       users.retired.close();
     }
     // The program of an epoch that has ended is being killed.
-    if (primary !== undefined && this.#isInStore(session.settings)) marker.touch();
+    if (primary !== undefined && this.#isInStore(session.settings)) marker.report({ type: 'activity' });
   }
 }
 

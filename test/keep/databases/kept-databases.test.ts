@@ -15,7 +15,6 @@ import {
 import { basename, dirname, join } from 'node:path';
 import { useSystemFaults } from '../../support/system-faults.js';
 import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
-import { readDirectoryMarker } from '../../../src/keep/fs/state-directory.js';
 import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
 import { NO_UPGRADE } from '../../../src/keep/legacy/mixed-cluster.js';
 import { KeptDatabases } from '../../../src/keep/databases/node/kept-databases.js';
@@ -29,6 +28,7 @@ import { encodeChangeset } from '../legacy/encoder.js';
 import { useSqlite } from '../support.js';
 import { databaseOf, promote, query, withDatabases } from './support.js';
 import { markerPath } from '../../../src/keep/common/reserved-names.js';
+import { readDirectoryMarker } from '../../../src/keep/fs/directory-marker.js';
 
 describe("keep, a node's view of the databases of --keep FILE", function () {
   needsPython();

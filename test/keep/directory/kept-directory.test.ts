@@ -3,7 +3,6 @@ import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { NO_EPOCH } from '../../../src/keep/common/log-entries.js';
-import { readDirectoryMarker } from '../../../src/keep/fs/state-directory.js';
 import { DirectoryCapture } from '../../../src/keep/primary/directory-capture.js';
 import { freshnessOf } from '../../../src/keep/program/files/freshness.js';
 import { KeptDirectory } from '../../../src/keep/program/files/kept-directory.js';
@@ -12,6 +11,7 @@ import { ControlClient } from '../../../src/keep/replica/control.js';
 import { PROJECT } from '../../support/process.js';
 import { useSystemFaults } from '../../support/system-faults.js';
 import { usePair, type Machine } from './support.js';
+import { readDirectoryMarker } from '../../../src/keep/fs/directory-marker.js';
 
 const UNPRIVILEGED_UID = 65_534;
 

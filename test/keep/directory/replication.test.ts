@@ -3,11 +3,11 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { libc } from '../../../src/common/linux.js';
-import { readDirectoryMarker } from '../../../src/keep/fs/state-directory.js';
 import { EVERY } from '../../support/depth.js';
 import { changeSomething, generator, linkSomething } from './operations.js';
 import { describeTree, itDetecting, usePair, type Machine } from './support.js';
 import { loadMutantTests } from '../../support/mutants.js';
+import { readDirectoryMarker } from '../../../src/keep/fs/directory-marker.js';
 
 /** The length of a block in base64. */
 const ENCODED_BLOCK = 5_462;

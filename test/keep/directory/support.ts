@@ -19,12 +19,12 @@ import { runSliced } from '../../../src/keep/common/work.js';
 import type { Cut, CutRequest } from '../../../src/keep/capture/capture.js';
 import { raw } from '../../../src/keep/fs/paths.js';
 import { awaitTick } from '../../../src/keep/fs/file-system.js';
-import { readDirectoryMarker, TICK_MS } from '../../../src/keep/fs/state-directory.js';
 import type { DirectorySettings } from '../../../src/keep/replica/control.js';
 import { DirectoryService } from '../../../src/keep/replica/directory-service.js';
 import { exportReplica } from '../../../src/keep/replica/export.js';
 import { Replica } from '../../../src/keep/replica/replica.js';
 import type { DIRECTORY_MUTANTS } from '../../../tools/mutants/directory.js';
+import { readDirectoryMarker, TICK_MS } from '../../../src/keep/fs/directory-marker.js';
 
 /** Above every pid. The program is only `Pair.pids`, whatever other children earlier tests have left. */
 const NO_PID = 2 ** 22 + 1;

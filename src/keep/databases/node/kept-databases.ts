@@ -17,12 +17,7 @@ import { quote } from 'shlex';
 import { describeError } from '../../../common/errors.js';
 import type { CopyProgress, SetAside } from '../../../cluster/members/program-status.js';
 import { runSliced } from '../../common/work.js';
-import {
-  extendDirectoryMarker,
-  limitDirectoryMarker,
-  readDirectoryMarker,
-  USERS_LOCK,
-} from '../../fs/state-directory.js';
+import { USERS_LOCK } from '../../fs/state-directory.js';
 import {
   ReplicaUnavailableError,
   unlessUnavailable,
@@ -57,6 +52,7 @@ import { contentsOf, NO_EPOCH } from '../../common/log-entries.js';
 import type { Condition } from '../../../cluster/common/condition.js';
 import type { EpochEnd, KeptData } from '../../program/files/mode.js';
 import { discardedPath, markerPath, outerStatePath } from '../../common/reserved-names.js';
+import { amendDirectoryMarker, readDirectoryMarker, type NodeEvent } from '../../fs/directory-marker.js';
 
 export type KeptDatabasesOptions = Omit<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'>;
 
@@ -113,8 +109,8 @@ export class KeptDatabases implements KeptData {
         );
       }
     }
-    // A change since this process started is the user's. The primary of a shared path renews the marker.
-    limitDirectoryMarker(this.#state_path, Math.floor(performance.timeOrigin));
+    // This narrows the marker of a shared path too, but its primary renews that.
+    amendDirectoryMarker(this.#state_path, 'node-started');
     return undefined;
   }
 
@@ -242,13 +238,9 @@ export class KeptDatabases implements KeptData {
     }
   }
 
-  /**
-   * The program may have outlived the replica process, so the node extends the directory marker to its last
-   * writes.
-   */
   #markSuperseded(): void {
     this.#status &&= { ...this.#status, is_ready: false };
-    if (this.#epoch_state_path !== undefined) extendDirectoryMarker(this.#epoch_state_path);
+    this.#amendMarker('program-exited');
     if (this.#is_last_user) this.record('superseded');
   }
 
@@ -267,12 +259,15 @@ export class KeptDatabases implements KeptData {
       if (!this.#is_last_user) return;
       const were_unchanged = this.paths.every((path, number) => stampAt(path) === expected[number]);
       // A checkpoint may fail or take too long.
-      if (stamps.length > 0 && !were_unchanged) this.#endMarker(false);
+      if (stamps.length > 0 && !were_unchanged) this.#amendMarker('changed-at-shutdown');
       for (const [number, path] of this.paths.entries()) {
         if (lock !== undefined) await this.#checkpoint(path, stamps[number] ?? undefined);
       }
       // Without the replica process there has been no checkpoint, and nothing is known about the files.
-      if (stamps.length > 0) this.#endMarker(were_unchanged && this.#areSameFiles(expected));
+      if (stamps.length > 0) {
+        const are_own_files = were_unchanged && this.#areSameFiles(expected);
+        this.#amendMarker(are_own_files ? 'program-exited' : 'changed-at-shutdown');
+      }
       this.record('stopped', copies);
     } finally {
       if (lock !== undefined) closeSync(lock);
@@ -283,14 +278,8 @@ export class KeptDatabases implements KeptData {
     return this.paths.every((path, number) => isSameFile(stampAt(path), stamps[number] ?? ''));
   }
 
-  /**
-   * Extends the directory marker over the checkpoints. A file that has changed since the last cut may be the
-   * user's, so in that case the marker covers nothing, and the next checkout sets the file aside.
-   */
-  #endMarker(are_own_files: boolean): void {
-    if (this.#epoch_state_path === undefined) return;
-    if (are_own_files) extendDirectoryMarker(this.#epoch_state_path);
-    else limitDirectoryMarker(this.#epoch_state_path, 0);
+  #amendMarker(event: NodeEvent): void {
+    if (this.#epoch_state_path !== undefined) amendDirectoryMarker(this.#epoch_state_path, event);
   }
 
   /**

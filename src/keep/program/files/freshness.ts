@@ -19,6 +19,7 @@ import { resolveLinks } from '../../sqlite/paths.js';
 import { isLocked, readMarker, rolePath, type Marker } from '../locks/marker.js';
 import { isStatelessMarker } from '../../legacy/markers.js';
 import { markerPath } from '../../common/reserved-names.js';
+import { DIRECTORY_MARKER } from '../../fs/directory-marker.js';
 
 /**
  * Whether a working file has the cluster's current data. `stale`: another node may have accepted later
@@ -107,7 +108,7 @@ function freshnessInDirectory(database: string): Freshness {
  */
 function needsRole(state_path: string): boolean {
   if (!isAbsent(markerPath(rolePath(state_path)))) return true;
-  return [NODE_LOCK, 'marker'].every((name) => !isAbsent(join(state_path, name)));
+  return [NODE_LOCK, DIRECTORY_MARKER].every((name) => !isAbsent(join(state_path, name)));
 }
 
 /** False if that cannot be determined. */

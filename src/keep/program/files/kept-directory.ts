@@ -31,7 +31,7 @@ import type { PathAlias } from '../../fs/aliases.js';
 import { discardedDirectories, setAsideDirectories } from '../../checkout/displaced.js';
 import { IgnoreRules, journalPatterns } from '../../fs/ignore.js';
 import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../../fs/paths.js';
-import { extendDirectoryMarker, limitDirectoryMarker, NODE_LOCK, readDirectoryMarker, SHARING_LOCK, statePathOf } from '../../fs/state-directory.js';
+import { NODE_LOCK, SHARING_LOCK, statePathOf } from '../../fs/state-directory.js';
 import { MAX_WATCH_SHARE } from '../../fs/watches.js';
 import {
   ReplicaUnavailableError,
@@ -64,6 +64,7 @@ import type { EpochEnd, KeepFlags, KeptData } from './mode.js';
 import { AdoptionOffer } from '../../legacy/missed-writes.js';
 import { loggedPattern, plainPattern } from '../../legacy/logged-patterns.js';
 import { INNER_STATE, reservedPathsOf } from '../../common/reserved-names.js';
+import { amendDirectoryMarker, DIRECTORY_MARKER, readDirectoryMarker } from '../../fs/directory-marker.js';
 
 export interface KeptDirectoryOptions {
   /**
@@ -304,7 +305,7 @@ export class KeptDirectory implements KeptData {
     const state_path = this.#stateDirectory();
     // The checkout restores the owner's access to a directory whose replicated mode denies it.
     const is_repairable =
-      statSync(this.path).uid === process.getuid?.() && pathExists(join(state_path, 'marker'));
+      statSync(this.path).uid === process.getuid?.() && pathExists(join(state_path, DIRECTORY_MARKER));
     if (!is_repairable) accessSync(this.path, constants.R_OK | constants.W_OK | constants.X_OK);
     const has_locks = this.#options.is_shared
       ? this.#hold(state_path, SHARING_LOCK, (path) => openLockedForCluster(path, this.#cluster_dir))
@@ -316,8 +317,8 @@ export class KeptDirectory implements KeptData {
       return `--keep: another node on this machine replicates ${this.path}. ${remedy}`;
     }
     if (this.#is_claimed) return undefined;
-    // A change since this process started is the user's. The primary of a shared directory renews the marker.
-    limitDirectoryMarker(state_path, Math.floor(performance.timeOrigin));
+    // This narrows the marker of a shared directory too, but its primary renews that.
+    amendDirectoryMarker(state_path, 'node-started');
     this.#is_claimed = true;
     this.promotion_delay.noteStart(rolePath(state_path), this.patterns.map(loggedPattern));
     for (const pattern of journalPatterns(this.patterns)) {
@@ -433,10 +434,8 @@ export class KeptDirectory implements KeptData {
   async endEpoch(end: EpochEnd, is_stalled: boolean): Promise<void> {
     const recording = is_stalled ? undefined : this.record(end);
     this.#status &&= { ...this.#status, is_ready: false };
-    // The replica process extends the directory marker to the program's last writes, but may have exited
-    // first.
     if (this.#is_replicated && !is_stalled && this.#epoch_state_path !== undefined) {
-      extendDirectoryMarker(this.#epoch_state_path);
+      amendDirectoryMarker(this.#epoch_state_path, 'program-exited');
     }
     await Promise.all([recording, unlessUnavailable(this.#options.control.request('release', {}), true)]);
   }

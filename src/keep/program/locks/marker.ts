@@ -4,7 +4,7 @@
  * (`freshness.ts`). If an update fails, the marker is emptied, so that it does not continue to claim the
  * former role.
  *
- * The directory marker in `fs/state-directory.ts` is a different file. It records when the files were
+ * The directory marker in `fs/directory-marker.ts` is a different file. It records when the files were
  * watched.
  */
 import { closeSync, constants, ftruncateSync, mkdirSync, openSync, readFileSync, statSync } from 'node:fs';

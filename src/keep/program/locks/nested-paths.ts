@@ -11,16 +11,11 @@ import { dirname, join, relative } from 'node:path';
 import { WHOLE_FILE } from '../../../journal/native-lock.js';
 import { IgnoreRules } from '../../fs/ignore.js';
 import { isRealDirectory, openFile, toBytePath } from '../../fs/paths.js';
-import {
-  NODE_LOCK,
-  possibleStatePaths,
-  readDirectoryMarker,
-  SHARING_LOCK,
-  USERS_LOCK,
-} from '../../fs/state-directory.js';
+import { NODE_LOCK, possibleStatePaths, SHARING_LOCK, USERS_LOCK } from '../../fs/state-directory.js';
 import { isRangeLocked } from '../../sqlite/locks.js';
 import { readMarker, rolePath } from './marker.js';
 import { replicatedPathOf, isStatePath } from '../../common/reserved-names.js';
+import { readDirectoryMarker } from '../../fs/directory-marker.js';
 
 const MAX_SEARCHED_DIRECTORIES = 1_000;
 

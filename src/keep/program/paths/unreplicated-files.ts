@@ -32,6 +32,7 @@ import {
 } from './outside-files.js';
 import { isNodeEntry, ownDirectoryOf } from './own-directory.js';
 import { belongsToDatabase, isStatePath, outerStatePath } from '../../common/reserved-names.js';
+import { DIRECTORY_MARKER } from '../../fs/directory-marker.js';
 
 /** The minimum interval between scans, and the ratio of that interval to the duration of a scan. */
 const SCAN_MS = 5_000;
@@ -356,7 +357,7 @@ export class UnreplicatedFiles {
     const state_path = outerStatePath(path);
     if (isStatePath(path)) return true;
     if (!isAccessible(state_path)) return false;
-    const is_outdated = (statOf(join(state_path, 'marker'))?.mtimeMs ?? Infinity) < this.#started_ms;
+    const is_outdated = (statOf(join(state_path, DIRECTORY_MARKER))?.mtimeMs ?? Infinity) < this.#started_ms;
     if (!is_outdated || statOf(path)?.isDirectory() !== true) return true;
     return forStatus(() => isLocked(join(state_path, NODE_LOCK)), true);
   }

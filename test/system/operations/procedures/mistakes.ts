@@ -1,6 +1,6 @@
 import { existsSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { readDirectoryMarker, statePathOf, TICK_MS } from '../../../../src/keep/fs/state-directory.js';
+import { statePathOf } from '../../../../src/keep/fs/state-directory.js';
 import { resolveLinks } from '../../../../src/keep/sqlite/paths.js';
 import { freePorts, LOOPBACK } from '../../../support/cluster-ports.js';
 import type { SeededRandom } from '../../../support/random.js';
@@ -15,6 +15,7 @@ import { addMember, startNewMember } from './membership.js';
 import { isHealthy, isHealthyDatabase, isHealthySqlite, pickSignal, type Procedure } from './procedure.js';
 import { switchoverCommand } from './restarts.js';
 import { isPlaceholder } from '../../../../src/keep/legacy/placeholder.js';
+import { readDirectoryMarker, TICK_MS } from '../../../../src/keep/fs/directory-marker.js';
 
 /** Tries to make the machine the primary, which exposes a latent mistake. paxosd may refuse. */
 async function trySwitchover(deployment: Deployment, target: Machine): Promise<void> {
