@@ -56,7 +56,7 @@ export interface DataSettings {
   readonly files: readonly string[];
   readonly names: readonly string[];
   /** The `--keep` argument that is or may become a directory. */
-  readonly directory: Pick<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'> | undefined;
+  readonly directory: Pick<KeptDirectoryOptions, 'path' | 'patterns' | 'has_adopt_flag'> | undefined;
   /** Whether names that differ from those of the last run are intended. */
   readonly is_renamed: boolean;
   /** Whether all nodes run on this machine with the same paths. */
@@ -523,7 +523,7 @@ export class ProgramData {
    * Whether it is still unknown which initial databases this replica has, or whether the former primary
    * returns.
    */
-  get is_unsettled(): boolean {
+  get delays_promotion(): boolean {
     if (this.#is_primary) return false;
     if (this.#contents === 'empty') return !this.#initial.is_settled;
     return this.#directory?.promotion_delay.is_active === true;

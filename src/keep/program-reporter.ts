@@ -114,7 +114,7 @@ export class ProgramReporter {
         failures.lost_epochs.needs_failover ||
         slowness?.needs_failover === true,
       is_cut_off: state.primary !== undefined && cluster?.failovers.monitor.is_cut_off === true,
-      is_unsettled: data.is_unsettled,
+      delays_promotion: data.delays_promotion,
       lifecycle: is_stopping ? shutdown : 'running',
     };
   }

@@ -46,7 +46,7 @@ describe('keep, the eligibility that a node reports', () => {
     expects_failure: false,
     needs_failover: false,
     is_cut_off: false,
-    is_unsettled: false,
+    delays_promotion: false,
     lifecycle: 'running',
   };
   const report = (findings: Partial<Findings>, failures = 0): ReturnType<typeof eligibilityReport> =>

@@ -232,7 +232,7 @@ export function programManagerFrom(
     directory:
       directory === undefined
         ? undefined
-        : { path: resolve(directory), patterns, is_source: flags.keepAdopt === true },
+        : { path: resolve(directory), patterns, has_adopt_flag: flags.keepAdopt === true },
     ignored: [...new Set([...patterns, ...patterns.map(unescapePattern), ...own_directories])].map((file) =>
       resolve(file),
     ),

@@ -72,7 +72,7 @@ import {
   typeOf,
 } from '../fs/paths.js';
 import type { Owners } from '../fs/owners.js';
-import type { KnownFiles } from '../fs/state-directory.js';
+import { knownFileOf, type KnownFiles } from '../fs/state-directory.js';
 import { dropSuperJournal, interruptedJournals } from './super-journals.js';
 import type { Link, LocalFile, Tree } from '../fs/tree.js';
 import { isEntryError, Unmovable, UnmovableError } from './unmovable.js';
@@ -493,11 +493,8 @@ export class Checkout {
 
   /** Returns the replicated contents that a file is proven to have. */
   #contentAt(stats: BigIntStats): string | undefined {
-    const file = this.#tree.byStats(stats);
-    const [stamp, content] = file
-      ? [file.stamp, file.content]
-      : (this.#options.known.get(identityOf(stats))?.split(' ') ?? []);
-    return stamp === stampOf(stats) ? content : undefined;
+    const record = this.#tree.byStats(stats) ?? knownFileOf(this.#options.known, stats);
+    return record?.stamp === stampOf(stats) ? record.content : undefined;
   }
 
   /** Returns where a file is now: in the directory, or parked. */

@@ -12,7 +12,7 @@
 import type { BigIntStats } from 'node:fs';
 import { basename } from 'node:path';
 import { equalsIgnoringCtime, identityOf, lstat, PATH_MAX, stampOf } from '../fs/paths.js';
-import type { KnownFiles } from '../fs/state-directory.js';
+import { knownFileOf, type KnownFiles } from '../fs/state-directory.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
 import { MAX_NAME_BYTES } from '../store/records.js';
 import type { Displaced } from './displaced.js';
@@ -95,10 +95,7 @@ export class ForeignCommits {
   #isUnwritten(stats: BigIntStats): boolean {
     const { tree, known } = this.#options;
     const file = tree.byStats(stats);
-    const proven = [
-      file?.content === undefined ? undefined : file.stamp,
-      known.get(identityOf(stats))?.split(' ')[0],
-    ];
+    const proven = [file?.content === undefined ? undefined : file.stamp, knownFileOf(known, stats)?.stamp];
     return proven.some((stamp) => stamp !== undefined && equalsIgnoringCtime(stampOf(stats), stamp));
   }
 }

@@ -44,9 +44,9 @@ import type { Displaced } from '../checkout/displaced.js';
 import type { FileUsers } from '../checkout/file-users.js';
 import { FileWriter } from '../checkout/file-writer.js';
 import type { Updater } from '../checkout/scheduler.js';
-import { identityOf, shown, stampOf, toBytePath } from '../fs/paths.js';
+import { shown, stampOf, toBytePath } from '../fs/paths.js';
 import type { Owners } from '../fs/owners.js';
-import type { KnownFiles } from '../fs/state-directory.js';
+import { knownFileOf, type KnownFiles } from '../fs/state-directory.js';
 import type { LocalFile } from '../fs/tree.js';
 import { prepareConversion, UNCONVERTED_CONTENT } from '../legacy/changeset-checkout.js';
 import { destinationOf, type DatabaseFacts } from '../checkout/destination.js';
@@ -208,9 +208,9 @@ export class DatabaseCheckout implements Updater {
    * Returns the contents that an earlier session has recorded for a file, if its stamp is unchanged since.
    */
   #knownContent(stats: BigIntStats): string | undefined {
-    const [stamp, content] = this.#options.known.get(identityOf(stats))?.split(' ') ?? [];
-    if (stamp !== stampOf(stats)) return undefined;
-    return this.#store.has_root ? content : UNCONVERTED_CONTENT;
+    const record = knownFileOf(this.#options.known, stats);
+    if (record?.stamp !== stampOf(stats)) return undefined;
+    return this.#store.has_root ? record.content : UNCONVERTED_CONTENT;
   }
 
   #add(name: string, id: number, stats: BigIntStats): LocalFile {

@@ -17,7 +17,7 @@
  *   After a power failure, a stamp could otherwise be on disk without its contents, or contents without their
  *   stamp.
  */
-import { accessSync, constants, mkdirSync, renameSync, rmSync, statSync } from 'node:fs';
+import { accessSync, constants, mkdirSync, renameSync, rmSync, statSync, type BigIntStats } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { hasCode, isDiskError } from '../../common/errors.js';
@@ -25,7 +25,7 @@ import { pathExists } from '../../common/file-io.js';
 import { linesOf, piecesOf } from '../common/lines.js';
 import { isMountPoint } from '../sqlite/paths.js';
 import { flushFile, flushFiles, flushFileSync } from '../store/flush.js';
-import { isGone, raw } from './paths.js';
+import { identityOf, isGone, raw } from './paths.js';
 import type { LocalFile, Tree } from './tree.js';
 import { INNER_STATE, outerStatePath } from '../common/reserved-names.js';
 import { DIRECTORY_MARKER } from './directory-marker.js';
@@ -76,9 +76,19 @@ function hasInnerState(inner: string): boolean {
 }
 
 /**
- * The files that were equal to replicated contents. Maps an identity to the stamp and `LocalFile.content`.
+ * The files that were equal to replicated contents. Maps an identity to the stamp and `LocalFile.content`,
+ * in one string to save memory. `knownFileOf` separates them.
  */
 export type KnownFiles = Map<string, string>;
+
+/** Returns the stamp that a file had when it was equal to the replicated `content`. */
+export function knownFileOf(
+  known: KnownFiles,
+  stats: BigIntStats,
+): { readonly stamp: string; readonly content: string | undefined } | undefined {
+  const [stamp, content] = known.get(identityOf(stats))?.split(' ') ?? [];
+  return stamp === undefined ? undefined : { stamp, content };
+}
 
 export function addKnownFiles(known: KnownFiles, tree: Tree, isProven: (file: LocalFile) => boolean): void {
   for (const file of tree.files) {

@@ -27,8 +27,8 @@ export interface Findings {
    * itself.
    */
   readonly is_cut_off: boolean;
-  /** Whether the node's initial databases are still unknown. */
-  readonly is_unsettled: boolean;
+  /** See `ProgramData.delays_promotion`. */
+  readonly delays_promotion: boolean;
   /** `draining`: the node stops, but still waits for the requests in progress. */
   readonly lifecycle: 'running' | 'draining' | 'stopping';
 }
@@ -53,7 +53,11 @@ function declinesPromotion(state: ProgramState, findings: Findings): boolean {
   // A program that has recovered must not be moved because of its earlier failures.
   const is_failing = isFailing(state) && !findings.is_serving;
   return (
-    findings.is_unsettled || is_shutting_down || is_failing || findings.needs_failover || findings.is_cut_off
+    findings.delays_promotion ||
+    is_shutting_down ||
+    is_failing ||
+    findings.needs_failover ||
+    findings.is_cut_off
   );
 }
 

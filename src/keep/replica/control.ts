@@ -37,7 +37,7 @@ export interface DirectorySettings {
   /** Whether the marker in the state directory refers to a part of the log that this node has. */
   readonly is_own: boolean;
   /** Whether `--keep-adopt` was given. */
-  readonly is_source?: boolean;
+  readonly has_adopt_flag?: boolean;
   readonly journal: string;
   readonly entry: number;
 }

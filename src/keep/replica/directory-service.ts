@@ -105,7 +105,7 @@ interface Primary {
   /** When the last complete cut was requested, in Unix time. */
   complete_ms: number;
   /** Whether the log has yet to accept the local files that replace the store's (`mayReplaceStore`). */
-  is_adopting: boolean;
+  is_replacing_store: boolean;
   /** The events since the last cut. */
   events: number;
   /** Whether the node may skip its polls until it is notified of an event. */
@@ -269,7 +269,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   #newSession(settings: DirectorySettings, tree: Tree, is_promotion: boolean): Session {
     const { state_path, journal, entry, filter } = settings;
     const last = readDirectoryMarker(state_path);
-    const is_adopted = settings.is_source === true && is_promotion && this.#isInStore(settings);
+    const is_adopted = settings.has_adopt_flag === true && is_promotion && this.#isInStore(settings);
     const is_replacing =
       is_adopted && settings.is_own && mayReplaceStore(tree, last, this.#options.replica, this.#log);
     // The saved state allows files to be reused or discarded unread, so it is dropped unless it can be
@@ -413,7 +413,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       processes,
       chunks: 0,
       complete_ms: 0,
-      is_adopting: capture.is_replacing && this.#isInStore(settings),
+      is_replacing_store: capture.is_replacing && this.#isInStore(settings),
       events: 0,
       is_idle: false,
       backlog_timer: undefined,
@@ -554,8 +554,8 @@ export class DirectoryService implements Methods, ReplicaListener {
       return { outcome: 'partial', chunks: [], needs_pause: request.paused !== undefined, reason: APPLYING };
     }
     assertInvariant(replica.epochs.no === primary.chunks, 'the store has exactly the chunks of this capture');
-    if (primary.is_adopting && !primary.capture.is_replacing) {
-      primary.is_adopting = false;
+    if (primary.is_replacing_store && !primary.capture.is_replacing) {
+      primary.is_replacing_store = false;
       logAdoptionComplete(this.#log);
     }
     if (primary.complete_ms > 0) {

@@ -29,7 +29,7 @@ function nodeOf(
     log,
     databases,
     patterns,
-    is_source: false,
+    has_adopt_flag: false,
     is_shared,
     control: new ControlClient(directory, log),
     cluster: () => ({ journal: 'j', entry: 0 }),

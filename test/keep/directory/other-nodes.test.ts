@@ -26,7 +26,7 @@ describe('keep, directory: other nodes on the same machine', () => {
       replica_dir: join(top, data_dir, 'kept'),
       files: databases,
       names: databases,
-      directory: directory && { path: directory.replace(/\/$/, ''), patterns, is_source: false },
+      directory: directory && { path: directory.replace(/\/$/, ''), patterns, has_adopt_flag: false },
       is_shared,
       run: 'true',
       program: { fault: () => undefined },

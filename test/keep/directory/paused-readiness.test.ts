@@ -18,7 +18,7 @@ describe('keep, directory: a node without a complete checkout, while no primary 
       files: [],
       names: [],
       run: 'true',
-      directory: { path: join(top, 'files'), patterns: [], is_source: false },
+      directory: { path: join(top, 'files'), patterns: [], has_adopt_flag: false },
       state: () => ({
         epochs,
         node: SELF,

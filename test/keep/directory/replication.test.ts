@@ -446,7 +446,7 @@ describe('keep, directory: replication', function () {
     await primary.service.release();
     const legacy = { ...readDirectoryMarker(primary.state), version: undefined };
     fs.writeFileSync(join(primary.state, 'marker'), JSON.stringify(legacy));
-    primary.is_source = true;
+    primary.has_adopt_flag = true;
     await pair.promote();
     expect(await pair.cut()).to.be.below(ENCODED_BLOCK + 1_000);
     expect(await pair.replicated()).to.deep.equal(expected);

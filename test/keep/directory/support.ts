@@ -40,7 +40,7 @@ export class Machine {
   service!: DirectoryService;
   ignore: string[] = [];
   private_paths: string[] = [];
-  is_source = false;
+  has_adopt_flag = false;
   databases: string[] = [];
   filter: DirectorySettings['filter'];
   configured_path: string | undefined;
@@ -89,7 +89,7 @@ export class Machine {
       databases,
       filter,
       is_own,
-      is_source: this.is_source,
+      has_adopt_flag: this.has_adopt_flag,
       journal: 'j',
       entry: 0,
     };

@@ -54,7 +54,7 @@ import type { EpochEnd, KeptData } from '../../program/files/mode.js';
 import { discardedPath, markerPath, outerStatePath } from '../../common/reserved-names.js';
 import { amendDirectoryMarker, readDirectoryMarker, type NodeEvent } from '../../fs/directory-marker.js';
 
-export type KeptDatabasesOptions = Omit<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'>;
+export type KeptDatabasesOptions = Omit<KeptDirectoryOptions, 'path' | 'patterns' | 'has_adopt_flag'>;
 
 export class KeptDatabases implements KeptData {
   readonly #options: KeptDatabasesOptions;

@@ -75,7 +75,7 @@ export interface KeptDirectoryOptions {
   readonly databases: readonly string[];
   readonly patterns: readonly string[];
   /** Whether `--keep-adopt` was given. */
-  readonly is_source: boolean;
+  readonly has_adopt_flag: boolean;
   /**
    * Whether all nodes run on this machine with the same paths. Only the primary then touches the directory.
    */
@@ -131,7 +131,7 @@ export class KeptDirectory implements KeptData {
 
   constructor(options: KeptDirectoryOptions) {
     this.#options = options;
-    this.#adoption = new AdoptionOffer(options.is_source);
+    this.#adoption = new AdoptionOffer(options.has_adopt_flag);
     this.#copies = new CopyMonitor(options.path, options.log);
   }
 
@@ -187,7 +187,7 @@ export class KeptDirectory implements KeptData {
     if (this.#is_replicated) return this.#adoption.isOpen(() => this.path) ? 'adopt' : undefined;
     if (this.keep_flags === 'databases') return this.#probe() === 'missing' ? 'missing' : undefined;
     if (this.#options.is_shared) return 'empty';
-    if (this.#options.is_source) return 'adopt';
+    if (this.#options.has_adopt_flag) return 'adopt';
     return this.#is_populated ? 'files' : 'empty';
   }
 
@@ -205,17 +205,17 @@ export class KeptDirectory implements KeptData {
   }
 
   whyForeign(isMemberJournal: (journal: string) => boolean): string | undefined {
-    const { is_shared, is_source } = this.#options;
+    const { is_shared, has_adopt_flag } = this.#options;
     if (!this.#is_populated) return undefined;
     this.#marked_paths ??= [...markedPathsAround(this.path), ...markedPathsBelow(this.path)];
     // A `--keep-adopt` that the earlier cluster's node already had is a leftover, and no consent.
     const adopting = this.#marked_paths.filter((path) => readMarker(path)?.is_adopting === true);
     const to_delete = findForeignMarker(
-      is_shared && !is_source ? this.#marked_paths : adopting,
+      is_shared && !has_adopt_flag ? this.#marked_paths : adopting,
       isMemberJournal,
     );
     if (to_delete !== undefined) return foreignCopyText(consentByDeleting(to_delete));
-    const marker = is_source ? undefined : findForeignMarker(this.#marked_paths, isMemberJournal);
+    const marker = has_adopt_flag ? undefined : findForeignMarker(this.#marked_paths, isMemberJournal);
     return marker && foreignCopyText('restart this node with --keep-adopt to start from these');
   }
 
@@ -369,7 +369,7 @@ export class KeptDirectory implements KeptData {
    * does not offer it for adoption.
    */
   get is_own(): boolean {
-    if (!this.#is_replicated || this.#options.is_source) return false;
+    if (!this.#is_replicated || this.#options.has_adopt_flag) return false;
     const marker = forStatus(() => readDirectoryMarker(statePathOf(this.path)), undefined);
     return marker !== undefined && this.#options.isOwn(marker);
   }
@@ -389,7 +389,7 @@ export class KeptDirectory implements KeptData {
       path,
       state_path,
       configured_path: this.#options.path,
-      is_source: this.#options.is_source,
+      has_adopt_flag: this.#options.has_adopt_flag,
       own_path: isWithin(this.#own_directory, path) ? relative(path, this.#own_directory) : undefined,
     };
     return { ...paths, ignore, private_paths: this.#private_paths, databases, is_own, ...cluster() };
@@ -409,13 +409,13 @@ export class KeptDirectory implements KeptData {
    * asynchronous, so that a frozen volume does not block the node. After a failure, the next call repeats it.
    */
   record(state: EpochState): Promise<void> {
-    const { cluster, epoch, isAlone, is_shared, is_source: is_adopting } = this.#options;
+    const { cluster, epoch, isAlone, is_shared, has_adopt_flag } = this.#options;
     const state_path = this.#state_path;
     if (!this.#is_replicated || is_shared || state_path === undefined) return this.#recording;
     const is_only_copy = isAlone();
     if (this.#recorded === `${state} ${is_only_copy}`) return this.#recording;
     this.#recorded = `${state} ${is_only_copy}`;
-    const marker = { ...cluster(), epoch: epoch(), state, is_only_copy, is_adopting, lock: START_LOCK };
+    const marker = { ...cluster(), epoch: epoch(), state, is_only_copy, is_adopting: has_adopt_flag, lock: START_LOCK };
     this.#recording = this.#recording
       .then(() => replaceMarker(rolePath(state_path), { ...marker, excluded: this.#excluded }))
       .catch(() => (this.#recorded = undefined));
