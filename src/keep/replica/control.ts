@@ -15,7 +15,7 @@ import type { PathAlias } from '../fs/aliases.js';
 import type { DatabaseState, FilterSettings } from '../databases/database-filter.js';
 import type { DatabaseFiles } from '../sqlite/committed-state.js';
 
-export interface DirectorySettings {
+interface CommonSettings {
   /** The directory with links resolved, and the node's state directory for it. */
   readonly path: string;
   readonly state_path: string;
@@ -23,24 +23,32 @@ export interface DirectorySettings {
   readonly configured_path: string;
   /** The program's other paths to the files. Only a promotion needs them. */
   readonly aliases?: readonly PathAlias[] | undefined;
+  /** The databases that `--keep` names, as absolute paths with links resolved. */
+  readonly databases: readonly string[];
+  /** Whether the marker in the state directory refers to a part of the log that this node has. */
+  readonly is_own: boolean;
+  readonly journal: string;
+  readonly entry: number;
+}
+
+/** The settings of `--keep DIR`. */
+export interface WholeDirectorySettings extends CommonSettings {
+  readonly filter?: undefined;
   readonly ignore: readonly string[];
   /** Relative paths that belong to the node, such as its data directory. */
   readonly private_paths: readonly string[];
   /** The one of them that is the node's data directory, if that is inside the directory. */
   readonly own_path?: string | undefined;
-  /** The databases that `--keep` names, as absolute paths with links resolved. */
-  readonly databases: readonly string[];
-  /**
-   * Present if only the databases are replicated. The state directory then takes the place of the directory.
-   */
-  readonly filter?: FilterSettings | undefined;
-  /** Whether the marker in the state directory refers to a part of the log that this node has. */
-  readonly is_own: boolean;
   /** Whether `--keep-adopt` was given. */
   readonly has_adopt_flag?: boolean;
-  readonly journal: string;
-  readonly entry: number;
 }
+
+/** The settings of `--keep FILE`. The state directory takes the place of the directory. */
+export interface DatabasesSettings extends CommonSettings {
+  readonly filter: FilterSettings;
+}
+
+export type DirectorySettings = WholeDirectorySettings | DatabasesSettings;
 
 export interface DirectoryStatus {
   readonly files: number;

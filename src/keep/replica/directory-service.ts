@@ -10,13 +10,12 @@
  * fill the store. When a session ends, the files that are proven equal are remembered for the next one as the
  * known files.
  *
- * With `--keep FILE`, the settings have a `filter`. The session then uses a `DatabaseTree`, a
- * `DatabaseCheckout` and a `DatabaseFilter`, and is otherwise the same.
+ * The differences between `--keep DIR` and `--keep FILE` are in the session's `SessionMode`.
  *
  * Invariants:
  *
- * - A session never has both a scheduler and a capture. If it had a scheduler, the capture starts only after
- *   the files equal the store, and while the replica is still in the epoch of the promotion.
+ * - If a session had a scheduler, the capture starts only after the files equal the store, and while the
+ *   replica is still in the epoch of the promotion.
  * - A cut compares the files with the store, so it starts only when the store has all chunks of the previous
  *   cuts.
  * - After a cut has failed, every later cut of the epoch fails too, so no further output is released.
@@ -24,7 +23,7 @@
  *   must not cover a file that may be the user's only copy, such as any file before the first commit.
  */
 import { mkdirSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { CopyProgress } from '../../cluster/members/program-status.js';
 import { describeError, hasCode, isDiskError } from '../../common/errors.js';
@@ -34,17 +33,13 @@ import { assertInvariant } from '../../core/state/invariants.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced, type Work } from '../common/work.js';
 import { Capture, type Cut, type CutRequest } from '../capture/capture.js';
-import { Checkout } from '../checkout/checkout.js';
-import { DatabaseCheckout } from '../databases/database-checkout.js';
-import { DatabaseFilter, type DatabaseState } from '../databases/database-filter.js';
-import { DatabaseTree } from '../databases/database-tree.js';
+import type { DatabaseFilter, DatabaseState } from '../databases/database-filter.js';
 import { Displaced } from '../checkout/displaced.js';
 import { FileUsers } from '../checkout/file-users.js';
 import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '../fs/file-system.js';
 import { CheckoutScheduler } from '../checkout/scheduler.js';
-import { IgnoreRules } from '../fs/ignore.js';
 import { Owners } from '../fs/owners.js';
-import { ctimeOf, isWithin, shown, stampOf, toBytePath } from '../fs/paths.js';
+import { ctimeOf, stampOf, toBytePath } from '../fs/paths.js';
 import { ProgramProcesses } from '../capture/program-processes.js';
 import { reclaimSpace } from './reclaim-space.js';
 import {
@@ -55,19 +50,17 @@ import {
   saveKnownFiles,
   type KnownFiles,
 } from '../fs/state-directory.js';
-import { Tree, type LocalFile } from '../fs/tree.js';
-import { isLegacyMarker, logAdoptionComplete, mayReplaceStore } from '../legacy/missed-writes.js';
+import type { LocalFile, Tree } from '../fs/tree.js';
+import { isLegacyMarker, logAdoptionComplete } from '../legacy/missed-writes.js';
 import { DamagedReplicaError } from '../store/contents.js';
-import { databaseCount, storedFiles } from '../store/database-layout.js';
-import { ROOT } from '../store/inode-table.js';
+import { storedFiles } from '../store/database-layout.js';
 import type { Commit, Store } from '../store/store.js';
 import type { DirectorySettings, DirectoryStatus, Methods, Notice } from './control.js';
 import type { Replica, ReplicaListener } from './replica.js';
 import { MIXED } from '../fs/compare.js';
-import { isTree } from '../common/log-entries.js';
-import { convertedDatabases } from '../legacy/entry-format.js';
-import { outerStatePath, WORK } from '../common/reserved-names.js';
+import { outerStatePath } from '../common/reserved-names.js';
 import { MarkerWriter, readDirectoryMarker } from '../fs/directory-marker.js';
+import { modeOf, type CheckoutParts, type SessionMode } from './session-mode.js';
 
 export interface DirectoryServiceOptions {
   readonly replica: Replica;
@@ -80,13 +73,13 @@ export interface DirectoryServiceOptions {
 /** The use of the directory, first by a scheduler and after a promotion by a capture. */
 interface Session {
   readonly settings: DirectorySettings;
+  readonly mode: SessionMode;
   readonly tree: Tree;
   readonly marker: MarkerWriter;
   readonly displaced: Displaced;
   readonly users: FileUsers;
   readonly owners: Owners;
-  scheduler: CheckoutScheduler | undefined;
-  primary: Primary | undefined;
+  role: Role;
   /** When the known files were last saved, in Unix time, and whether any has changed since. */
   saved_ms: number;
   is_unsaved: boolean;
@@ -95,7 +88,14 @@ interface Session {
   saving: Promise<void> | undefined;
 }
 
+type Role =
+  | { readonly name: 'replica'; readonly scheduler: CheckoutScheduler }
+  /** A promotion is in progress, and the local files are to fill the store. */
+  | { readonly name: 'source' }
+  | Primary;
+
 interface Primary {
+  readonly name: 'primary';
   readonly epoch: number;
   readonly capture: Capture;
   readonly filter: DatabaseFilter | undefined;
@@ -170,31 +170,30 @@ export class DirectoryService implements Methods, ReplicaListener {
     else if (session !== undefined && commit !== undefined) {
       session.marker.entry = this.#options.replica.store.contents.entry;
       session.is_unsaved = true;
-      if (session.scheduler === undefined) session.marker.report({ type: 'commit-applied' });
-      else if (commit.has_settings && session.settings.filter === undefined) {
-        session.tree.ignore = rulesOf(this.#options.replica.store.ignore, session.settings);
-      }
-      session.scheduler?.onCommit(commit);
+      if (session.role.name === 'replica') this.#followCommit(session, session.role.scheduler, commit);
+      else session.marker.report({ type: 'commit-applied' });
     }
     this.#onApplied?.();
   }
 
-  #isOver({ primary, scheduler, settings }: Session): boolean {
-    if (primary !== undefined) return primary.epoch !== this.#options.replica.epochs.epoch;
-    return scheduler !== undefined && !this.#canCheckOut(settings);
+  #followCommit({ mode, tree }: Session, scheduler: CheckoutScheduler, commit: Commit): void {
+    if (commit.has_settings) tree.ignore = mode.rulesOf(this.#options.replica.store.ignore) ?? tree.ignore;
+    scheduler.onCommit(commit);
   }
 
-  /** Whether the store has a tree with the layout of these settings. */
-  #isInStore({ filter, databases }: DirectorySettings): boolean {
-    const { store } = this.#options.replica;
-    return store.has_root && databaseCount(store.ignore) === (filter && databases.length);
+  #isOver({ role, mode }: Session): boolean {
+    switch (role.name) {
+      case 'replica':
+        return !mode.canCheckOut();
+      case 'source':
+        return false;
+      case 'primary':
+        return role.epoch !== this.#options.replica.epochs.epoch;
+    }
   }
 
-  /** The databases of changesets can be checked out only in an epoch that converts them. */
-  #canCheckOut(settings: DirectorySettings): boolean {
-    const { state, log_contents } = this.#options.replica;
-    if (isTree(log_contents) || settings.filter === undefined) return this.#isInStore(settings);
-    return convertedDatabases(state) === settings.databases.length;
+  #modeOf(settings: DirectorySettings): SessionMode {
+    return modeOf(settings, this.#options.replica, this.#log);
   }
 
   onReload(): void {
@@ -207,7 +206,8 @@ export class DirectoryService implements Methods, ReplicaListener {
    */
   *#scrub(id: number, onUnverified: (error: unknown) => void): Work {
     yield* this.#options.replica.store.contents.verify(id);
-    const { primary, scheduler } = this.#session ?? {};
+    const primary = primaryOf(this.#session);
+    const scheduler = schedulerOf(this.#session);
     try {
       yield* primary?.capture.audit(id) ?? scheduler?.checkout.audit(id) ?? [];
       scheduler?.schedule();
@@ -231,33 +231,31 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   follow(settings: DirectorySettings): Promise<true> {
     return new Promise((resolve) => {
-      if (this.#isInStore(settings)) this.#open(settings);
+      const mode = this.#modeOf(settings);
+      if (mode.isInStore()) this.#open(settings, mode);
       resolve(true);
     });
   }
 
   /** Resolves when a replica's directory equals its store. */
   async settle(): Promise<void> {
-    await this.#session?.scheduler?.settle();
+    await schedulerOf(this.#session)?.settle();
   }
 
   /** Returns a session that follows the store, or one with an empty tree whose files the store is to get. */
-  #open(settings: DirectorySettings, is_promotion = false): Session {
-    const { replica } = this.#options;
-    const { path, filter, databases } = settings;
+  #open(settings: DirectorySettings, mode: SessionMode, is_promotion = false): Session {
     const present = this.#session;
     // A promotion that has failed leaves its scheduler stopped.
-    if (present?.scheduler?.is_stopped === false && isInPlace(present, settings)) return present;
+    const is_following = present !== undefined && schedulerOf(present)?.is_stopped === false;
+    if (is_following && isInPlace(present, settings, mode)) return present;
     this.#close();
     this.#ended = undefined;
-    replica.finish();
-    mkdirSync(path, { recursive: true });
-    const tree = filter
-      ? new DatabaseTree(path, databases)
-      : new Tree(toBytePath(path), rulesOf(replica.store.ignore, settings));
+    this.#options.replica.finish();
+    mkdirSync(settings.path, { recursive: true });
+    const tree = mode.createTree();
     tree.unflushable = this.#unflushable;
     try {
-      this.#session = this.#newSession(settings, tree, is_promotion);
+      this.#session = this.#newSession(settings, mode, tree, is_promotion);
       return this.#session;
     } catch (error) {
       // The node retries every second, and a user has few inotify queues.
@@ -266,12 +264,10 @@ export class DirectoryService implements Methods, ReplicaListener {
     }
   }
 
-  #newSession(settings: DirectorySettings, tree: Tree, is_promotion: boolean): Session {
-    const { state_path, journal, entry, filter } = settings;
+  #newSession(settings: DirectorySettings, mode: SessionMode, tree: Tree, is_promotion: boolean): Session {
+    const { state_path, journal, entry } = settings;
     const last = readDirectoryMarker(state_path);
-    const is_adopted = settings.has_adopt_flag === true && is_promotion && this.#isInStore(settings);
-    const is_replacing =
-      is_adopted && settings.is_own && mayReplaceStore(tree, last, this.#options.replica, this.#log);
+    const is_replacing = is_promotion && mode.replacesStore(tree, last);
     // The saved state allows files to be reused or discarded unread, so it is dropped unless it can be
     // trusted.
     const is_own = settings.is_own && !isLegacyMarker(last);
@@ -281,49 +277,43 @@ export class DirectoryService implements Methods, ReplicaListener {
     const marker = new MarkerWriter(state_path, tree, { journal, entry }, earlier);
     const known = is_own || this.#has_known_databases ? this.#known : new Map<string, string>();
     this.#known = new Map();
-    this.#has_known_databases = filter !== undefined;
+    this.#has_known_databases = mode.has_only_databases;
     if (is_own) loadKnownFiles(known, state_path);
     const displaced = new Displaced(state_path, tree, earlier, this.#log);
-    const users = this.#newUsers(settings, tree);
+    const users = this.#newUsers(settings, mode, tree);
     const owners = new Owners(this.#options.replica.store.table, tree.path, this.#log);
-    const scheduler =
-      is_replacing || !this.#canCheckOut(settings)
-        ? undefined
-        : this.#newScheduler(settings, { tree, known, marker, displaced, users, owners });
+    const parts = { tree, marker, displaced, users, owners };
+    const role: Role =
+      is_replacing || !mode.canCheckOut()
+        ? { name: 'source' }
+        : { name: 'replica', scheduler: this.#newScheduler(settings, mode, { ...parts, known }) };
     const unsaved = { saved_ms: 0, flushed_ms: 0, is_unsaved: true, saving: undefined };
-    return { settings, tree, marker, displaced, users, owners, scheduler, primary: undefined, ...unsaved };
+    return { settings, mode, role, ...parts, ...unsaved };
   }
 
   /**
    * The databases of `--keep FILE` may be on several file systems, and may have retired files before a
    * migration.
    */
-  #newUsers({ state_path, databases, filter }: DirectorySettings, tree: Tree): FileUsers {
+  #newUsers({ state_path, databases }: DirectorySettings, mode: SessionMode, tree: Tree): FileUsers {
     return new FileUsers({
       tree,
       state_paths: [state_path, ...databases.map(outerStatePath)],
-      test_paths: filter === undefined ? [state_path] : databases.map((path) => dirname(path)),
-      isReplicated: (path) => (filter === undefined ? isInTree(tree, path) : databases.includes(shown(path))),
+      test_paths: mode.test_paths,
+      isReplicated: (path) => mode.isReplicated(tree, path),
       log: this.#log,
     });
   }
 
   #newScheduler(
     settings: DirectorySettings,
-    parts: Pick<Session, 'tree' | 'marker' | 'displaced' | 'users' | 'owners'> & {
-      readonly known: KnownFiles;
-    },
+    mode: SessionMode,
+    parts: Omit<CheckoutParts, 'store' | 'log'>,
   ): CheckoutScheduler {
     const { replica, onDamaged } = this.#options;
-    const { tree } = parts;
-    const options = { ...parts, store: replica.store, log: this.#log };
-    const checkout =
-      tree instanceof DatabaseTree
-        ? new DatabaseCheckout({ ...options, tree })
-        : new Checkout({ ...options, work_path: toBytePath(join(settings.state_path, WORK)) });
     return new CheckoutScheduler({
       ...parts,
-      checkout,
+      checkout: mode.createCheckout({ ...parts, store: replica.store, log: this.#log }),
       onDamaged,
       onFull: () => reclaimSpace(settings, replica.store.table, true, this.#log),
     });
@@ -332,24 +322,23 @@ export class DirectoryService implements Methods, ReplicaListener {
   /**
    * Returns a session whose files are ready for the program, or undefined if the replica has left the epoch.
    */
-  async #checkOut(settings: DirectorySettings & { readonly epoch: number }): Promise<Session | undefined> {
+  async #checkOut(
+    settings: DirectorySettings & { readonly epoch: number },
+    mode: SessionMode,
+  ): Promise<Session | undefined> {
     const { replica } = this.#options;
     const end_ms = performance.now() + CLOSE_MS;
     while (replica.epochs.epoch === settings.epoch) {
-      const session = this.#open(settings, true);
-      const { scheduler } = session;
-      // Otherwise the local files would replace the cluster's.
-      if (scheduler === undefined && settings.filter !== undefined && replica.log_contents !== 'empty') {
-        throw new Error('cannot check out the databases: --keep differs from the flags of the other nodes');
-      }
-      const hidden = scheduler && whyHidden(replica.store, settings.own_path);
-      if (hidden !== undefined) throw new Error(hidden);
+      const session = this.#open(settings, mode, true);
+      const scheduler = schedulerOf(session);
+      const obstacle = scheduler === undefined ? mode.whyNotSource() : mode.whyHidden();
+      if (obstacle !== undefined) throw new Error(obstacle);
       session.displaced.is_promoting = true;
       try {
         if (scheduler !== undefined) await this.#prepare();
-        if (replica.epochs.epoch !== settings.epoch || session !== this.#session || session.primary) break;
+        if (replica.epochs.epoch !== settings.epoch || session !== this.#session || primaryOf(session)) break;
         session.users.requireLocks();
-        scheduler?.checkout.restrict(settings.filter?.modes);
+        scheduler?.checkout.restrict(mode.file_modes);
         scheduler?.stop();
         return session;
       } catch (error) {
@@ -366,7 +355,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   }
 
   async restore(settings: DirectorySettings & { readonly epoch: number }): Promise<boolean> {
-    const session = await this.#checkOut(settings);
+    const session = await this.#checkOut(settings, this.#modeOf(settings));
     if (session === undefined || session !== this.#session) return false;
     this.#close();
     return true;
@@ -374,25 +363,28 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   async promote(settings: DirectorySettings & { readonly epoch: number }): Promise<boolean> {
     const { replica } = this.#options;
-    const session = await this.#checkOut(settings);
+    const mode = this.#modeOf(settings);
+    const session = await this.#checkOut(settings, mode);
     if (session === undefined || session !== this.#session || replica.epochs.epoch !== settings.epoch) {
       return false;
     }
-    this.#startCapture(session, settings);
+    this.#startCapture(session, settings, mode);
     return true;
   }
 
-  #startCapture(session: Session, settings: DirectorySettings & { readonly epoch: number }): void {
+  #startCapture(
+    session: Session,
+    settings: DirectorySettings & { readonly epoch: number },
+    mode: SessionMode,
+  ): void {
     const { replica } = this.#options;
-    const { epoch, databases, ignore } = settings;
-    const { tree, marker, scheduler } = session;
+    const { epoch, databases } = settings;
+    const { tree, marker } = session;
+    const is_source = session.role.name === 'source';
     this.#promotions++;
     revokeKnownFiles(settings.state_path);
-    const filter =
-      tree instanceof DatabaseTree ? settings.filter && new DatabaseFilter(tree, settings.filter) : undefined;
-    if (filter === undefined) tree.ignore = rulesOf(ignore, settings);
-    const tag = settings.filter?.configured_paths[0] ?? databases[0] ?? settings.configured_path;
-    const processes = new ProgramProcesses(this.#options.node_pid, tag);
+    const filter = mode.beginCapture(tree);
+    const processes = new ProgramProcesses(this.#options.node_pid, mode.program_tag);
     const capture = new Capture({
       tree,
       filter,
@@ -401,29 +393,29 @@ export class DirectoryService implements Methods, ReplicaListener {
       configured_path: toBytePath(settings.configured_path),
       aliases: settings.aliases,
       abilities: this.#testFileSystem(settings),
-      owners: filter === undefined ? session.owners : undefined,
-      is_replacing: scheduler === undefined && replica.store.has_root,
+      owners: mode.replicates_owners ? session.owners : undefined,
+      is_replacing: is_source && replica.store.has_root,
       processes: () => processes.list(),
       log: this.#log,
     });
     const primary: Primary = {
+      name: 'primary',
       epoch,
       capture,
       filter,
       processes,
       chunks: 0,
       complete_ms: 0,
-      is_replacing_store: capture.is_replacing && this.#isInStore(settings),
+      is_replacing_store: capture.is_replacing && mode.isInStore(),
       events: 0,
       is_idle: false,
       backlog_timer: undefined,
       failure: undefined,
     };
-    session.scheduler = undefined;
-    session.primary = primary;
+    session.role = primary;
     tree.onEvent = (kind) => {
       // Until the first commit, every file in the directory is the user's only copy.
-      if (scheduler !== undefined || this.#isInStore(settings)) marker.report({ type: 'activity' });
+      if (!is_source || mode.isInStore()) marker.report({ type: 'activity' });
       if (kind === 'change') this.#noteChange(session, primary);
       if (kind !== 'ignored') this.#noteEvent(primary);
     };
@@ -440,7 +432,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   pause({ is_paused }: Parameters<Methods['pause']>[0]): Promise<true> {
     return new Promise((resolve) => {
       const session = this.#session;
-      if (session?.primary !== undefined) {
+      if (session?.role.name === 'primary') {
         // The queued events precede this request.
         session.tree.watches.drain();
         session.marker.report({ type: is_paused ? 'paused' : 'resumed' });
@@ -463,7 +455,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     primary.backlog_timer = setTimeout(() => {
       primary.backlog_timer = undefined;
       const session = this.#session;
-      const is_new = session?.primary === primary && primary.events > 0 && session.tree.dirty_names.size > 0;
+      const is_new = session?.role === primary && primary.events > 0 && session.tree.dirty_names.size > 0;
       if (is_new) this.#checkBacklog(primary);
     }, BACKLOG_CHECK_MS).unref();
     try {
@@ -519,7 +511,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   /** On the primary, checks the databases that were compared only in part (D17). */
   *verifyDatabases(): Work {
     try {
-      yield* this.#session?.primary?.capture.verifyDatabases() ?? [];
+      yield* primaryOf(this.#session)?.capture.verifyDatabases() ?? [];
     } catch (error) {
       if (error instanceof DamagedReplicaError) throw error;
       if (!hasCode(error, 'EACCES')) this.#logUnverified(error);
@@ -535,7 +527,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   }
 
   get #primary(): Primary {
-    const primary = this.#session?.primary;
+    const primary = primaryOf(this.#session);
     if (primary === undefined) throw new Error('the replica process has left the epoch or was restarted');
     if (primary.failure !== undefined) throw primary.failure;
     return primary;
@@ -571,7 +563,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     primary.chunks += cut.chunks.length;
     if (cut.outcome === 'complete') primary.complete_ms = requested_ms;
     const session = this.#session;
-    if (session && this.#isInStore(session.settings)) {
+    if (session && session.mode.isInStore()) {
       session.marker.report({ type: primary.capture.has_only_copies ? 'only-copies' : 'no-only-copies' });
     }
     return cut;
@@ -580,14 +572,14 @@ export class DirectoryService implements Methods, ReplicaListener {
   /** Rejects all further requests of the epoch, so that no more output is released. Returns the reason. */
   #fail(primary: Primary, error: unknown): Error {
     const session = this.#session;
-    if (session?.primary !== primary) return new Error('the epoch has ended');
+    if (session?.role !== primary) return new Error('the epoch has ended');
     const text = `cannot replicate ${session.settings.configured_path}: ${describeError(error)}`;
     primary.failure ??= error instanceof KeepError ? error : new Error(text, { cause: error });
     // A file that has taken the place of a database, or was moved in, is the user's. The rollback must retain
     // it.
     const is_replaced =
       primary.filter !== undefined && error instanceof KeepError && !isDiskError(error.cause);
-    if (is_replaced || (primary.capture.has_only_copies && this.#isInStore(session.settings))) {
+    if (is_replaced || (primary.capture.has_only_copies && session.mode.isInStore())) {
       session.marker.report({ type: 'only-copies' });
     }
     return primary.failure;
@@ -596,9 +588,10 @@ export class DirectoryService implements Methods, ReplicaListener {
   setPatterns({ ignore }: Parameters<Methods['setPatterns']>[0]): Promise<true> {
     return new Promise((resolve) => {
       const session = this.#session;
-      if (session?.primary !== undefined && session.settings.filter === undefined) {
-        session.primary.capture.next_rules = rulesOf(ignore, session.settings);
-        this.#noteEvent(session.primary);
+      const rules = session?.mode.rulesOf(ignore);
+      if (session?.role.name === 'primary' && rules !== undefined) {
+        session.role.capture.next_rules = rules;
+        this.#noteEvent(session.role);
       }
       resolve(true);
     });
@@ -620,7 +613,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   }
 
   verifiedStamps(): ReturnType<Methods['verifiedStamps']> {
-    const pins = (this.#session ?? this.#ended)?.primary?.filter?.pins ?? [];
+    const pins = primaryOf(this.#session ?? this.#ended)?.filter?.pins ?? [];
     return Promise.resolve(pins.map(({ verified_stamp }) => verified_stamp ?? null));
   }
 
@@ -647,9 +640,10 @@ export class DirectoryService implements Methods, ReplicaListener {
    */
   #maintain(session: Session, { pids, entry, is_serving }: Parameters<Methods['status']>[0]): void {
     const { store } = this.#options.replica;
-    const { settings, tree, marker, primary } = session;
+    const { settings, mode, tree, marker } = session;
+    const primary = primaryOf(session);
     marker.entry = Math.max(entry, store.contents.entry);
-    if (primary !== undefined && this.#isInStore(settings) && pids.length > 0) {
+    if (primary !== undefined && mode.isInStore() && pids.length > 0) {
       marker.report({ type: 'program-running' });
     }
     reclaimSpace(settings, store.table, false, this.#log);
@@ -675,7 +669,9 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   #statusOf(session: Session | undefined): DirectoryStatus {
     const { store } = this.#options.replica;
-    const { tree, scheduler, primary } = session ?? {};
+    const tree = session?.tree;
+    const scheduler = schedulerOf(session);
+    const primary = primaryOf(session);
     return {
       files: Math.max(0, store.table.size - 1),
       bytes: store.bytes,
@@ -683,19 +679,19 @@ export class DirectoryService implements Methods, ReplicaListener {
       watches: tree?.watches.size ?? 0,
       max_watches: tree?.watches.limit ?? null,
       is_ready: primary !== undefined || scheduler?.is_ready === true,
-      problem: scheduler && (scheduler.problem ?? whyHidden(store, session?.settings.own_path)),
+      problem: scheduler && (scheduler.problem ?? session?.mode.whyHidden()),
       is_conflict: scheduler?.is_conflict,
       lacks_owners: session?.owners.is_flattened,
       in_use: session?.users.retired.notes ?? [],
       costly: primary?.capture.costs.warnings ?? [],
       staged_bytes: primary?.capture.staged_bytes ?? 0,
-      copy: session && copyProgress(session, store, this.#isInStore(session.settings)),
+      copy: session && copyProgress(session, store),
     };
   }
 
   /** Saves the known files. The program must not be running: see `revokeKnownFiles`. */
   #save(session: Session): Promise<void> {
-    const is_possible = this.#isInStore(session.settings) && session.scheduler?.is_ready !== false;
+    const is_possible = session.mode.isInStore() && schedulerOf(session)?.is_ready !== false;
     if (session.is_unsaved && is_possible) {
       session.saving ??= this.#saveNow(session).finally(() => (session.saving = undefined));
     }
@@ -706,7 +702,8 @@ export class DirectoryService implements Methods, ReplicaListener {
     const { settings, tree } = session;
     const now_ms = Date.now();
     const promotions = this.#promotions;
-    const isRevoked = (): boolean => promotions !== this.#promotions || this.#session?.primary !== undefined;
+    const isRevoked = (): boolean =>
+      promotions !== this.#promotions || this.#session?.role.name === 'primary';
     session.is_unsaved = false;
     session.saved_ms = now_ms;
     try {
@@ -747,20 +744,22 @@ export class DirectoryService implements Methods, ReplicaListener {
     for (const { identity } of files) this.#unflushable.add(identity);
     // A promotion or another session may have overtaken the flush.
     const current = this.#session;
-    if (current?.primary !== undefined) {
-      this.#fail(current.primary, error);
-    } else if (current?.scheduler !== undefined) {
+    if (current?.role.name === 'primary') {
+      this.#fail(current.role, error);
+    } else if (current?.role.name === 'replica') {
       for (const file of current.tree.files) {
         if (this.#unflushable.has(file.identity)) current.tree.dirty_files.add(file);
       }
-      current.scheduler.schedule();
+      current.role.scheduler.schedule();
     }
   }
 
   async finish(): Promise<true> {
     this.#options.replica.finish();
     // The node reports in any case that a replica's files may be outdated.
-    const finishing = this.#session?.scheduler?.finish().catch(() => undefined);
+    const finishing = schedulerOf(this.#session)
+      ?.finish()
+      .catch(() => undefined);
     await Promise.race([finishing, pause(FINISH_MS, undefined, { ref: false })]);
     return true;
   }
@@ -771,11 +770,11 @@ export class DirectoryService implements Methods, ReplicaListener {
     session.tree.watches.drain();
     if (session === this.#session) this.#close();
     this.#ended = undefined;
-    if (this.#isInStore(session.settings) && this.#session === undefined) {
+    if (session.mode.isInStore() && this.#session === undefined) {
       session.marker.report({ type: 'released' });
     }
     await session.saving;
-    session.is_unsaved ||= session.primary !== undefined;
+    session.is_unsaved ||= session.role.name === 'primary';
     await this.#save(session);
     return true;
   }
@@ -784,32 +783,37 @@ export class DirectoryService implements Methods, ReplicaListener {
     const session = this.#session;
     if (session === undefined) return;
     this.#session = undefined;
-    const { tree, scheduler, primary, marker, users } = session;
+    const { tree, marker, users } = session;
+    const primary = primaryOf(session);
     if (primary !== undefined) this.#ended = session;
     try {
       // This marks the files that an abandoned attempt has not finished.
       primary?.capture.close();
       addKnownFiles(this.#known, tree, provenIn(session));
-      scheduler?.stop();
+      schedulerOf(session)?.stop();
     } finally {
       tree.close();
       users.retired.close();
     }
     // The program of an epoch that has ended is being killed.
-    if (primary !== undefined && this.#isInStore(session.settings)) marker.report({ type: 'activity' });
+    if (primary !== undefined && session.mode.isInStore()) marker.report({ type: 'activity' });
   }
 }
 
-function copyProgress(
-  { tree, primary, scheduler }: Session,
-  store: Store,
-  is_replicated: boolean,
-): CopyProgress | undefined {
-  if (primary !== undefined && !is_replicated) {
-    const { staged_bytes: done_bytes, local_bytes: total_bytes } = primary.capture;
+function primaryOf(session: Session | undefined): Primary | undefined {
+  return session?.role.name === 'primary' ? session.role : undefined;
+}
+
+function schedulerOf(session: Session | undefined): CheckoutScheduler | undefined {
+  return session?.role.name === 'replica' ? session.role.scheduler : undefined;
+}
+
+function copyProgress({ tree, mode, role }: Session, store: Store): CopyProgress | undefined {
+  if (role.name === 'primary' && !mode.isInStore()) {
+    const { staged_bytes: done_bytes, local_bytes: total_bytes } = role.capture;
     return { kind: 'adoption', done_bytes, total_bytes };
   }
-  if (scheduler?.is_ready !== false) return undefined;
+  if (role.name !== 'replica' || role.scheduler.is_ready) return undefined;
   let done_bytes = 0;
   for (const { id, content } of tree.files) {
     if (content !== undefined && content !== MIXED) done_bytes += store.table.get(id)?.size ?? 0;
@@ -818,13 +822,12 @@ function copyProgress(
 }
 
 /** Whether a session still has the files that the settings name. */
-function isInPlace({ settings, tree }: Session, { path, databases, filter }: DirectorySettings): boolean {
-  if (settings.path !== path || tree.locate(tree.root) === undefined) return false;
-  if (!(tree instanceof DatabaseTree)) return filter === undefined;
-  return filter !== undefined && tree.databases.join('\0') === databases.join('\0') && !tree.findReplaced();
+function isInPlace({ settings, tree }: Session, { path }: DirectorySettings, mode: SessionMode): boolean {
+  return settings.path === path && tree.locate(tree.root) !== undefined && mode.canReuse(tree);
 }
 
-function provenIn({ primary }: Session): (file: LocalFile) => boolean {
+function provenIn(session: Session): (file: LocalFile) => boolean {
+  const primary = primaryOf(session);
   // A disk that has damaged one file may have damaged others, so the next checkout compares them all.
   if (primary?.failure instanceof KeepError && primary.failure.code === 'damaged') return () => false;
   return (file) => primary?.capture.isProven(file) ?? true;
@@ -833,29 +836,7 @@ function provenIn({ primary }: Session): (file: LocalFile) => boolean {
 /** The program may have written a file between the end of the capture and its own exit. */
 function maySave(session: Session, file: LocalFile): boolean {
   if (session.tree.unflushable.has(file.identity)) return false;
-  if (session.primary === undefined) return true;
+  if (session.role.name !== 'primary') return true;
   const found = provenIn(session)(file) ? session.tree.locate(file) : undefined;
   return found !== undefined && stampOf(found.stats) === file.stamp;
-}
-
-/** Whether a file at this byte path would be replicated. */
-function isInTree(tree: Tree, path: string): boolean {
-  if (!isWithin(path, tree.path)) return false;
-  return !tree.ignore.excludes(path.slice(tree.path.length + 1), () => false);
-}
-
-function rulesOf(patterns: readonly string[], { private_paths }: DirectorySettings): IgnoreRules {
-  return new IgnoreRules(patterns, private_paths.map(toBytePath));
-}
-
-/** The checkout leaves the node's data directory alone, so it cannot provide replicated files at that path. */
-function whyHidden({ table }: Store, own_path: string | undefined): string | undefined {
-  if (own_path === undefined) return undefined;
-  let id = ROOT;
-  for (const name of toBytePath(own_path).split('/')) id = table.child(id, name) ?? 0;
-  const inode = table.get(id);
-  if (inode === undefined || (inode.type === 'directory' && (inode.entries?.size ?? 0) === 0)) {
-    return undefined;
-  }
-  return `the cluster has files at ${own_path}, which is this node's --data-dir. Move the data directory elsewhere`;
 }

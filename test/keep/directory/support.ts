@@ -79,20 +79,19 @@ export class Machine {
     const is_own = readDirectoryMarker(this.state) !== undefined;
     const { state: state_path, ignore, databases, filter } = this;
     const path = filter === undefined ? this.path : state_path;
-    return {
+    const common = {
       path,
       state_path,
       configured_path: this.configured_path ?? path,
       aliases: this.aliases,
-      ignore,
-      private_paths: ['.paxosd', ...this.private_paths],
       databases,
-      filter,
       is_own,
-      has_adopt_flag: this.has_adopt_flag,
       journal: 'j',
       entry: 0,
     };
+    if (filter !== undefined) return { ...common, filter };
+    const private_paths = ['.paxosd', ...this.private_paths];
+    return { ...common, ignore, private_paths, has_adopt_flag: this.has_adopt_flag };
   }
 
   at(...names: string[]): string {

@@ -163,8 +163,6 @@ export class KeptDatabases implements KeptData {
       state_path: path,
       configured_path: path,
       aliases: aliases?.(),
-      ignore: [],
-      private_paths: [],
       databases: this.paths,
       filter: { ...upgrade, configured_paths },
       is_own: marker !== undefined && isOwn(marker),
