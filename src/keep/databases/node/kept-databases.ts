@@ -18,12 +18,7 @@ import { describeError } from '../../../common/errors.js';
 import type { CopyProgress, SetAside } from '../../../cluster/members/program-status.js';
 import { runSliced } from '../../common/work.js';
 import { USERS_LOCK } from '../../fs/state-directory.js';
-import {
-  ReplicaUnavailableError,
-  unlessUnavailable,
-  type DirectorySettings,
-  type DirectoryStatus,
-} from '../../replica/control.js';
+import { ReplicaUnavailableError, unlessUnavailable, type DirectorySettings } from '../../replica/control.js';
 import { readReplicaState } from '../../replica/replica.js';
 import { checkpointIfClosed } from '../../sqlite/checkpoint.js';
 import { haveEqualCommits, type DatabaseFiles } from '../../sqlite/committed-state.js';
@@ -39,7 +34,6 @@ import {
   type EpochState,
 } from '../../program/locks/marker.js';
 import { bytesWithJournals, setAsidePaths, unusedDatabasePath } from '../set-aside.js';
-import { CopyMonitor } from '../../program/files/copy-monitor.js';
 import {
   consentByDeleting,
   findForeignMarker,
@@ -53,12 +47,13 @@ import type { Condition } from '../../../cluster/common/condition.js';
 import type { EpochEnd, KeptData } from '../../program/files/mode.js';
 import { discardedPath, markerPath, outerStatePath } from '../../common/reserved-names.js';
 import { amendDirectoryMarker, readDirectoryMarker, type NodeEvent } from '../../fs/directory-marker.js';
+import { CheckoutStatus } from '../../program/files/checkout-status.js';
 
 export type KeptDatabasesOptions = Omit<KeptDirectoryOptions, 'path' | 'patterns' | 'has_adopt_flag'>;
 
 export class KeptDatabases implements KeptData {
   readonly #options: KeptDatabasesOptions;
-  readonly #copies: CopyMonitor;
+  readonly #checkout: CheckoutStatus;
   /**
    * Held by every node that runs with this path. Only a node that has the path to itself maintains a copy
    * there.
@@ -71,13 +66,12 @@ export class KeptDatabases implements KeptData {
   #recorded: string | undefined;
   /** The state directory at the last checkout. A link may lead elsewhere by the end of the epoch. */
   #epoch_state_path: string | undefined;
-  #status: DirectoryStatus | undefined;
   #problem: string | undefined;
 
   constructor(options: KeptDatabasesOptions) {
     this.#options = options;
     this.#is_path_shared = options.is_shared;
-    this.#copies = new CopyMonitor(options.databases.join(', '), options.log);
+    this.#checkout = new CheckoutStatus(options.databases.join(', '), options.log);
   }
 
   /** Resolved at each use, because a deployment may change a link. */
@@ -237,7 +231,7 @@ export class KeptDatabases implements KeptData {
   }
 
   #markSuperseded(): void {
-    this.#status &&= { ...this.#status, is_ready: false };
+    this.#checkout.noteEpochEnded();
     this.#amendMarker('program-exited');
     if (this.#is_last_user) this.record('superseded');
   }
@@ -301,7 +295,7 @@ export class KeptDatabases implements KeptData {
 
   /** Called every second. `is_replica`: the program runs elsewhere, and the local store has its databases. */
   async poll(is_replica: boolean, pids: readonly number[]): Promise<void> {
-    const { control, is_shared } = this.#options;
+    const { control, cluster, is_shared } = this.#options;
     try {
       this.#createDirectories();
       const users = join(this.#state_path, USERS_LOCK);
@@ -317,10 +311,10 @@ export class KeptDatabases implements KeptData {
       if (is_replica && !this.#is_path_shared && this.#lockAsReplica()) {
         await control.request('follow', this.#settings(NO_UPGRADE));
       }
-      await this.#pollStatus(pids);
+      this.#checkout.noteReport(await control.request('status', { pids, entry: cluster().entry }));
       this.#problem = undefined;
     } catch (error) {
-      if (error instanceof ReplicaUnavailableError) this.#status = undefined;
+      if (error instanceof ReplicaUnavailableError) this.#checkout.noteUnavailable();
       else this.#problem = describeError(error);
     }
   }
@@ -345,48 +339,37 @@ export class KeptDatabases implements KeptData {
     if (!is_marked || !isAt(this.lock_path, this.#lock)) this.#unlock();
   }
 
-  async #pollStatus(pids: readonly number[]): Promise<void> {
-    const { control, cluster } = this.#options;
-    this.#status = await control.request('status', { pids, entry: cluster().entry });
-    this.#copies.note(this.#status);
-  }
-
   #unlock(): void {
     if (this.#lock !== undefined) closeSync(this.#lock);
     this.#lock = undefined;
   }
 
   get ineligible(): Condition | undefined {
-    const problem = this.#problem ?? (this.#status?.is_conflict === true ? undefined : this.#status?.problem);
-    if (problem === undefined) return undefined;
-    return {
-      code: 'checkout-failed',
-      text: `cannot update ${this.#options.databases.join(', ')}: ${problem}`,
-    };
+    return this.#checkout.ineligibleFor(this.#problem ?? this.#checkout.failure);
   }
 
   /** Another process has a database open. It may be gone by the time of a failover. */
   get conflict(): string | undefined {
-    return this.#status?.is_conflict === true ? this.#status.problem : undefined;
+    return this.#checkout.conflict;
   }
 
   get checkout_wait(): Condition | undefined {
-    if (this.#is_path_shared || this.#status?.is_ready === true) return undefined;
+    if (this.#is_path_shared || this.#checkout.is_ready) return undefined;
     const writing = `it is still writing the replicated database to ${this.#options.databases.join(', ')}`;
     return { code: 'checkout-incomplete', text: this.conflict ?? writing };
   }
 
   get in_use(): readonly string[] {
-    return this.#status?.in_use ?? [];
+    return this.#checkout.in_use;
   }
 
   get copy(): CopyProgress | undefined {
-    return this.#status && this.#copies.progress;
+    return this.#checkout.copy;
   }
 
   /** The size of the databases and their journals in the store. */
   get bytes(): number {
-    return this.#status?.bytes ?? 0;
+    return this.#checkout.last?.bytes ?? 0;
   }
 
   /** The databases that were moved aside on this machine. */

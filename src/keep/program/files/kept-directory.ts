@@ -44,8 +44,14 @@ import { resolveLinks, tryResolveLinks } from '../../sqlite/paths.js';
 import { JOURNALS } from '../../store/database-layout.js';
 import { unescapePattern, whyInvalidPatterns } from '../paths/ignore-flag.js';
 import { isDirectory, whyUnsupported } from '../paths/keep-paths.js';
-import { ensureDirectory, openLocked, readMarker, replaceMarker, rolePath, type EpochState } from '../locks/marker.js';
-import { CopyMonitor } from './copy-monitor.js';
+import {
+  ensureDirectory,
+  openLocked,
+  readMarker,
+  replaceMarker,
+  rolePath,
+  type EpochState,
+} from '../locks/marker.js';
 import { whyContainsOtherNode, whyInsideOtherNode } from '../locks/nested-paths.js';
 import { formatPatterns, patternsToAdopt, PromotionDelay } from '../paths/pattern-change.js';
 import { isLockedByCluster, openLockedForCluster } from '../locks/sharing-lock.js';
@@ -65,6 +71,7 @@ import { AdoptionOffer } from '../../legacy/missed-writes.js';
 import { loggedPattern, plainPattern } from '../../legacy/logged-patterns.js';
 import { INNER_STATE, reservedPathsOf } from '../../common/reserved-names.js';
 import { amendDirectoryMarker, DIRECTORY_MARKER, readDirectoryMarker } from '../../fs/directory-marker.js';
+import { CheckoutStatus } from './checkout-status.js';
 
 export interface KeptDirectoryOptions {
   /**
@@ -111,7 +118,7 @@ export class KeptDirectory implements KeptData {
   #marked_paths: readonly string[] | undefined;
   /** The databases that the log has from `--keep FILE`. */
   #replicated_databases: readonly string[] = [];
-  #status: DirectoryStatus | undefined;
+  readonly #checkout: CheckoutStatus;
   /** By file name. Held while the node runs, so that two nodes never maintain one directory. */
   readonly #locks = new Map<string, { readonly path: string; readonly fd: number }>();
   #is_claimed = false;
@@ -125,14 +132,13 @@ export class KeptDirectory implements KeptData {
   readonly #adoption: AdoptionOffer;
   #problem: string | undefined;
   #logged: string | undefined;
-  readonly #copies: CopyMonitor;
   #has_warned = false;
   readonly promotion_delay = new PromotionDelay();
 
   constructor(options: KeptDirectoryOptions) {
     this.#options = options;
     this.#adoption = new AdoptionOffer(options.has_adopt_flag);
-    this.#copies = new CopyMonitor(options.path, options.log);
+    this.#checkout = new CheckoutStatus(options.path, options.log);
   }
 
   /** Resolved at each use, because a deployment may change a link. */
@@ -415,7 +421,14 @@ export class KeptDirectory implements KeptData {
     const is_only_copy = isAlone();
     if (this.#recorded === `${state} ${is_only_copy}`) return this.#recording;
     this.#recorded = `${state} ${is_only_copy}`;
-    const marker = { ...cluster(), epoch: epoch(), state, is_only_copy, is_adopting: has_adopt_flag, lock: START_LOCK };
+    const marker = {
+      ...cluster(),
+      epoch: epoch(),
+      state,
+      is_only_copy,
+      is_adopting: has_adopt_flag,
+      lock: START_LOCK,
+    };
     this.#recording = this.#recording
       .then(() => replaceMarker(rolePath(state_path), { ...marker, excluded: this.#excluded }))
       .catch(() => (this.#recorded = undefined));
@@ -433,7 +446,7 @@ export class KeptDirectory implements KeptData {
 
   async endEpoch(end: EpochEnd, is_stalled: boolean): Promise<void> {
     const recording = is_stalled ? undefined : this.record(end);
-    this.#status &&= { ...this.#status, is_ready: false };
+    this.#checkout.noteEpochEnded();
     if (this.#is_replicated && !is_stalled && this.#epoch_state_path !== undefined) {
       amendDirectoryMarker(this.#epoch_state_path, 'program-exited');
     }
@@ -466,11 +479,12 @@ export class KeptDirectory implements KeptData {
         this.#problem = undefined;
         return;
       }
-      this.#status = await control.request('status', { pids: pids(), entry: cluster().entry, is_serving });
-      this.#problem = this.#status.is_conflict === true ? undefined : this.#status.problem;
-      this.#logStatus(this.#status);
+      const status = await control.request('status', { pids: pids(), entry: cluster().entry, is_serving });
+      this.#checkout.noteReport(status);
+      this.#problem = this.#checkout.failure;
+      this.#warnOfWatches(status);
     } catch (error) {
-      if (error instanceof ReplicaUnavailableError) this.#status = undefined;
+      if (error instanceof ReplicaUnavailableError) this.#checkout.noteUnavailable();
       else this.#problem = describeError(error);
     }
     const ineligible = this.ineligible?.text;
@@ -480,10 +494,8 @@ export class KeptDirectory implements KeptData {
     this.#logged = ineligible;
   }
 
-  #logStatus(status: DirectoryStatus): void {
+  #warnOfWatches({ watches, max_watches }: DirectoryStatus): void {
     const { log, path } = this.#options;
-    const { watches, max_watches } = status;
-    this.#copies.note(status);
     if (this.#has_warned || max_watches === null || watches < MAX_WATCH_SHARE * max_watches) return;
     this.#has_warned = true;
     const text =
@@ -499,13 +511,12 @@ export class KeptDirectory implements KeptData {
   }
 
   get ineligible(): Condition | undefined {
-    if (this.#problem === undefined) return undefined;
-    return { code: 'checkout-failed', text: `cannot update ${this.#options.path}: ${this.#problem}` };
+    return this.#checkout.ineligibleFor(this.#problem);
   }
 
   /** Another process uses the directory. */
   get conflict(): string | undefined {
-    return this.#status?.is_conflict === true ? this.#status.problem : undefined;
+    return this.#checkout.conflict;
   }
 
   /** Why a failover to this node would be slow, or would change which files are replicated. */
@@ -517,7 +528,7 @@ export class KeptDirectory implements KeptData {
         'and replace them when it becomes the primary'
       );
     }
-    if (this.#status?.lacks_owners === true) {
+    if (this.#checkout.last?.lacks_owners === true) {
       return 'the replicated files have several owners, which this node cannot apply. Run it as root, with CAP_CHOWN';
     }
     return this.#is_replicated ? this.checkout_wait?.text : undefined;
@@ -525,7 +536,7 @@ export class KeptDirectory implements KeptData {
 
   /** The cluster's patterns, if they are known to differ from this node's. */
   get #other_patterns(): string[] | undefined {
-    const ignore = this.#is_replicated ? this.#status?.ignore.map(plainPattern) : undefined;
+    const ignore = this.#is_replicated ? this.#checkout.last?.ignore.map(plainPattern) : undefined;
     return ignore && ignore.join() !== forStatus(() => this.patterns, ignore).join() ? ignore : undefined;
   }
 
@@ -536,13 +547,13 @@ export class KeptDirectory implements KeptData {
 
   /** On the primary, adopts the patterns that its successor has reported, if it has only removed some. */
   adoptPatterns(reported: string | undefined): void {
-    const ignore = patternsToAdopt(reported, this.#status?.ignore ?? []);
+    const ignore = patternsToAdopt(reported, this.#checkout.last?.ignore ?? []);
     // If the replica process is not running, the epoch ends without a last cut.
     if (ignore !== undefined) this.#options.control.request('setPatterns', { ignore }).catch(() => undefined);
   }
 
   get checkout_wait(): Condition | undefined {
-    if (this.#options.is_shared || (this.#is_replicated && this.#status?.is_ready === true)) return undefined;
+    if (this.#options.is_shared || (this.#is_replicated && this.#checkout.is_ready)) return undefined;
     return {
       code: 'checkout-incomplete',
       text: `it is still writing the replicated files to ${this.#options.path}`,
@@ -550,17 +561,17 @@ export class KeptDirectory implements KeptData {
   }
 
   get in_use(): readonly string[] {
-    return this.#status?.in_use ?? [];
+    return this.#checkout.in_use;
   }
 
   get copy(): CopyProgress | undefined {
-    return this.#status && this.#copies.progress;
+    return this.#checkout.copy;
   }
 
   /** Undefined until the log has a directory. */
   get status(): (DirectoryReport & { readonly bytes: number }) | undefined {
-    if (!this.#is_replicated || this.#status === undefined) return undefined;
-    const { files, bytes, watches, max_watches, costly } = this.#status;
+    if (!this.#is_replicated || this.#checkout.last === undefined) return undefined;
+    const { files, bytes, watches, max_watches, costly } = this.#checkout.last;
     const set_aside = forStatus(() => setAsideDirectories(this.volume.directory), []);
     const discarded = forStatus(() => discardedDirectories(this.volume.directory), []);
     return { path: this.#options.path, files, bytes, watches, max_watches, costly, set_aside, discarded };
