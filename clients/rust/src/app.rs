@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 use std::{env, fmt, io, process};
 
 use crate::credentials::ClientFile;
+use crate::error::reason_of;
 use crate::event_loop::next_line;
 use crate::message::{Line, Received, kind};
 use crate::request::{ACTION_LIMIT, AppRequest, TimedRequest};
 use crate::server::Server;
-use crate::transport::{self, reason_of};
+use crate::transport;
 use crate::{Credentials, FatalError};
 
 /// Returned by a handler to reject a value. The response is `error: ` followed by this text, on every node.

@@ -2,37 +2,16 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
-use crate::call::{Call, Ticket};
-use crate::core::{Command, Core, Event, Setup, View};
+use crate::call::Call;
+use crate::core::{Core, Setup};
 use crate::credentials::ClientFile;
+use crate::event::{Command, Event, View};
 use crate::event_loop::Limits;
+use crate::inbox::{Inbox, News, WatchRequest};
 use crate::message::{MAX_VALUE_COST, value_cost};
 use crate::server::Server;
-use crate::watch::{Inbox, WatchRequest};
-use crate::{Asked, Certainty, Credentials, Error, FatalError, Watch};
-
-/// A session: the id assigned by a node and the number of the next request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Session {
-    /// The session id.
-    pub id: u64,
-    /// The number of the next request.
-    pub no: u64,
-}
-
-/// The response to a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
-    /// The application's response, or the value itself if there is no application. For a query, the chosen
-    /// value. A lone surrogate, which clients in other languages can log, becomes U+FFFD.
-    pub value: String,
-    /// The log entry of the request. For a read, all entries below this one had been applied.
-    pub entry: u64,
-    /// The session id.
-    pub id: u64,
-    /// The request number.
-    pub no: u64,
-}
+use crate::ticket::Ticket;
+use crate::{Answer, Asked, Certainty, Credentials, Error, FatalError, Session};
 
 /// Options of a [`Client`]. `Duration::MAX` disables a timeout.
 #[derive(Clone, Debug)]
@@ -180,7 +159,7 @@ impl Client {
         Watch { inbox, client: self.clone() }
     }
 
-    pub(crate) fn send(&self, event: Event) {
+    fn send(&self, event: Event) {
         let _ = self.thread.0.send(event);
     }
 
@@ -249,6 +228,28 @@ impl Client {
         let (ticket, slot) = Ticket::new(self.timeout);
         ticket.settle(Err(error));
         Call { slot, events: self.thread.0.clone() }
+    }
+}
+
+/// An iterator over the results of a watch. It ends when the client is closed or after an error. A slow
+/// consumer skips to the latest result. Dropping it ends the watch.
+pub struct Watch {
+    inbox: Arc<Inbox>,
+    /// Keeps the client's thread alive.
+    client: Client,
+}
+
+impl Iterator for Watch {
+    type Item = Result<News, Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.inbox.take()
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        self.client.send(Event::Unwatch(self.inbox.clone()));
     }
 }
 

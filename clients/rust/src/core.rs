@@ -6,18 +6,18 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::call::{Slot, Ticket};
 use crate::credentials::ClientFile;
 use crate::error::Problem;
+use crate::event::{Command, Event, View};
 use crate::event_loop::{Alarm, EventLoop, Limits};
 use crate::failure_detector::{Act, FailureDetector};
 use crate::follower_reads::{FollowerReads, PendingRead};
-use crate::handshake_limiter::HandshakePermit;
 use crate::leader_finder::{Demand, Found, LeaderFinder};
 use crate::message::{Received, ping};
 use crate::pending::Pending;
 use crate::server::Server;
-use crate::watch::{Inbox, WatchRequest, Watches};
+use crate::ticket::{Slot, Ticket};
+use crate::watch::Watches;
 use crate::{Asked, Certainty, Error, Session};
 
 /// Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a
@@ -31,40 +31,6 @@ const GRACE: Duration = Duration::from_millis(20);
 const IDLE_TURN: Duration = Duration::from_secs(3600);
 /// Maximum events handled before the alarms are checked.
 const MAX_EVENTS_AT_ONCE: usize = 1000;
-
-/// A caller's command.
-pub(crate) enum Command {
-    Log(String),
-    Read(String),
-    /// A follower read with the allowed staleness.
-    ReadAnywhere(String, Duration),
-    /// A query, or the retry of a request with an unknown outcome.
-    Again(Asked),
-}
-
-/// Input to the client's thread.
-pub(crate) enum Event {
-    Ask(Command, Ticket),
-    GiveUp(Arc<Slot>),
-    Watch(WatchRequest),
-    Unwatch(Arc<Inbox>),
-    /// A line received on a connection.
-    Line(u64, String),
-    Closed(u64, String),
-    /// A handshake permit has become available.
-    HandshakePermit(HandshakePermit),
-    /// A request for the current state.
-    Show(Sender<View>),
-    Close,
-    /// The last handle was dropped.
-    End,
-}
-
-/// The observable state of a client.
-pub(crate) struct View {
-    pub session: Option<Session>,
-    pub trouble: Option<Problem>,
-}
 
 /// The configuration of a client.
 #[derive(Clone)]

@@ -10,7 +10,7 @@ use std::time::Instant;
 use crate::FatalError;
 use crate::error::{NOT_ALLOWED, Problem};
 use crate::server::{Server, without_secrets};
-use crate::transport::Trust;
+use crate::tls::Trust;
 
 /// The environment variable that holds the default path of the client file.
 const VARIABLE: &str = "PAXOSD_CLIENT";

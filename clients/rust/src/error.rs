@@ -169,6 +169,12 @@ impl fmt::Display for Problem {
     }
 }
 
+/// Returns the message of an OS error without its number.
+pub(crate) fn reason_of(error: &std::io::Error) -> String {
+    let text = error.to_string();
+    text.split(" (os error").next().unwrap_or(&text).to_owned()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,8 +9,9 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::core::Event;
 use crate::credentials::ClientFile;
+use crate::error::reason_of;
+use crate::event::Event;
 use crate::handshake_limiter::HandshakePermit;
 use crate::message::{Line, MAX_LINE_BYTES, Received, kind};
 use crate::server::Server;
@@ -107,7 +108,12 @@ impl EventLoop {
 
     /// Returns a handshake permit, or `None` if it will arrive as an event.
     pub fn take_permit(&self) -> Option<HandshakePermit> {
-        if self.own.is_some() { HandshakePermit::take(&self.events) } else { Some(HandshakePermit::free()) }
+        if self.own.is_none() {
+            return Some(HandshakePermit::free());
+        }
+        let events = self.events.clone();
+        // If this client has exited, the send fails and drops the permit, which passes it on.
+        HandshakePermit::take(move |permit| drop(events.send(Event::HandshakePermit(permit))))
     }
 
     /// Records the leader's IP address from a redirect, for clients that cannot resolve its host name.
@@ -239,7 +245,7 @@ impl Work {
             let addresses = transport::addresses_of(&self.server)?;
             self.note(&addresses);
             let socket = transport::dial(&addresses, self.limit)?;
-            let copy = socket.try_clone().map_err(|error| transport::reason_of(&error))?;
+            let copy = socket.try_clone().map_err(|error| reason_of(&error))?;
             let mut place = place.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
             if matches!(*place, Socket::Dropped) {
                 return Err("the connection was cancelled".to_owned());

@@ -2,12 +2,12 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::call::{Slot, Ticket};
 use crate::error::{NOT_ALLOWED, Problem};
 use crate::event_loop::{Alarm, AlarmId, EventLoop, backoff};
 use crate::leader_finder::redirect_of;
 use crate::message::{Line, MAX_NUMBER, Received, kind};
 use crate::server::Server;
+use crate::ticket::{Slot, Ticket};
 use crate::{Answer, Asked, Certainty, Error};
 
 /// Maximum reads in flight: half of a node's limit per connection.

@@ -3,17 +3,14 @@
 //! attempts.
 
 use std::collections::VecDeque;
-use std::sync::mpsc::Sender;
 use std::sync::{Mutex, MutexGuard};
-
-use crate::core::Event;
 
 /// Maximum concurrent handshakes.
 const MAX_AT_ONCE: usize = 4;
 
 struct Queue {
     busy: usize,
-    waiting: VecDeque<Sender<Event>>,
+    waiting: VecDeque<Box<dyn FnOnce(HandshakePermit) + Send>>,
 }
 
 static QUEUE: Mutex<Queue> = Mutex::new(Queue { busy: 0, waiting: VecDeque::new() });
@@ -33,11 +30,11 @@ impl HandshakePermit {
         Self { counts: false }
     }
 
-    /// Returns a permit if one is free. Otherwise the permit arrives later as an event.
-    pub fn take(events: &Sender<Event>) -> Option<Self> {
+    /// Returns a permit if one is free. Otherwise `deliver` receives one later.
+    pub fn take(deliver: impl FnOnce(Self) + Send + 'static) -> Option<Self> {
         let mut queue = queue();
         if queue.busy == MAX_AT_ONCE {
-            queue.waiting.push_back(events.clone());
+            queue.waiting.push_back(Box::new(deliver));
             return None;
         }
         queue.busy += 1;
@@ -52,8 +49,7 @@ impl Drop for HandshakePermit {
         }
         let next = queue().waiting.pop_front();
         match next {
-            // If that client has exited, the send fails and drops the permit, which passes it on.
-            Some(next) => drop(next.send(Event::HandshakePermit(Self { counts: true }))),
+            Some(deliver) => deliver(Self { counts: true }),
             None => queue().busy -= 1,
         }
     }

@@ -1,15 +1,18 @@
 #![doc = include_str!("../README.md")]
 
+mod answer;
 mod app;
 mod call;
 mod client;
 mod core;
 mod credentials;
 mod error;
+mod event;
 mod event_loop;
 mod failure_detector;
 mod follower_reads;
 mod handshake_limiter;
+mod inbox;
 pub mod json;
 mod leader_finder;
 mod message;
@@ -17,17 +20,19 @@ mod pending;
 mod replies;
 mod request;
 mod server;
-#[cfg(feature = "tls")]
+mod ticket;
+#[cfg_attr(not(feature = "tls"), path = "no_tls.rs")]
 mod tls;
 mod transport;
 mod watch;
 
+pub use answer::{Answer, Session};
 pub use app::{App, AppError, app_address, run_app, serve_app};
 pub use call::Call;
-pub use client::{Answer, Client, Options, Session};
+pub use client::{Client, Options, Watch};
 pub use credentials::Credentials;
 pub use error::{Asked, Certainty, Error, FatalError, RequestInfo};
+pub use inbox::{News, WatchEvent};
 pub use message::{MAX_VALUE_COST, value_cost};
 pub use request::{AppRequest, Called, Outcome, TimedRequest};
 pub use server::without_secrets;
-pub use watch::{News, Watch, WatchEvent};

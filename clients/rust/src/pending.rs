@@ -1,7 +1,7 @@
-use crate::call::Ticket;
 use crate::error::Problem;
 use crate::event_loop::{Alarm, AlarmId, EventLoop, backoff};
 use crate::message::{Line, Received, is_long, kind};
+use crate::ticket::Ticket;
 use crate::{Answer, Asked, Certainty, Error};
 
 /// The state of a request from submission to response.

@@ -1,13 +1,13 @@
 //! Handles the messages from the connected node and completes requests (clients/README.md, "Client").
 
 use crate::Certainty;
-use crate::call::Ticket;
 use crate::core::Core;
 use crate::error::Problem;
 use crate::failure_detector::{Act, Input};
 use crate::leader_finder::redirect_of;
 use crate::message::{Received, kind};
 use crate::pending::Pending;
+use crate::ticket::Ticket;
 
 impl Core {
     pub(crate) fn take(&mut self, message: Received) {

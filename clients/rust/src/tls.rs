@@ -9,7 +9,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{CertificateError, ClientConfig, ClientConnection, Error, RootCertStore};
 
-use crate::transport::reason_of;
+use crate::error::reason_of;
 
 /// The name expected in node certificates, at any address, unless the client file specifies another.
 const NODE_NAME: &str = "paxosd";

@@ -5,12 +5,9 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use crate::credentials::ClientFile;
+use crate::error::reason_of;
 use crate::server::Server;
-
-#[cfg(feature = "tls")]
-pub(crate) use crate::tls::{Secure, Trust};
-#[cfg(not(feature = "tls"))]
-pub(crate) use plain::{Secure, Trust};
+use crate::tls::Secure;
 
 /// The read or write half of a connection. Each may be used on its own thread.
 pub(crate) enum Wire {
@@ -77,46 +74,4 @@ pub(crate) fn open(socket: TcpStream, own: Option<&ClientFile>) -> Result<(Wire,
     let pass = file.newest();
     let (incoming, outgoing) = pass.trust.greet(socket, file.path())?;
     Ok((Wire::Secure(incoming), Wire::Secure(outgoing), Some(pass.token.clone())))
-}
-
-/// Returns the message of an OS error without its number.
-pub(crate) fn reason_of(error: &io::Error) -> String {
-    let text = error.to_string();
-    text.split(" (os error").next().unwrap_or(&text).to_owned()
-}
-
-#[cfg(not(feature = "tls"))]
-mod plain {
-    use super::{Read, TcpStream, Write, io};
-    use std::path::Path;
-
-    /// Uninhabited, because client files require the feature `tls`.
-    pub(crate) enum Trust {}
-    pub(crate) enum Secure {}
-
-    impl Trust {
-        pub fn read(_certificates: &str, _name: Option<&str>) -> Result<Self, String> {
-            Err("cannot be used: this program was built without the feature \"tls\" of paxosd".into())
-        }
-
-        pub fn greet(&self, _socket: TcpStream, _path: &Path) -> Result<(Secure, Secure), String> {
-            match *self {}
-        }
-    }
-
-    impl Read for Secure {
-        fn read(&mut self, _into: &mut [u8]) -> io::Result<usize> {
-            match *self {}
-        }
-    }
-
-    impl Write for Secure {
-        fn write(&mut self, _bytes: &[u8]) -> io::Result<usize> {
-            match *self {}
-        }
-
-        fn flush(&mut self) -> io::Result<()> {
-            match *self {}
-        }
-    }
 }

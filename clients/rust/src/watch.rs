@@ -1,95 +1,21 @@
 //! Watches: reads whose response is sent again whenever it changes (clients/README.md, "Watches").
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::core::Event;
 use crate::credentials::advise;
 use crate::error::{NOT_ALLOWED, Problem, UNREACHABLE};
 use crate::event_loop::{Alarm, AlarmId, EventLoop, backoff};
+use crate::inbox::{Inbox, News, WatchRequest};
 use crate::leader_finder::redirect_of;
 use crate::message::{Line, Received, kind, ping};
 use crate::server::Server;
-use crate::{Asked, Certainty, Client, Error};
+use crate::{Asked, Certainty, Error};
 
 /// A node is pinged after this much idle time.
 const QUIET: Duration = Duration::from_secs(15);
 /// Polling interval for a node of an older release, which responds only once.
 const POLL: Duration = Duration::from_secs(1);
-
-/// One result of a watch.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct News {
-    /// The application's response.
-    pub value: String,
-    /// The result reflects all log entries below this one.
-    pub entry: u64,
-}
-
-/// An alias of [`News`].
-pub type WatchEvent = News;
-
-/// An iterator over the results of a watch. It ends when the client is closed or after an error. A slow
-/// consumer skips to the latest result. Dropping it ends the watch.
-pub struct Watch {
-    pub(crate) inbox: Arc<Inbox>,
-    /// Keeps the client's thread alive.
-    pub(crate) client: Client,
-}
-
-impl Iterator for Watch {
-    type Item = Result<News, Error>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let mut place = self.inbox.place();
-        loop {
-            if let Some(news) = place.newest.take() {
-                return Some(news);
-            }
-            if place.is_over {
-                return None;
-            }
-            place = self.inbox.changed.wait(place).unwrap_or_else(|poisoned| poisoned.into_inner());
-        }
-    }
-}
-
-impl Drop for Watch {
-    fn drop(&mut self) {
-        self.client.send(Event::Unwatch(self.inbox.clone()));
-    }
-}
-
-/// Holds the latest result for the consumer.
-#[derive(Default)]
-pub(crate) struct Inbox {
-    place: Mutex<Place>,
-    changed: Condvar,
-}
-
-#[derive(Default)]
-struct Place {
-    newest: Option<Result<News, Error>>,
-    is_over: bool,
-}
-
-impl Inbox {
-    fn place(&self) -> MutexGuard<'_, Place> {
-        self.place.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
-    }
-
-    pub fn put(&self, news: Result<News, Error>) {
-        let mut place = self.place();
-        place.is_over |= news.is_err();
-        place.newest = Some(news);
-        self.changed.notify_all();
-    }
-
-    pub fn end(&self) {
-        self.place().is_over = true;
-        self.changed.notify_all();
-    }
-}
 
 /// The action to take when the timer fires.
 #[derive(Clone, Copy)]
@@ -122,15 +48,6 @@ struct WatchStream {
     named: Option<Server>,
     /// The failure of each server since the last result.
     failures: Vec<(Server, Problem)>,
-}
-
-/// The parameters of a new watch.
-pub(crate) struct WatchRequest {
-    pub value: String,
-    pub entry: u64,
-    /// The timeout for the first response.
-    pub limit: Duration,
-    pub inbox: Arc<Inbox>,
 }
 
 /// The open watches of a client.
