@@ -59,7 +59,7 @@ const ASSERTED: readonly Mutant[] = [
 
 /** Returns the first seed that violates `rule`, if any. */
 function findSeed(rule: string, options?: Options): number | undefined {
-  for (let seed = 1; seed <= CANDIDATES; seed++) if (run(seed, options).violation?.rule === rule) return seed;
+  for (let seed = 1; seed <= CANDIDATES; seed++) if (run(seed, options).violation?.kind === rule) return seed;
   return undefined;
 }
 

@@ -12,8 +12,9 @@ export const PAXOSD = `${PROJECT}dist/src/cli/paxosd.js`;
 /** The default timeout of a wait: enough for a busy machine, and shorter than the timeout of a test with real nodes. */
 export const WAIT_TIMEOUT_MS = 60_000;
 
-/** The polling interval for conditions that have no event. */
+/** The polling intervals for conditions that have no event. The seeded tests poll several nodes for minutes. */
 const POLL_MS = 20;
+const SLOW_POLL_MS = 50;
 
 /** The time that a signalled process has to exit before it is killed. */
 const GONE_MS = 5_000;
@@ -25,23 +26,41 @@ export interface LogLine {
   readonly [detail: string]: unknown;
 }
 
-/** Polls until `poll` returns a value. On timeout, the error contains the description and the last observation. */
-export async function eventually<T>(
-  description: string,
-  poll: () => T | undefined | Promise<T | undefined>,
-  { timeout_ms = WAIT_TIMEOUT_MS, poll_ms = POLL_MS, seen = (): unknown => undefined } = {},
-): Promise<T> {
+export type Probe<T> = () => T | false | undefined | Promise<T | false | undefined>;
+
+/** Returns the first result of `probe` other than false and undefined, or undefined after the timeout. */
+export async function poll<T>(
+  probe: Probe<T>,
+  timeout_ms: number,
+  poll_ms = SLOW_POLL_MS,
+): Promise<T | undefined> {
   const end_ms = performance.now() + timeout_ms;
   for (;;) {
-    const found = await poll();
-    if (found !== undefined) return found;
-    if (performance.now() > end_ms) {
-      const last = seen();
-      const suffix = last === undefined ? '' : `; last seen: ${JSON.stringify(last)}`;
-      throw new Error(`waited ${timeout_ms} ms for ${description}${suffix}`);
-    }
+    const result = await probe();
+    if (result !== undefined && result !== false) return result;
+    if (performance.now() > end_ms) return undefined;
     await new Promise((resolve) => setTimeout(resolve, poll_ms));
   }
+}
+
+/**
+ * Polls until `probe` returns a value, which may be false. On timeout, the error contains the description and the last
+ * observation.
+ */
+export async function eventually<T>(
+  description: string,
+  probe: () => T | undefined | Promise<T | undefined>,
+  { timeout_ms = WAIT_TIMEOUT_MS, poll_ms = POLL_MS, seen = (): unknown => undefined } = {},
+): Promise<T> {
+  const find = async (): Promise<false | { value: T }> => {
+    const value = await probe();
+    return value !== undefined && { value };
+  };
+  const found = await poll(find, timeout_ms, poll_ms);
+  if (found !== undefined) return found.value;
+  const last = seen();
+  const suffix = last === undefined ? '' : `; last seen: ${JSON.stringify(last)}`;
+  throw new Error(`waited ${timeout_ms} ms for ${description}${suffix}`);
 }
 
 /** Whether a process is running. A zombie is not. */

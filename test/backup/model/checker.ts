@@ -1,10 +1,11 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '../../support/random.js';
+import { Violation } from '../../support/violation.js';
 import type { Cluster } from './cluster.js';
 import type { Contents, Write } from './data-directory.js';
 import { Scheduler } from './scheduler.js';
-import { Simulation, Violation } from './simulation.js';
+import { Simulation } from './simulation.js';
 
 /** A write that was acknowledged while all clocks of its cluster were correct, and then uploaded. */
 export interface Point {

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { SeededRandom } from '../../support/random.js';
+import { Violation } from '../../support/violation.js';
 import type { Process } from './scheduler.js';
-import { Violation } from './simulation.js';
 import { STEPS, upgradeFrom, type Step } from './steps.js';
 import type { Subject } from './subject.js';
 import { closeAllFiles } from './synchronous-io.js';
@@ -97,9 +97,9 @@ export async function runSeed(
     }
     return { trace, steps };
   } catch (error) {
-    const is_violation = error instanceof Violation;
-    const message = is_violation ? error.message : String((error as Error).stack);
-    return { trace, steps, failure: { property: is_violation ? error.property : 'error', message } };
+    const violation = error instanceof Violation ? error : undefined;
+    const message = violation?.text ?? String((error as Error).stack);
+    return { trace, steps, failure: { property: violation?.kind ?? 'error', message } };
   } finally {
     closeAllFiles();
     rmSync(directory, { recursive: true, force: true });

@@ -1,6 +1,7 @@
 import { Command } from 'commander';
 import { formatAddress } from '../../../src/core/types/address.js';
 import type { SeededRandom } from '../../support/random.js';
+import { Violation } from '../../support/violation.js';
 import { Bucket, BUCKET_URL } from './bucket.js';
 import type { Machine } from './cluster.js';
 import { readContents, type Contents } from './data-directory.js';
@@ -10,16 +11,6 @@ import type { Subject } from './subject.js';
 
 /** Longer than any command takes, even if all its retries fail. */
 const COMMAND_LIMIT_MS = 3_600_000;
-
-/** A property does not hold. Any other error is a fault in the model. */
-export class Violation extends Error {
-  constructor(
-    readonly property: string,
-    message: string,
-  ) {
-    super(message);
-  }
-}
 
 /** A set of processes and a store, in their own virtual time. */
 export class Simulation implements Host {

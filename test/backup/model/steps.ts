@@ -4,12 +4,12 @@ import { ATTACHMENTS_FORMAT } from '../../../src/core/types/configuration.js';
 import { entry as entryOf, memberId } from '../../../src/core/types/ids.js';
 import { identityPath } from '../../../src/journal/segment.js';
 import { VERIFICATION_DIRECTORY } from '../../../src/server/backup/protocol.js';
+import { Violation } from '../../support/violation.js';
 import { atFlags } from './checker.js';
 import { Cluster, type Machine, type Replica } from './cluster.js';
 import { saveSnapshot, type Write } from './data-directory.js';
 import { HEARTBEAT_MS } from './node.js';
 import { Process } from './scheduler.js';
-import { Violation } from './simulation.js';
 import type { Subject } from './subject.js';
 import { HOUR_MS, type World } from './world.js';
 

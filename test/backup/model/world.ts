@@ -5,13 +5,14 @@ import type { Log } from '../../../src/common/logging.js';
 import { formatAddress, sameAddress, type Address } from '../../../src/core/types/address.js';
 import { ATTACHMENTS_FORMAT } from '../../../src/core/types/configuration.js';
 import type { SeededRandom } from '../../support/random.js';
+import { Violation } from '../../support/violation.js';
 import { BUCKET_URL } from './bucket.js';
 import { Checker, summarize, type Point } from './checker.js';
 import { Cluster, type Machine, type Origin, type Replica } from './cluster.js';
 import { readContents, type Contents, type Write } from './data-directory.js';
 import { HEARTBEAT_MS, Node, type NodeEnvironment } from './node.js';
 import { Process, Scheduler } from './scheduler.js';
-import { Simulation, Violation } from './simulation.js';
+import { Simulation } from './simulation.js';
 import type { Subject } from './subject.js';
 
 export const HOUR_MS = 3_600_000;

@@ -1,3 +1,4 @@
+import { Violation } from '../../support/violation.js';
 import type { Range } from './content.js';
 import { EMPTY_DIGEST, type DatabaseChecker } from './database-checker.js';
 import { below, REPLICATED, type Listing } from './listing.js';
@@ -14,11 +15,6 @@ import type { ActorPlan } from './plan.js';
 export type Effect =
   | FileEffect
   | { readonly op: 'commit'; readonly digest: string; readonly is_atomic: boolean };
-
-/** The store lacks a write that preceded a response, or is a state that the directory never had. */
-export class Violation extends Error {
-  override readonly name = 'Violation';
-}
 
 /** An actor's state after one step, with the positions of the step's two records in the journal. */
 interface Version {

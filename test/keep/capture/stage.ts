@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { FaultKind } from '../../support/system-faults.js';
+import { Violation } from '../../support/violation.js';
 import type { Kernel } from './interceptor.js';
-import { Violation } from './oracle.js';
 import { LARGE_BYTES, type ActorPlan } from './plan.js';
 import { TIMEOUT_MS } from './program.js';
 import { Primary, type Environment, type Outcome } from './primary.js';

@@ -1,13 +1,13 @@
 /** Runs seeds and scenarios in one process, which the capture takes for the node. main.ts starts it. */
 import { join } from 'node:path';
 import { SystemFaults } from '../../support/system-faults.js';
+import { Violation } from '../../support/violation.js';
 import { DatabaseChecker } from './database-checker.js';
 import { FAULT_SCENARIOS } from './fault-scenarios.js';
 import { Interceptor } from './interceptor.js';
 import type { Options } from './main.js';
 import { JOURNAL_SCENARIOS, JOURNAL_SWEEPS, PATCHED_SCENARIOS } from './journal-scenarios.js';
 import { PATCHES } from './mutants.js';
-import { Violation } from './oracle.js';
 import { PAIRS } from './pairs.js';
 import { describePlan, KINDS, planOf } from './plan.js';
 import type { Environment, Outcome } from './primary.js';

@@ -1,14 +1,4 @@
-/** A violated invariant of docs/design/replication.md. It ends the run. */
-export class Violation extends Error {
-  constructor(
-    /** The name of the rule on that page. */
-    readonly rule: string,
-    text: string,
-  ) {
-    super(`${rule}: ${text}`);
-    this.name = 'Violation';
-  }
-}
+import { Violation } from '../../support/violation.js';
 
 /** The only rule that clients can observe: no commit that a client has seen is lost. */
 const SEEN = 'seen';

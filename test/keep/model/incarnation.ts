@@ -1,9 +1,10 @@
 import { assertStep, priorStateOf } from '../../../src/keep/primary/invariants.js';
 import { parseResponse, formatChunk } from '../../../src/keep/common/log-entries.js';
 import { mutants } from '../../../tools/mutants/switches.js';
+import { Violation } from '../../support/violation.js';
 import type { ScheduledEvent } from '../../system/simulator/world/schedule.js';
 import type { ModelReplica } from './replica.js';
-import { Violation, writeChange, type Message } from './checker.js';
+import { writeChange, type Message } from './checker.js';
 import type { Log } from './log.js';
 import { Program, type Machine, type Environment } from './machine.js';
 import { PAUSE_AFTER_MS, newProgramState } from '../../../src/keep/primary/state.js';

@@ -1,7 +1,8 @@
+import { Violation } from '../../support/violation.js';
 import { Counters } from '../../system/simulator/report/counters.js';
 import { Random } from '../../system/simulator/world/random.js';
 import { Schedule } from '../../system/simulator/world/schedule.js';
-import { Checker, Violation } from './checker.js';
+import { Checker } from './checker.js';
 import { Log } from './log.js';
 import type { Machine, Program } from './machine.js';
 import type { Incarnation, World } from './incarnation.js';

@@ -8,8 +8,8 @@ import { http, type HttpResponse } from '../../support/node-host.js';
 import { runToEnd, WAIT_TIMEOUT_MS } from '../../support/process.js';
 import { installMachine } from '../../support/program-machine.js';
 import { initializeWithRelease } from '../../support/releases.js';
+import { requireProgress, Violation } from '../../support/violation.js';
 import { DATABASES, OperatorMachine, PROGRAM, type Database } from './machine.js';
-import { requireProgress, Violation } from './violation.js';
 
 export type Mode = 'directory' | 'databases';
 
@@ -132,6 +132,7 @@ export class Deployment {
   async requireResponse(description: string, send: () => Promise<HttpResponse>): Promise<string> {
     let last: HttpResponse | undefined;
     const { body } = await requireProgress(
+      'unavailable',
       async () => {
         last = await send();
         return last.status === 200 && last;
@@ -144,6 +145,7 @@ export class Deployment {
   /** Waits until the program responds, and updates `epoch`. The response also waits for all earlier changes. */
   async findPrimary(): Promise<OperatorMachine> {
     const epoch = await requireProgress(
+      'unavailable',
       async () => {
         const { body } = await this.request('GET', '/directory');
         const primary = this.running.find(({ path }) => body === JSON.stringify(path));
@@ -166,6 +168,7 @@ export class Deployment {
     const address = parseAddress(target.node.name, 'the target');
     let refusal = '';
     await requireProgress(
+      'unavailable',
       async () => {
         await this.#archiveCopiesAtLimit(target);
         const response = await requestMembers(address, `move-program ${target.node.name}`, WAIT_TIMEOUT_MS);
@@ -179,6 +182,7 @@ export class Deployment {
   async untilReady(machine: OperatorMachine): Promise<void> {
     let last: HttpResponse | undefined;
     await requireProgress(
+      'unavailable',
       async () => {
         last = await machine.node.request('/readyz');
         if (last.status !== 200) await this.#archiveCopiesAtLimit(machine);

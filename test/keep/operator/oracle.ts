@@ -5,10 +5,10 @@
 import { lstatSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { hasCode } from '../../../src/common/errors.js';
-import { poll } from '../../system/operations/harness/violation.js';
+import { poll } from '../../support/process.js';
+import { requireProgress, Violation } from '../../support/violation.js';
 import { OWNED_PATHS, type Deployment } from './deployment.js';
 import { DATABASES, type Database, type OperatorMachine } from './machine.js';
-import { requireProgress, Violation } from './violation.js';
 
 /** A file that the operator has added or overwritten. Its contents are unique. */
 export interface AddedFile {
@@ -153,6 +153,7 @@ export class Oracle {
   async #placesOf(machine: OperatorMachine): Promise<string[]> {
     const report: { path: string; set_aside: readonly string[]; discarded?: readonly string[] | undefined } =
       await requireProgress(
+        'unavailable',
         async () => (await machine.node.status())?.kept?.directory,
         () => `the status of ${machine.name} has no directory`,
       );

@@ -9,12 +9,12 @@ import { Cluster } from '../../support/cluster.js';
 import { PAXOSD } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
 import { releasedScript } from '../../support/releases.js';
+import { Violation } from '../../support/violation.js';
 import { Deployment, type Mode } from './deployment.js';
 import { DATABASES } from './machine.js';
 import { Operator, pickWeighted } from './operator.js';
 import { Oracle } from './oracle.js';
 import { crashAndRestartPrimary, STEPS, type Step } from './steps.js';
-import { Violation } from './violation.js';
 
 export interface SeedOptions {
   readonly seed: number;

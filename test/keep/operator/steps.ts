@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { http } from '../../support/node-host.js';
 import { runToEnd } from '../../support/process.js';
 import type { SeededRandom } from '../../support/random.js';
+import { requireProgress } from '../../support/violation.js';
 import { commitDuringCheckout, openShells, openUpload, runCronJobs, useShells } from './database-actions.js';
 import { patternOf, SCRATCH_DIRECTORIES } from './deployment.js';
 import {
@@ -20,7 +21,6 @@ import {
 } from './file-actions.js';
 import { PROGRAM, type OperatorMachine } from './machine.js';
 import { pickWeighted, type Action, type Choice, type Operator } from './operator.js';
-import { requireProgress } from './violation.js';
 
 export interface Step extends Choice {
   run(operator: Operator, random: SeededRandom): Promise<void>;
@@ -182,6 +182,7 @@ const loseMajority: Step = {
     await changeRoles(operator, async () => {
       for (const machine of replicas) await stopOrCrash(operator, machine, random);
       await requireProgress(
+        'unavailable',
         async () => (await primary.node.status())?.kept?.health === 'paused',
         () => `${primary.name} does not pause the program without a majority`,
       );

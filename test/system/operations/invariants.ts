@@ -1,13 +1,15 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { poll } from '../../support/process.js';
 import type { SeededRandom } from '../../support/random.js';
+import { Violation } from '../../support/violation.js';
 import type { Deployment } from './harness/deployment.js';
 import { BUILD_UNDER_TEST } from './harness/builds.js';
 import { names, type Machine } from './harness/machine.js';
 import type { UserFile } from './harness/model.js';
 import { SqliteService } from './harness/services.js';
 import { DETECTION_TIMEOUT_MS } from './harness/timeouts.js';
-import { poll, Violation, within } from './harness/violation.js';
+import { within } from './harness/violation.js';
 
 /** How often the primary is among the members that are killed. Its loss is the hardest case. */
 const KILL_PRIMARY_PROBABILITY = 0.7;

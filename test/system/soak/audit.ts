@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { KvStore } from '../../../clients/typescript/index.js';
+import { must } from '../../support/violation.js';
 import type { Acknowledged } from '../faults/support/load.js';
 import type { Cluster, LogEntry, TestNode } from '../../support/cluster.js';
-import { must } from './options.js';
 
 /** Entries per read, so that a long log need not fit in memory. */
 const CHUNK_ENTRIES = 10_000;

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { firstGroup } from '../../support/patterns.js';
 import { eventually } from '../../support/process.js';
-import { must } from './options.js';
+import { must } from '../../support/violation.js';
 
 /** Several times the memory of an idle node. A node whose memory grows with the log reaches it. */
 export const MAX_RSS_BYTES = 512 * 1024 * 1024;

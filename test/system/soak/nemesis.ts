@@ -1,7 +1,7 @@
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import type { Program } from '../../support/process.js';
 import type { SeededRandom } from '../../support/random.js';
-import { Violation } from './options.js';
+import { Violation } from '../../support/violation.js';
 
 /** The polling interval of a fault that waits for free nodes. */
 const POLL_MS = 20;

@@ -23,13 +23,3 @@ export function parsePositive(text: string): number {
   if (!Number.isSafeInteger(n) || n < 1) throw new InvalidArgumentError('Expected a positive integer.');
   return n;
 }
-
-/** A failed check. The message has the expected and the observed state. */
-export class Violation extends Error {
-  override readonly name = 'Violation';
-}
-
-/** Throws a Violation unless `holds`. */
-export function must(holds: boolean, message: string | (() => string)): asserts holds {
-  if (!holds) throw new Violation(typeof message === 'string' ? message : message());
-}

@@ -1,13 +1,14 @@
 import { expect } from 'chai';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Violation } from '../../support/violation.js';
 import { expectLinearizable } from '../faults/support/history.js';
 import type { Acknowledged } from '../faults/support/load.js';
 import { checkedTitle } from '../faults/support/porcupine.js';
 import { itSlow } from '../../support/depth.js';
 import type { Cluster, LogEntry } from '../../support/cluster.js';
 import { Audit, expectOnce } from './audit.js';
-import { Violation, type SoakOptions } from './options.js';
+import type { SoakOptions } from './options.js';
 import { hasStrace, soak } from './soak.js';
 
 /** Enough for a few faults and their checks on a busy machine. */

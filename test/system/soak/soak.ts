@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { encodeKvRequest } from '../../../clients/typescript/index.js';
+import { must } from '../../support/violation.js';
 import { expectInOrder, Load } from '../faults/support/load.js';
 import { within } from '../../net/support.js';
 import { Cluster } from '../../support/cluster.js';
@@ -12,7 +13,7 @@ import { CLIENT_FAULTS } from './client-faults.js';
 import { SoakClient, type Unresolved } from './client.js';
 import { ResourceMonitor, type Health } from './health.js';
 import { lane, World } from './nemesis.js';
-import { must, type SoakOptions } from './options.js';
+import type { SoakOptions } from './options.js';
 import { PROCESS_FAULTS } from './process-faults.js';
 import { periodLine, Totals } from './report.js';
 

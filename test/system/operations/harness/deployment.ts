@@ -1,13 +1,14 @@
 import { copyFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LOOPBACK } from '../../../support/cluster-ports.js';
-import { Program } from '../../../support/process.js';
+import { Program, poll } from '../../../support/process.js';
+import { Violation } from '../../../support/violation.js';
 import { BUILD_UNDER_TEST, type Build } from './builds.js';
 import { Machine, names, type Flags } from './machine.js';
 import { Model } from './model.js';
 import { KeyValueService, SqliteService, type Service } from './services.js';
 import { LEADER_TIMEOUT_MS, TRANSITION_TIMEOUT_MS } from './timeouts.js';
-import { poll, Violation, within } from './violation.js';
+import { within } from './violation.js';
 
 /** Small, so that a run of a few hundred writes takes snapshots and compacts the log. */
 const SEGMENT_BYTES = 2 ** 21;

@@ -1,9 +1,11 @@
 import { join } from 'node:path';
 import { freePorts, LOOPBACK } from '../../../support/cluster-ports.js';
 import { LOCAL_HOST, NodeHost, type HttpResponse } from '../../../support/node-host.js';
+import { poll } from '../../../support/process.js';
+import { Violation } from '../../../support/violation.js';
 import type { Build } from './builds.js';
 import { REQUEST_TIMEOUT_MS, TRANSITION_TIMEOUT_MS } from './timeouts.js';
-import { poll, Violation, within } from './violation.js';
+import { within } from './violation.js';
 import { Volume } from './volume.js';
 
 /** Flags of `paxosd start` with their values. An undefined value omits the flag. */

@@ -1,8 +1,9 @@
 import { join as shellJoin } from 'shlex';
+import { Violation } from '../../../support/violation.js';
 import type { Deployment } from '../harness/deployment.js';
 import type { Machine } from '../harness/machine.js';
 import { programCommand } from '../harness/services.js';
-import { Violation, within } from '../harness/violation.js';
+import { within } from '../harness/violation.js';
 import { isHealthySqlite, type Procedure } from './procedure.js';
 
 const NOT_RUN = 125;

@@ -1,8 +1,9 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { Violation } from '../../../support/violation.js';
 import type { Deployment } from '../harness/deployment.js';
 import type { Machine } from '../harness/machine.js';
-import { Violation, within } from '../harness/violation.js';
+import { within } from '../harness/violation.js';
 import { createDatabase, createMachines } from './installation.js';
 import { isHealthy, isInstalled, pickSignal, type Procedure } from './procedure.js';
 

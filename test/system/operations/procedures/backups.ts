@@ -1,8 +1,9 @@
 import type { SeededRandom } from '../../../support/random.js';
+import { Violation } from '../../../support/violation.js';
 import type { Deployment } from '../harness/deployment.js';
 import type { Machine } from '../harness/machine.js';
 import { programCommand } from '../harness/services.js';
-import { Violation, within } from '../harness/violation.js';
+import { within } from '../harness/violation.js';
 import { checkInvariants } from '../invariants.js';
 import { INITIAL_MEMBERS } from './installation.js';
 import { addMember } from './membership.js';

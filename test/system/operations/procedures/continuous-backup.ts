@@ -1,8 +1,10 @@
 import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
+import { poll } from '../../../support/process.js';
+import { Violation } from '../../../support/violation.js';
 import type { Deployment } from '../harness/deployment.js';
 import type { Flags, Machine } from '../harness/machine.js';
-import { poll, Violation, within } from '../harness/violation.js';
+import { within } from '../harness/violation.js';
 import { awaitRecovery } from '../invariants.js';
 import { regrow } from './backups.js';
 import { isHealthy, pickSignal, type Procedure } from './procedure.js';

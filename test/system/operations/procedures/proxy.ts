@@ -1,8 +1,9 @@
 import { errorCode } from '../../../../src/common/errors.js';
 import { balancedRequest } from '../../../keep/proxy/balancer.js';
+import { Violation } from '../../../support/violation.js';
 import type { Deployment } from '../harness/deployment.js';
 import { TRANSITION_TIMEOUT_MS } from '../harness/timeouts.js';
-import { Violation, within } from '../harness/violation.js';
+import { within } from '../harness/violation.js';
 import { awaitRecovery } from '../invariants.js';
 import { isHealthySqlite, type Procedure } from './procedure.js';
 import { switchoverCommand } from './restarts.js';

@@ -1,9 +1,10 @@
 import type { SeededRandom } from '../../../support/random.js';
+import { Violation } from '../../../support/violation.js';
 import type { AppRelease } from '../harness/app-release.js';
 import type { Deployment } from '../harness/deployment.js';
 import type { Machine } from '../harness/machine.js';
 import { KeyValueService } from '../harness/services.js';
-import { Violation, within } from '../harness/violation.js';
+import { within } from '../harness/violation.js';
 import { isHealthy, type Procedure } from './procedure.js';
 
 function serviceOf({ service }: Deployment): KeyValueService {

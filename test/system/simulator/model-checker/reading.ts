@@ -16,8 +16,8 @@ import { TICKS_PER_TIMEOUT } from '../../../../src/core/clients/connections.js';
 import { newResponses } from '../../../../src/core/state/responses-state.js';
 import { newClients, type ClientsState } from '../../../../src/core/state/clients-state.js';
 import type { AgentState } from '../../../../src/core/state/state.js';
+import { Violation } from '../../../support/violation.js';
 import type { Action } from './local.js';
-import { Violation } from './violation.js';
 import { newReads, type Read, type ReadsState } from '../../../../src/core/state/reads-state.js';
 
 type ReadIndexRetry = Action & { readonly kind: 'ask-again' };

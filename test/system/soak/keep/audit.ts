@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { differences, listDirectory, type Listing } from '../../../keep/programs/directories.js';
 import { eventually, runToEnd } from '../../../support/process.js';
-import { must } from '../options.js';
+import { must } from '../../../support/violation.js';
 import type { Deployment } from './deployment.js';
 import type { Stream, Workload } from './workload.js';
 

@@ -2,6 +2,7 @@
 import { rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { must } from '../../../support/violation.js';
 import {
   BRIEF_FAULTS,
   FAULTS as PARTIAL_FAULTS,
@@ -10,7 +11,6 @@ import {
 import { HAS_CGROUPS, volumeRoot } from '../../faults/partial/machine.js';
 import { tamperWithProcess } from '../../faults/support/strace.js';
 import { runToEnd } from '../../../support/process.js';
-import { must } from '../options.js';
 import type { Deployment, Machine } from './deployment.js';
 import { deleteFiles, forgetShell, runCronJob } from './operator.js';
 

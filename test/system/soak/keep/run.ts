@@ -2,11 +2,11 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { must } from '../../../support/violation.js';
 import { commit } from '../../simulator/commit.js';
 import { mochaGlobalSetup } from '../../../support/environment.js';
 import { byRole } from '../../../support/program-machine.js';
 import { SeededRandom } from '../../../support/random.js';
-import { must } from '../options.js';
 import { expectEqualReplicas, expectRestorable } from './audit.js';
 import { Deployment } from './deployment.js';
 import { faultGroups, type Fault } from './faults.js';
