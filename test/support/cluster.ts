@@ -29,7 +29,7 @@ const QUICK_FLAGS = ['--heartbeat-ms', '100', '--leader-timeout-ms', '500'];
 export const STABLE_PRIMARY_FLAGS = ['--leader-timeout-ms', '2000'];
 
 /** Small, so that a segment is created quickly and tests can fill several. */
-const SEGMENT_BYTES = 1024 * 1024;
+export const SEGMENT_BYTES = 1024 * 1024;
 
 /** The interval for polling the status of all nodes. Each poll costs a node several milliseconds. */
 const ALL_POLL_MS = 60;

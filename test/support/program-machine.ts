@@ -15,7 +15,7 @@ export interface MachineOptions {
   readonly proxy_port: number;
 }
 
-type MachineClass<M> = new (options: MachineOptions) => M;
+export type MachineClass<M> = new (options: MachineOptions) => M;
 
 /**
  * A node that runs a program with `--run`, `--keep` and `--front`, in a directory of its own as on a separate

@@ -3,13 +3,11 @@ import { mkdirSync, mkdtempSync, readdirSync, renameSync, truncateSync, writeFil
 import { basename, join } from 'node:path';
 import { requestMembers } from '../../../src/cli/commands/members-request.js';
 import { parseAddress } from '../../../src/index.js';
-import { STABLE_PRIMARY_FLAGS, type Cluster } from '../../support/cluster.js';
+import { STABLE_PRIMARY_FLAGS } from '../../support/cluster.js';
 import { http, type HttpResponse } from '../../support/node-host.js';
 import { runToEnd, WAIT_TIMEOUT_MS } from '../../support/process.js';
-import { installMachine } from '../../support/program-machine.js';
-import { initializeWithRelease } from '../../support/releases.js';
 import { requireProgress, Violation } from '../../support/violation.js';
-import { DATABASES, OperatorMachine, PROGRAM, type Database } from './machine.js';
+import { DATABASES, PROGRAM, type OperatorMachine, type Database } from './machine.js';
 
 export type Mode = 'directory' | 'databases';
 
@@ -34,7 +32,6 @@ const SPARSE_FILE_BYTES = 33 * 2 ** 20;
 /** A replica that has set files aside this often stops updating its directory until the copies are moved. */
 const MAX_SET_ASIDES = 10;
 
-const SEGMENT_BYTES = 2 ** 20;
 const REQUEST_TIMEOUT_MS = 3_000;
 
 /** Fewer heartbeats than in other tests, because a seed runs for minutes. */
@@ -57,25 +54,15 @@ export class Deployment {
     this.epoch = { number: 0, primary: machines[0]! };
   }
 
-  /** Installs the nodes with the `paxosd` of `script`, and the data on the first machine. Starts nothing. */
+  /** Installs the data on the first machine. Starts nothing. */
   static async install(
-    cluster: Cluster,
+    machines: readonly OperatorMachine[],
     mode: Mode,
-    script: string,
     trace: (text: string) => void,
   ): Promise<Deployment> {
-    const machines: OperatorMachine[] = [];
-    for (const name of ['a', 'b', 'c']) {
-      const machine = await installMachine(
-        OperatorMachine,
-        await cluster.another(),
-        join(cluster.directory, name),
-      );
-      machine.node.script = script;
-      if (mode === 'directory') machine.patterns = SCRATCH_DIRECTORIES.map(patternOf);
-      machines.push(machine);
+    if (mode === 'directory') {
+      for (const machine of machines) machine.patterns = SCRATCH_DIRECTORIES.map(patternOf);
     }
-    await initializeWithRelease(cluster.nodes, SEGMENT_BYTES);
     await createData(machines[0]!.path, mode);
     return new Deployment(mode, machines, trace);
   }

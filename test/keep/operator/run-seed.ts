@@ -5,13 +5,12 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Cluster } from '../../support/cluster.js';
-import { PAXOSD } from '../../support/process.js';
+import { installDeployment } from '../../support/deployment.js';
 import { SeededRandom } from '../../support/random.js';
 import { releasedScript } from '../../support/releases.js';
 import { Violation } from '../../support/violation.js';
 import { Deployment, type Mode } from './deployment.js';
-import { DATABASES } from './machine.js';
+import { DATABASES, OperatorMachine } from './machine.js';
 import { Operator, pickWeighted } from './operator.js';
 import { Oracle } from './oracle.js';
 import { crashAndRestartPrimary, STEPS, type Step } from './steps.js';
@@ -41,8 +40,8 @@ export async function runSeed(options: SeedOptions): Promise<SeedResult> {
   const mode = seed % 4 === 0 ? 'databases' : 'directory';
   const title = `seed ${seed} (--keep ${mode === 'directory' ? 'DIR' : 'FILE'})`;
   const steps = planOf(options, mode);
-  const script = release === undefined ? PAXOSD : await releasedScript(release);
-  const cluster = await Cluster.create({ nodes: 0, default_times: true });
+  const script = release && (await releasedScript(release));
+  const { cluster, machines } = await installDeployment(OperatorMachine, { script });
   const started_ms = Date.now();
   const lines: string[] = [];
   const trace = (text: string): void => {
@@ -50,7 +49,7 @@ export async function runSeed(options: SeedOptions): Promise<SeedResult> {
     lines.push(line);
     options.onTrace?.(line);
   };
-  const deployment = await Deployment.install(cluster, mode, script, trace);
+  const deployment = await Deployment.install(machines, mode, trace);
   const operator = new Operator(deployment, new Oracle(deployment, release !== undefined));
   const begun: string[] = [];
   let passed = false;
@@ -66,7 +65,7 @@ export async function runSeed(options: SeedOptions): Promise<SeedResult> {
     for (const { name, node } of deployment.machines) {
       writeFileSync(join(cluster.directory, `${name}.log`), node.output);
     }
-    const flags = `--seeds ${seed}${release === undefined ? '' : ` --release ${release}`} --steps ${begun.join(',')}`;
+    const flags = `--seed ${seed}${release === undefined ? '' : ` --release ${release}`} --steps ${begun.join(',')}`;
     const ending = [`Logs and files: ${cluster.directory}`, `Replay: npm run test:operator -- ${flags}`];
     const summary = `${title} FAILED: ${cause.replaceAll(`${cluster.directory}/`, '')}`;
     return { passed, report: [summary, ...lines, ...ending].join('\n') };

@@ -1,17 +1,17 @@
 /** Three machines, each with a network namespace, a small volume and a service manager. */
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { SEGMENT_BYTES } from '../../../../src/journal/segment.js';
 import { linkTarget, processInfo } from '../../../../src/process/processes.js';
 import type { ClusterView } from '../../../../src/server/monitoring/cluster-view.js';
+import { installDeployment } from '../../../support/deployment.js';
 import { must } from '../../../support/violation.js';
 import { moveToOwnVolume, processesOf } from '../../faults/partial/machine.js';
 import { Network } from '../../faults/support/namespaces.js';
-import { Cluster } from '../../../support/cluster.js';
+import type { Cluster } from '../../../support/cluster.js';
 import { eventually, PAXOSD, paxosd, runToEnd } from '../../../support/process.js';
 import { byRole, ProgramMachine, type Machines } from '../../../support/program-machine.js';
-import { initializeWithRelease } from '../../../support/releases.js';
 import { WORKLOADS, type Options } from './options.js';
 import type { Report } from './report.js';
 import type { Workload } from './workload.js';
@@ -78,25 +78,17 @@ export class Deployment {
   static async start(options: Options, report: Report): Promise<Deployment> {
     const { upgradeFrom, leaderTimeoutMs, volumeMib } = options;
     const network = await Network.create(3);
-    const all = await Cluster.create({
-      nodes: 3,
-      hosts: network.hosts,
-      default_times: true,
-      segment_bytes: SEGMENT_BYTES,
-      flags: leaderTimeoutMs === undefined ? [] : ['--leader-timeout-ms', `${leaderTimeoutMs}`],
-    });
-    if (upgradeFrom !== undefined) {
-      for (const node of all.nodes) {
-        node.script = join(upgradeFrom, 'dist/src/cli/paxosd.js');
-        rmSync(node.directory, { recursive: true });
-      }
-      await initializeWithRelease(all.nodes, SEGMENT_BYTES);
-    }
     const workload = WORKLOADS[options.program];
     class WorkloadMachine extends Machine {
       readonly workload = workload;
     }
-    const deployment = new Deployment(workload, all, network, await WorkloadMachine.on(all), report);
+    const { cluster, machines } = await installDeployment(WorkloadMachine, {
+      hosts: network.hosts,
+      segment_bytes: SEGMENT_BYTES,
+      flags: leaderTimeoutMs === undefined ? [] : ['--leader-timeout-ms', `${leaderTimeoutMs}`],
+      script: upgradeFrom && join(upgradeFrom, 'dist/src/cli/paxosd.js'),
+    });
+    const deployment = new Deployment(workload, cluster, network, machines, report);
     mkdirSync(deployment.backup_directory);
     for (const machine of deployment.machines) {
       deployment.#unmounts.push(moveToOwnVolume([machine.node.directory, machine.directory], volumeMib));
