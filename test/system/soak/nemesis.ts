@@ -126,7 +126,7 @@ export class World {
   }
 }
 
-/** A kind of fault. `run` injects and heals it, and resolves to false if it found no target. */
+/** A kind of fault. `run` injects and heals it, and resolves to false if it found no target or had no effect. */
 export interface Fault {
   readonly kind: string;
   /** Its relative frequency. */

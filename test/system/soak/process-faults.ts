@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import type { TestNode } from '../../support/cluster.js';
-import type { Program } from '../../support/process.js';
 import type { SeededRandom } from '../../support/random.js';
+import { tamperAndCount } from '../faults/support/strace.js';
 import type { Fault, World } from './nemesis.js';
 
 /** The maximum time that a node stays down or paused: long enough for elections, short enough for many faults. */
@@ -44,13 +44,24 @@ async function stopFor(world: World, node: TestNode, ms: number): Promise<void> 
   }
 }
 
-/** Injects a fault into a node's flushes until the returned process is stopped. */
-async function tamper(world: World, node: TestNode, how: string): Promise<Program> {
-  const trace = ['-e', 'trace=fdatasync', '-e', `inject=fdatasync:${how}`];
-  const command = ['strace', '-f', '-o', '/dev/null', ...trace, '-p', String(node.process.pid)];
-  const strace = world.cluster.run('strace', command);
-  await strace.until('the attachment to the node', () => /attached/.test(strace.stderr) || undefined);
-  return strace;
+/**
+ * Locks a node, injects a fault into its flushes, and passes `action` the function that ends the fault. Returns whether
+ * a flush was affected, which a concurrent fault can prevent by stopping all writes.
+ */
+async function withFlushFault(
+  world: World,
+  node: TestNode,
+  how: string,
+  action: (end: () => Promise<void>) => Promise<void>,
+): Promise<boolean> {
+  let affected = 0;
+  await world.hold([node], async () => {
+    const end = await tamperAndCount(world.cluster, node.process.pid, 'fdatasync', how);
+    await action(async () => {
+      affected = await end();
+    });
+  });
+  return affected > 0;
 }
 
 /** The pid of the leader's application. */
@@ -167,11 +178,10 @@ const slowDisk: Fault = {
   async run(world, random) {
     const victim = await world.victim(random);
     if (victim === undefined || !world.has_strace) return false;
-    return world.hold([victim], async () => {
-      const delay_us = Math.ceil(random.next() * MAX_FLUSH_MS) * 1_000;
-      const strace = await tamper(world, victim, `delay_enter=${delay_us}`);
+    const delay_us = Math.ceil(random.next() * MAX_FLUSH_MS) * 1_000;
+    return withFlushFault(world, victim, `delay_enter=${delay_us}`, async (end) => {
       await world.wait(absence_ms(random));
-      await strace.end('SIGTERM');
+      await end();
     });
   },
 };
@@ -182,11 +192,10 @@ const failingDisk: Fault = {
   async run(world, random) {
     const victim = await world.victim(random);
     if (victim === undefined || !world.has_strace) return false;
-    return world.hold([victim], async () => {
+    return withFlushFault(world, victim, 'error=EIO:when=1', async (end) => {
       world.expectExit(victim);
-      const strace = await tamper(world, victim, 'error=EIO:when=1');
       await Promise.race([victim.process.ended, world.wait(FAILURE_TIMEOUT_MS)]);
-      await strace.end('SIGTERM');
+      await end();
       // Kill it even if no flush failed, because its exit is now marked as expected.
       await world.kill(victim);
       await victim.start();

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Cluster, TestNode } from '../../../support/cluster.js';
 import type { Program } from '../../../support/process.js';
 import { lacks, type SkipReason } from '../../../support/skipping.js';
@@ -61,11 +62,29 @@ export async function tamperWithProcess(
   pid: number,
   calls: string,
   how: string,
+  trace_file = '/dev/null',
 ): Promise<Program> {
-  const words = ['-f', '-o', '/dev/null', '-e', `trace=${calls}`, '-e', `inject=${calls}:${how}`];
+  const words = ['-f', '-o', trace_file, '-e', `trace=${calls}`, '-e', `inject=${calls}:${how}`];
   const strace = all.run('strace', ['strace', ...words, '-p', String(pid)]);
   await strace.until('the attachment to the node', () => /attached/.test(strace.stderr) || undefined);
   return strace;
+}
+
+/** Like `tamperWithProcess`. Returns a function that ends the fault, and resolves to the number of affected calls. */
+export async function tamperAndCount(
+  all: Cluster,
+  pid: number,
+  calls: string,
+  how: string,
+): Promise<() => Promise<number>> {
+  const file = join(all.directory, `strace-${pid}.txt`);
+  const strace = await tamperWithProcess(all, pid, calls, how, file);
+  return async () => {
+    await strace.end('SIGTERM');
+    const trace = await readFile(file, 'latin1');
+    await rm(file);
+    return trace.match(/ \((INJECTED|DELAYED)\)$/gm)?.length ?? 0;
+  };
 }
 
 /** Returns up to `count` evenly spaced numbers from 1 to `last`. */

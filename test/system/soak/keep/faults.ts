@@ -9,7 +9,7 @@ import {
   type Fault as PartialFault,
 } from '../../faults/partial/faults.js';
 import { HAS_CGROUPS, volumeRoot } from '../../faults/partial/machine.js';
-import { tamperWithProcess } from '../../faults/support/strace.js';
+import { tamperAndCount } from '../../faults/support/strace.js';
 import { runToEnd } from '../../../support/process.js';
 import type { Deployment, Machine } from './deployment.js';
 import { deleteFiles, forgetShell, runCronJob } from './operator.js';
@@ -51,8 +51,9 @@ function kill(name: ProcessName): Begin {
 /** Makes the next of these system calls in each thread fail, and every fifth after it. */
 function failCalls(name: ProcessName, calls: string, error: string): Begin {
   return async (machine, { all }) => {
-    const strace = await tamperWithProcess(all, pidOf(machine, name), calls, `error=${error}:when=1+5`);
-    return () => strace.end('SIGTERM');
+    const end = await tamperAndCount(all, pidOf(machine, name), calls, `error=${error}:when=1+5`);
+    return async () =>
+      must((await end()) > 0, `no fault was injected: the ${name} process did not call ${calls}`);
   };
 }
 
