@@ -82,6 +82,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   'journal/entry-index': 'system',
   'journal/system-faults': 'system',
   'net/fetch-log': 'system',
+  'runner/seeded': 'system',
   'server/recorder': 'system',
   'snapshots/sparse-objects': 'system',
   'snapshots/system-faults': 'system',

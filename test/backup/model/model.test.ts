@@ -80,7 +80,7 @@ describe('the continuous backup against a simulated store', function () {
     const steps = new Set<string>();
     for (let seed = first; seed <= last; seed++) {
       const result = await runSeed(subject, seed, { upgrade });
-      const flags = `--seeds ${seed}${upgrade ? ' --upgrade-from 0.4.0' : ''}`;
+      const flags = `--seed ${seed}${upgrade ? ' --upgrade-from 0.4.0' : ''}`;
       if (result.failure !== undefined) {
         expect.fail(`${report(seed, result)}\nReplay: npm run test:backup -- ${flags} --trace`);
       }

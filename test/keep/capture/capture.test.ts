@@ -65,7 +65,7 @@ const FAULTS_OF_0_5_0 = [
 
 /** A separate process is needed, because it wraps `node:fs` and the capture takes its children for the program. */
 async function expectExit(code: number, args: readonly string[]): Promise<string> {
-  const command = [process.execPath, join(PROJECT, 'dist/test/keep/capture/main.js'), ...args];
+  const command = [process.execPath, join(PROJECT, 'dist/test/runner/seeded.js'), 'capture', ...args];
   const result = await runToEnd(command, { timeout_ms: TIMEOUT_MS });
   expect(result.code, `npm run test:capture -- ${args.join(' ')}\n${result.stdout}${result.stderr}`).to.equal(
     code,

@@ -1,11 +1,10 @@
-/** Runs seeds and scenarios in one process, which the capture takes for the node. main.ts starts it. */
+/** Runs seeds and scenarios in one process, which the capture takes for the node. seeded.ts starts it. */
 import { join } from 'node:path';
 import { SystemFaults } from '../../support/system-faults.js';
 import { Violation } from '../../support/violation.js';
 import { DatabaseChecker } from './database-checker.js';
 import { FAULT_SCENARIOS } from './fault-scenarios.js';
 import { Interceptor } from './interceptor.js';
-import type { Options } from './main.js';
 import { JOURNAL_SCENARIOS, JOURNAL_SWEEPS, PATCHED_SCENARIOS } from './journal-scenarios.js';
 import { PATCHES } from './mutants.js';
 import { PAIRS } from './pairs.js';
@@ -13,6 +12,7 @@ import { describePlan, KINDS, planOf } from './plan.js';
 import type { Environment, Outcome } from './primary.js';
 import { SCENARIOS } from './scenarios.js';
 import { runSeed } from './seed.js';
+import type { Job } from './seeded.js';
 import { runScenario, type Scenario } from './stage.js';
 import { loadSubject } from './subject.js';
 
@@ -26,9 +26,9 @@ const ALL_SCENARIOS: Readonly<Record<string, Scenario>> = {
 };
 
 const [scratch, json] = process.argv.slice(2) as [string, string];
-const options = JSON.parse(json) as Options;
-const { scenarios = [], seeds, kinds, release, mistake, bail, trace, stride } = options;
-const [first, last] = seeds ?? (scenarios.length > 0 ? [1, 0] : [1, 1000]);
+const options = JSON.parse(json) as Job;
+const { scenarios = [], range, kinds, release, mistake, bail, trace, stride } = options;
+const [first, last] = range;
 
 const subject = await loadSubject(release, mistake === undefined ? undefined : PATCHES[mistake]!.patch);
 const environment: Environment = {

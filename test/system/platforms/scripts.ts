@@ -15,7 +15,7 @@ export function cluster(step: string, paxosd = 'node /project/dist/src/cli/paxos
 
 /** Runs the capture test on the file system of /data. */
 export function capture(args: string): string {
-  return `node dist/test/keep/capture/main.js ${args}`;
+  return `node dist/test/runner/seeded.js capture ${args}`;
 }
 
 /** Prints the summary in a script's output, so that a run records how much it has checked. */

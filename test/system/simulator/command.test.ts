@@ -5,7 +5,7 @@ import { runToEnd } from '../../support/process.js';
 const TIMEOUT_MS = 600_000;
 
 async function simulateSeeds(...flags: readonly string[]): Promise<string> {
-  const command = [process.execPath, 'dist/test/system/simulator/main.js', ...flags];
+  const command = [process.execPath, 'dist/test/runner/seeded.js', 'simulator', ...flags];
   const { code, stdout, stderr } = await runToEnd(command, { timeout_ms: TIMEOUT_MS });
   expect(code, stdout + stderr).to.equal(0);
   return stdout;

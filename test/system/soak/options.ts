@@ -1,4 +1,3 @@
-import { InvalidArgumentError } from 'commander';
 import type { History } from '../faults/support/history.js';
 
 export interface SoakOptions {
@@ -16,10 +15,4 @@ export interface SoakOptions {
   /** Rejects unless the history is linearizable. */
   readonly checkHistory: (history: History) => Promise<void>;
   readonly print: (line: string) => void;
-}
-
-export function parsePositive(text: string): number {
-  const n = Number(text);
-  if (!Number.isSafeInteger(n) || n < 1) throw new InvalidArgumentError('Expected a positive integer.');
-  return n;
 }

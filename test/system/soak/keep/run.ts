@@ -1,4 +1,4 @@
-/** The schedule of a run. `main.ts` starts this script in its own namespaces and temporary directory. */
+/** The schedule of a run. `seeded.ts` starts this script in its own namespaces and temporary directory. */
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';

@@ -1,10 +1,10 @@
+import { Option } from 'commander';
 import { closeSync, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
-import { Command, InvalidArgumentError } from 'commander';
 import { StepRecorder } from '../../../tools/replay/step-recorder.js';
 import { RecordingWriter } from '../../../src/recording/text.js';
 import { serveLaboratory } from '../../../src/server/http/laboratory.js';
 import { VERSION } from '../../../src/cluster/common/version.js';
-import { commit } from './commit.js';
+import { NO_SEEDS, type SeededTest, type SeedRun } from '../../runner/seeded-test.js';
 import { generatePlan } from './generate-plan.js';
 import { Counters, SOMETIMES, unseen } from './report/counters.js';
 import { shrink } from './shrink.js';
@@ -13,20 +13,10 @@ import type { Plan } from './world/plan.js';
 import { generateAttachmentsPlan } from './generate-attachments.js';
 import { generatePairPlan } from './generate-pair.js';
 
-function parseInteger(text: string): number {
-  const n = Number(text);
-  if (!Number.isSafeInteger(n) || n < 0) throw new InvalidArgumentError('expected a non-negative integer');
-  return n;
-}
-
 interface Options {
-  readonly seed?: number;
-  readonly seeds?: number;
-  readonly first: number;
   readonly pair?: boolean;
   readonly attachments?: boolean;
   readonly trace?: boolean;
-  readonly bail?: boolean;
   readonly plan?: string;
   readonly store?: string;
   readonly record?: string;
@@ -109,24 +99,12 @@ async function explain(result: RunResult, options: Options): Promise<Plan> {
   return small.plan;
 }
 
-/** The plan from a file, or those of the seeds. */
-function* plansOf(options: Options, first: number, count: number): Generator<Plan> {
-  if (options.plan !== undefined) yield JSON.parse(readFileSync(options.plan, 'utf8')) as Plan;
-  else {
-    for (let seed = first; seed < first + count; seed++) {
-      if (options.attachments === true) yield generateAttachmentsPlan(seed);
-      else yield (options.pair === true ? generatePairPlan : generatePlan)(seed);
-    }
-  }
+function planOf(seed: number, { pair, attachments }: Options): Plan {
+  if (attachments === true) return generateAttachmentsPlan(seed);
+  return pair === true ? generatePairPlan(seed) : generatePlan(seed);
 }
 
-/** Prints the statistics. Returns the required events that never occurred. */
-function report(
-  results: readonly RunResult[],
-  counters: Counters,
-  took_ms: number,
-  is_special: boolean,
-): string[] {
+function printStatistics(results: readonly RunResult[], counters: Counters, took_ms: number): void {
   const virtual_ms = results.reduce((sum, { virtual_ms: each_ms }) => sum + each_ms, 0);
   const { user, system } = process.cpuUsage();
   const cpu_ms = (user + system) / 1000;
@@ -136,61 +114,48 @@ function report(
   }
   printLine('sometimes:');
   for (const name of SOMETIMES) printLine(`  ${String(counters.get(name)).padStart(10)}  ${name}`);
-  const lacking = is_special ? [] : unseen(counters, results.length);
-  for (const name of lacking) printLine(`FAILED never seen: ${name}`);
   printLine(
     `${results.length} seeds, ${(virtual_ms / 3_600_000).toFixed(2)} virtual hours, ${events} events in ` +
       `${(took_ms / 1000).toFixed(1)} s: ${(virtual_ms / took_ms).toFixed(0)} times real time; ` +
       `${(cpu_ms / 1000).toFixed(1)} s of processor time: ${(virtual_ms / cpu_ms).toFixed(0)} times, ` +
       `${((events / cpu_ms) * 1000).toFixed(0)} events/s`,
   );
-  return lacking;
 }
 
-async function main(options: Options): Promise<void> {
-  const first = options.seed ?? options.first;
-  const is_one = options.seed !== undefined || options.plan !== undefined;
-  const count = is_one ? 1 : (options.seeds ?? 100);
-  const heading = count === 1 ? `seed ${first}` : `seeds ${first} to ${first + count - 1}`;
-  const version = commit();
-  printLine(`${heading} at commit ${version}`);
+async function run(options: Options, seeds: SeedRun): Promise<void> {
   const began_ms = performance.now();
   const counters = new Counters();
   const results: RunResult[] = [];
-  for (const plan of plansOf(options, first, count)) {
+  const runPlan = async (plan: Plan): Promise<string | undefined> => {
     const result = await runOne(plan, options);
     counters.merge(result.counters);
     if (result.healed_ms > SLOW_HEALING_MS) {
       printLine(`seed ${plan.seed} takes ${result.healed_ms.toFixed(0)} ms to elect a leader`);
     }
     results.push(result);
-    if (result.failure && options.bail) break;
-    if (count === 1) printLine(`hash ${result.hash}`);
+    if (seeds.count <= 1) printLine(`hash ${result.hash}`);
+    return result.failure?.message;
+  };
+  if (options.plan === undefined) await seeds.each((seed) => runPlan(planOf(seed, options)));
+  else {
+    const failure = await runPlan(JSON.parse(readFileSync(options.plan, 'utf8')) as Plan);
+    if (failure !== undefined) seeds.failures.push(`${options.plan}: ${failure}`);
   }
-  const lacking = report(
-    results,
-    counters,
-    performance.now() - began_ms,
-    (options.pair ?? options.attachments) === true,
-  );
-  const failed = results.filter(({ failure }) => failure !== undefined);
-  for (const { plan, failure } of failed) printLine(`FAILED seed ${plan.seed}: ${failure?.message ?? ''}`);
-  printLine(`${heading} at commit ${version}: ${failed.length} failed`);
-  process.exitCode = failed.length > 0 || lacking.length > 0 ? 1 : 0;
+  printStatistics(results, counters, performance.now() - began_ms);
+  if ((options.pair ?? options.attachments) === true) return;
+  seeds.failures.push(...unseen(counters, results.length).map((name) => `never seen: ${name}`));
 }
 
-const command = new Command('sim')
-  .description('Run the real core in a simulated cluster under seeded faults, and check its invariants.')
-  .option('--seeds <n>', 'number of seeds to run', parseInteger)
-  .option('--first <seed>', 'first seed', parseInteger, 1)
-  .option('--seed <seed>', 'run this seed only', parseInteger)
-  .option('--pair', 'simulate two machines with a tiebreaker or a witness')
-  .option('--attachments', 'simulate a --keep cluster whose values name attachments')
-  .option('--plan <file>', 'run a stored plan')
-  .option('--store <file>', 'write the shrunk plan of a failing seed to a file')
-  .option('--record <file>', 'write a recording of the last run for "paxosd replay"')
-  .option('--no-shrink', 'do not shrink failing plans')
-  .option('--bail', 'stop at the first seed that fails')
-  .option('--trace', 'print every event')
-  .option('--open', 'open the recording of each run in the laboratory');
-await main(command.parse().opts<Options>());
+export const test: SeededTest<Options> = {
+  options: [
+    new Option('--pair', 'simulate two machines with a tiebreaker or a witness'),
+    new Option('--attachments', 'simulate a --keep cluster whose values name attachments'),
+    new Option('--plan <file>', 'run a stored plan'),
+    new Option('--store <file>', 'write the shrunk plan of a failing seed to a file'),
+    new Option('--record <file>', 'write a recording of the last run for "paxosd replay"'),
+    new Option('--no-shrink', 'do not shrink failing plans'),
+    new Option('--open', 'open the recording of each run in the laboratory'),
+  ],
+  defaultSeeds: ({ plan }) => (plan === undefined ? [1, 100] : NO_SEEDS),
+  run,
+};
