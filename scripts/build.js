@@ -22,14 +22,42 @@ import {
 import process from 'node:process';
 
 const read = (file) => JSON.parse(readFileSync(file, 'utf8'));
-const { scripts, bin } = read('package.json');
+const { bin } = read('package.json');
 
 /** The fingerprints of each step's inputs. Deleting `dist` resets them. */
 const FINGERPRINTS = 'dist/.built.json';
 
 const PROGRAM = ['src', 'tools', 'clients/typescript'];
 
-/** The scripts of package.json that form the build, with their inputs and one output. */
+function bundleCommand(entry, outfile, ...flags) {
+  return [
+    `esbuild ${entry} --outfile=${outfile} --bundle --packages=external "--external:#tools/*"`,
+    '--alias:node:http=./scripts/lazy-http.cjs --platform=node --format=esm --target=node20',
+    '--minify-whitespace --line-limit=160 --log-level=warning',
+    ...flags,
+  ].join(' ');
+}
+
+/** The shell command of each step. None contains a single quote, so that `sh -c '…'` can wrap it. */
+const COMMANDS = {
+  compile: 'tsc -p tsconfig.json',
+  instrument: 'node scripts/instrument.js',
+  checks: 'node scripts/compile-schemas.js',
+  scan: 'node scripts/compile-scan.js',
+  native: 'node scripts/copy-native.js',
+  bundle: [
+    bundleCommand('dist/src/cli/main.js', 'dist/main.js'),
+    bundleCommand(
+      'dist/src/keep/replica/main.js',
+      'dist/replica.js',
+      '--alias:paxosd/client=./dist/clients/typescript/app.js',
+    ),
+  ].join(' && '),
+  pages: 'node scripts/make-pages.js',
+  manual: 'node scripts/make-manual.js',
+};
+
+/** The steps in order, with their inputs and one output. */
 const STEPS = {
   compile: { reads: [...PROGRAM, 'bench', 'test', 'tsconfig.json'], makes: 'dist/src/cli/paxosd.js' },
   instrument: {
@@ -76,11 +104,11 @@ function commandsWithoutCompilers() {
   const sources = PROGRAM.flatMap(filesIn).filter((file) => file.endsWith('.ts'));
   return {
     compile: `${fetched} esbuild ${sources.join(' ')} --outdir=dist --outbase=. --log-level=warning`,
-    checks: scripts.checks,
-    native: `${fetching('esbuild', 'koffi')} sh -c '${beside} npm run --silent native'`,
-    bundle: `${fetched} npm run --silent bundle`,
-    pages: `${fetching('esbuild', 'preact')} sh -c '${beside} npm run --silent pages'`,
-    manual: scripts.manual,
+    checks: COMMANDS.checks,
+    native: `${fetching('esbuild', 'koffi')} sh -c '${beside} ${COMMANDS.native}'`,
+    bundle: `${fetched} sh -c '${COMMANDS.bundle}'`,
+    pages: `${fetching('esbuild', 'preact')} sh -c '${beside} ${COMMANDS.pages}'`,
+    manual: COMMANDS.manual,
   };
 }
 
@@ -129,7 +157,7 @@ function build(commands) {
 const is_packaging = ['pack', 'publish'].includes(process.env.npm_command ?? '');
 
 if (existsSync('node_modules/typescript') || is_packaging) {
-  process.exitCode = build(scripts) ? 0 : 1;
+  process.exitCode = build(COMMANDS) ? 0 : 1;
 } else if (!build(commandsWithoutCompilers())) {
   const state = existsSync(STEPS.bundle.makes)
     ? 'The previous build is unchanged'

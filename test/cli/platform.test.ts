@@ -124,13 +124,13 @@ describe('a build from the sources without a compiler', () => {
     expect({ code, stderr }).to.eql({ code: 0, stderr: '' });
     const [files, native, ...scripts] = calls;
     expect(native).to.match(
-      /^exec --yes --package=esbuild@\S+ --package=koffi@\S+ -- sh -c NODE_PATH=.* npm run --silent native$/,
+      /^exec --yes --package=esbuild@\S+ --package=koffi@\S+ -- sh -c NODE_PATH=.* node scripts\/copy-native\.js$/,
     );
     expect(files).to.match(/^exec --yes --package=esbuild@\d+\.\d+\.\d+ -- esbuild .*src\/cli\/paxosd\.ts /);
     expect(scripts).to.have.length(2);
-    expect(scripts[0]).to.match(/^exec --yes --package=esbuild@\S+ -- npm run --silent bundle$/);
+    expect(scripts[0]).to.match(/^exec --yes --package=esbuild@\S+ -- sh -c esbuild .* && esbuild /);
     expect(scripts[1]).to.match(
-      /^exec --yes --package=esbuild@\S+ --package=preact@\S+ -- sh -c NODE_PATH=.* npm run --silent pages$/,
+      /^exec --yes --package=esbuild@\S+ --package=preact@\S+ -- sh -c NODE_PATH=.* node scripts\/make-pages\.js$/,
     );
     execFileSync('test', ['-x', path('dist/src/cli/paxosd.js')]);
     expect(await readFile(path('dist/checks.cjs'), 'utf8')).to.contain('Prepare');
@@ -141,9 +141,9 @@ describe('a build from the sources without a compiler', () => {
     await build();
     expect((await build()).calls).to.deep.equal([]);
     await appendFile(path('scripts/make-pages.js'), '// Other pages.\n');
-    expect((await build()).calls.join()).to.match(/^exec [^,]* pages$/);
+    expect((await build()).calls.join()).to.match(/^exec [^,]*make-pages\.js$/);
     await rm(path('dist/main.js'));
-    expect((await build()).calls.join()).to.match(/^exec [^,]* bundle$/);
+    expect((await build()).calls.join()).to.match(/^exec [^,]* --bundle [^,]*$/);
   });
 
   it('deletes a module whose source file is gone', async () => {
