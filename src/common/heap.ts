@@ -11,7 +11,7 @@ const HEAPS = {
    * pushes its memory above 250 MB. Neither adds throughput.
    */
   app: { growth_percent: 150, young_mib: 48 },
-  /** A node with a managed program, and its replica process, have few requests in flight. */
+  /** A node with a managed program, and the child processes of any node, have few requests in flight. */
   program: { growth_percent: 30, young_mib: 4 },
   /** A witness serves no clients and may run on a small machine. */
   witness: { growth_percent: 20, young_mib: 2 },

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { setPriority } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
+import { limitChildMemory } from '../../common/child-memory.js';
 import { describeError } from '../../common/errors.js';
 import type {
   NodeMessage,
@@ -20,6 +21,8 @@ const REPORT_MS = 5_000;
 const FIRST_MAINTENANCE_MS = 10_000;
 const MAINTENANCE_MS = 60_000;
 const NICENESS = 10;
+
+limitChildMemory();
 
 const send = (message: UploaderMessage): void => void process.send?.(message, () => undefined);
 const calls = new Map<number, { resolve(value: unknown): void; reject(error: Error): void }>();

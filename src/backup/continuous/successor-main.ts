@@ -1,5 +1,6 @@
 /** Runs `findSuccessor` for the node that has started this process with an IPC channel, and exits. */
 import { once } from 'node:events';
+import { limitChildMemory } from '../../common/child-memory.js';
 import { describeError } from '../../common/errors.js';
 import { hideCredentials } from '../../object-store/credentials.js';
 import { readBackupNote } from '../../server/backup/note.js';
@@ -16,6 +17,7 @@ async function search({ url, key_file, data_dir, own }: SuccessorRequest): Promi
   }
 }
 
+limitChildMemory();
 process.on('disconnect', () => process.exit(1));
 // The node may have died while the modules were loading, before there was a listener.
 if (!process.connected) process.exit(1);

@@ -4,10 +4,9 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { runApp, type AppHandler } from 'paxosd/client';
-import { releaseFreeMemory, shareArena } from '../../common/allocator.js';
+import { limitChildMemory } from '../../common/child-memory.js';
 import { describeError, isOutOfSpace } from '../../common/errors.js';
 import { STATE_DAMAGED_EXIT_CODE } from '../../common/exit-codes.js';
-import { configureHeap } from '../../common/heap.js';
 import { atEveryTick } from '../../common/ticks.js';
 import { runSliced } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
@@ -23,12 +22,7 @@ const FIRST_SCRUB_MS = 10_000;
 /** The interval at which a verification of the databases that were compared only in part may begin. */
 const VERIFY_INTERVAL_MS = 10_000;
 
-/** Buffers for changes leave about 4 MiB of free memory in the allocator. */
-const RELEASE_INTERVAL_MS = 10_000;
-
-shareArena();
-configureHeap('program');
-atEveryTick(RELEASE_INTERVAL_MS, releaseFreeMemory);
+limitChildMemory();
 
 const [replica_dir = ''] = process.argv.slice(2);
 
