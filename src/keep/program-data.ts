@@ -547,6 +547,13 @@ export class ProgramData {
     return shown_directory ?? this.#options.names.join(', ');
   }
 
+  /** The size of the replicated files in the store; undefined until the log has a tree. */
+  get bytes(): number | undefined {
+    return (
+      this.#directory?.status?.bytes ?? (this.#contents === 'databases' ? this.#databases.bytes : undefined)
+    );
+  }
+
   /** The fields of the node's status. `bytes` is absent until the log has a tree. */
   get status(): Pick<ProgramReport, 'file' | 'set_aside' | 'in_use' | 'directory' | 'volume_problem'> & {
     readonly bytes?: number;

@@ -259,6 +259,7 @@ export class ProgramManager {
       report: () => this.#reporter.report,
       copy: () => this.#data.copy,
       isProxyFull: () => this.#proxy.limits.is_at_connection_limit,
+      fileBytes: () => this.#data.bytes,
       retainedPrimary: () => (cluster.failovers.monitor.verdict ? undefined : this.#state.epochs.node),
       onChange: () => checks.wake(),
       moveTo: (target) => this.#switchOver(cluster, target),

@@ -286,6 +286,7 @@ export class Node implements StatusSource {
       driver: this.#driver,
       app: application,
       needed: () => this.#backup.needed,
+      fileBytes: () => this.replication.file_bytes,
       log_bytes: options.snapshot_log_bytes ?? SNAPSHOT_LOG_BYTES,
       allKnow: (format) => this.#peers.whyNotAll(format) === undefined,
     });

@@ -417,6 +417,13 @@ export class Snapshots {
     return this.#add(name, sizes);
   }
 
+  /** The size of the file that the application has written for a draft. */
+  async appBytesOf({ app_file }: Draft): Promise<number> {
+    const file = await this.options.storage.open(app_file, 'read');
+    await file.close();
+    return file.size;
+  }
+
   /** Completes a snapshot after the application has written its state. It is durable when this resolves. */
   async finish({ name, app_file }: Draft, snapshot: Snapshot): Promise<StoredSnapshot> {
     const { storage, directory } = this.options;

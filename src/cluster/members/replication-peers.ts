@@ -97,6 +97,8 @@ export interface ReplicationPeersOptions {
 export interface LocalProgram {
   readonly report: () => ProgramReport;
   readonly copy: () => ProgramReport['copy'];
+  /** The size of the replicated files; undefined if it is unknown. */
+  readonly fileBytes: () => number | undefined;
   readonly isProxyFull: () => boolean;
   /** The primary, unless it is to be replaced. */
   readonly retainedPrimary: () => number | undefined;
@@ -144,6 +146,11 @@ export class ReplicationPeers {
 
   get flush_timer(): FlushTimer {
     return this.#options.flush_timer;
+  }
+
+  /** See `LocalProgram.fileBytes`. */
+  get file_bytes(): number | undefined {
+    return this.#manager?.fileBytes();
   }
 
   /** Registers the component that runs the program on this node. */

@@ -2,7 +2,7 @@
  * The entry point to the snapshots and attachments of a node. `src/snapshots` has their files and formats,
  * and this class connects the components that decide when to use them:
  *
- *     SnapshotScheduler    saves or fetches a snapshot when the log has grown, and compacts the log
+ *     SnapshotScheduler    saves or fetches a snapshot when the log has grown or the state has shrunk
  *     SnapshotTransfer     receives a snapshot in place of entries that no peer has any more
  *     SnapshotSelector     selects the snapshot that the application loads
  *     SnapshotRepair       fetches damaged objects from peers
@@ -99,6 +99,8 @@ export interface SnapshotDeps {
   readonly journal: Journal;
   readonly driver: Pick<Driver, 'dispatch' | 'install'>;
   readonly app: SavingApp;
+  /** The size of a managed program's files; undefined if it is unknown. */
+  readonly fileBytes?: () => number | undefined;
   /** Minimum journal growth between snapshots. */
   readonly log_bytes: number;
   /** The first entry that the continuous backup still needs, if any. */

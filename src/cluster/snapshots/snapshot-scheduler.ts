@@ -4,7 +4,7 @@
  * A snapshot is due when the log has grown by `log_bytes`, or by the cost of the last snapshot if that is
  * larger, so a large state is saved less often. A follower saves its own. Saving blocks the application, so
  * the leader of an `--app` cluster first tries to fetch a follower's snapshot. With little free space,
- * snapshots are taken early.
+ * snapshots are taken early. `SpaceReclaimer` adds those that free the space of deleted data.
  *
  * Invariants:
  *
@@ -17,6 +17,7 @@
  *   attempt, and never stops the node.
  */
 import { snapshotOf } from '../../core/safety/installation.js';
+import type { AgentState } from '../../core/state/state.js';
 import { FORMAT, type Configuration } from '../../core/types/configuration.js';
 import type { Entry, Position } from '../../core/types/ids.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
@@ -29,6 +30,7 @@ import { nextConfiguration } from '../members/plan.js';
 import { LogCompactor, type LogCompactorOptions } from './log-compactor.js';
 import type { Hold } from './log-holds.js';
 import { learnerBefore } from './past-learner.js';
+import { hasShrunk, SpaceReclaimer, type Reclamation, type SpaceUsage } from './space-reclaimer.js';
 
 /** Four segments, or about 270,000 small entries, which an application replays within seconds. */
 export const SNAPSHOT_LOG_BYTES = 64 * 1024 * 1024;
@@ -113,6 +115,8 @@ export interface SavingApp {
 export interface SnapshotSchedulerOptions extends LogCompactorOptions {
   readonly journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact' | 'first' | 'readRange'>;
   readonly app: SavingApp;
+  /** The size of a managed program's files; undefined if it is unknown. */
+  readonly fileBytes?: () => number | undefined;
   /** Minimum journal growth between snapshots. */
   readonly log_bytes: number;
   /** Whether the running releases of all other members support this data directory format. */
@@ -125,6 +129,18 @@ export interface SnapshotSchedulerOptions extends LogCompactorOptions {
   readonly random: () => number;
   /** Returns `bytes` random bytes in hexadecimal. */
   readonly randomHex: (bytes: number) => string;
+}
+
+/** A probe was discarded, because the state has not shrunk. */
+class UnchangedSizeError extends Error {}
+
+interface SaveOptions {
+  /** See `saveNow`. */
+  readonly answers_from?: Entry | undefined;
+  /** The default is the node's own. */
+  readonly learner?: AgentState['learner'];
+  /** Makes the snapshot a probe, which is retained only if it is much smaller than this one. */
+  readonly probed?: StoredSnapshot | undefined;
 }
 
 export class SnapshotScheduler {
@@ -141,6 +157,7 @@ export class SnapshotScheduler {
   #follow_up_ms = Infinity;
   #is_measuring = false;
   readonly #compactor: LogCompactor;
+  readonly #reclaimer = new SpaceReclaimer();
 
   constructor(options: SnapshotSchedulerOptions) {
     this.#options = options;
@@ -185,7 +202,7 @@ export class SnapshotScheduler {
     const { configuration, committed } = state.learner;
     if (configuration === undefined) throw new Error('snapshots have not been enabled in the log yet');
     if (snapshots.newest?.entry === committed) return committed;
-    const saving = this.#save(configuration, answers_from);
+    const saving = this.#save(configuration, { answers_from });
     this.#busy = saving.catch(() => undefined).finally(() => (this.#busy = undefined));
     return saving;
   }
@@ -198,7 +215,7 @@ export class SnapshotScheduler {
       const base = snapshots.newest && (await snapshots.read(snapshots.newest));
       const learner = await learnerBefore(entry, state.config, base, journal);
       if (learner.configuration === undefined) throw new Error('snapshots were not enabled at that entry');
-      await this.#save(learner.configuration, undefined, learner);
+      await this.#save(learner.configuration, { learner });
     };
     const saving = save();
     this.#busy = saving.catch(() => undefined).finally(() => (this.#busy = undefined));
@@ -221,7 +238,58 @@ export class SnapshotScheduler {
       this.#busy = this.compact().finally(() => (this.#busy = undefined));
       await this.#busy;
     }
-    if (state.learner.configuration !== undefined) this.poll();
+    const { configuration } = state.learner;
+    if (configuration === undefined) return;
+    this.poll();
+    this.#pollReclaimer(configuration);
+  }
+
+  #pollReclaimer(configuration: Configuration): void {
+    const { state, snapshots, now_ms } = this.#options;
+    const { config, learner, catchup } = state;
+    if (this.#busy !== undefined || this.#stopped || catchup.installs || learner.is_membership_ahead) return;
+    const has_state = config.has_app && config.is_witness !== true;
+    const has_files = has_state && snapshots.newest?.objects !== undefined;
+    const usage: SpaceUsage = {
+      now_ms: now_ms(),
+      committed: learner.committed,
+      snapshots: snapshots.complete,
+      file_bytes: has_files ? this.#options.fileBytes?.() : undefined,
+      overhead_bytes: this.#overhead_bytes,
+      free_bytes: this.#compactor.free_bytes,
+      can_probe: !has_files,
+    };
+    const work = this.#reclaimer.poll(usage);
+    if (work === undefined || this.#is_postponed || (has_state && !this.can_save)) return;
+    // Peers take their replacement at the same entry as their probe, so a leader could not fetch it.
+    const saves = has_state && (work === 'replacement' || this.#may_interrupt);
+    this.#busy = this.#reclaim(configuration, work, usage, saves).finally(() => (this.#busy = undefined));
+  }
+
+  async #reclaim(
+    configuration: Configuration,
+    work: Reclamation,
+    usage: SpaceUsage,
+    saves: boolean,
+  ): Promise<void> {
+    const { state, snapshots, copy, now_ms } = this.#options;
+    const before = snapshots.newest;
+    const probed = work === 'probe' ? before : undefined;
+    try {
+      if (saves) await this.#save(configuration, { probed });
+      else await copy(((before?.entry ?? state.learner.first) + 1) as Entry);
+      const { newest } = snapshots;
+      if (newest !== undefined) this.#reclaimer.onSnapshot(work, usage, newest, now_ms());
+      this.#delay = this.#randomDelay();
+      await this.compact();
+    } catch (error) {
+      if (error instanceof UnchangedSizeError) {
+        this.#reclaimer.onUnchanged(usage.committed, now_ms());
+        return;
+      }
+      this.#reclaimer.onFailure(now_ms());
+      this.#logFailure(saves ? 'save' : 'fetch', error);
+    }
   }
 
   #planFollowUp(): void {
@@ -357,7 +425,7 @@ export class SnapshotScheduler {
   }
 
   async #work(configuration: Configuration): Promise<void> {
-    const { state, snapshots, copy, log, now_ms } = this.#options;
+    const { state, snapshots, copy, now_ms } = this.#options;
     const saves = this.can_save && this.#may_interrupt;
     const before = snapshots.newest;
     this.#follow_up_ms = Infinity;
@@ -371,15 +439,19 @@ export class SnapshotScheduler {
       this.#delay = this.#growth + (saves ? FAILURE_RETRY_GROWTH : COPY_RETRY_GROWTH);
       // The installation of a peer's snapshot interrupts a save, which is no reason to delay the next one.
       if (snapshots.newest === before) this.#urgent_retry_ms[action] = now_ms() + URGENT_RETRY_MS;
-      const text = `cannot ${action} a snapshot: ${describeError(error)}; will retry later`;
-      if (!this.#stopped) log(saves ? 'warn' : 'debug', 'snapshot-failed', text);
+      this.#logFailure(action, error);
     }
+  }
+
+  #logFailure(action: 'save' | 'fetch', error: unknown): void {
+    const { log } = this.#options;
+    const text = `cannot ${action} a snapshot: ${describeError(error)}; will retry later`;
+    if (!this.#stopped) log(action === 'save' ? 'warn' : 'debug', 'snapshot-failed', text);
   }
 
   async #save(
     configuration: Configuration,
-    answers_from?: Entry,
-    learner = this.#options.state.learner,
+    { answers_from, learner = this.#options.state.learner, probed }: SaveOptions = {},
   ): Promise<Entry> {
     const { state, journal, snapshots, app, dispatch, durable, log, now_ms } = this.#options;
     await snapshots.makeDirectory();
@@ -394,6 +466,10 @@ export class SnapshotScheduler {
     const draft = snapshots.begin(entry);
     try {
       const open = await app.save(entry, draft.app_file, learner.sessions.sessions.size > 0);
+      // Retaining the probe would shorten the log that a lagging member needs, and free nothing.
+      if (probed !== undefined && !hasShrunk(probed, await snapshots.appBytesOf(draft))) {
+        throw new UnchangedSizeError();
+      }
       await durable(known);
       const saved = await snapshots.finish(draft, { ...snapshot, open });
       app.onSaved?.(saved);

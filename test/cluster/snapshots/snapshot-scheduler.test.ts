@@ -26,6 +26,8 @@ class Fixture {
   readonly copies: number[] = [];
   readonly saves: number[] = [];
   can_save = true;
+  /** The size of the file that the application saves. */
+  state_bytes = 0;
   /** The error with which a save or a copy fails. */
   failure: string | undefined;
   members_know = true;
@@ -121,6 +123,7 @@ class Fixture {
     this.saves.push(at);
     const file = await this.storage.open(path, 'create');
     await file.close();
+    if (this.state_bytes > 0) this.storage.put(path, Buffer.alloc(this.state_bytes));
     return [];
   }
 
@@ -144,6 +147,10 @@ class Fixture {
     this.now_ms += 1_000;
     await this.scheduler.maintain();
     while (this.scheduler.busy) await new Promise((resolve) => setImmediate(resolve));
+  }
+
+  async wait(seconds: number): Promise<void> {
+    for (let i = 0; i < seconds; i++) await this.tick();
   }
 
   configure(): this {
@@ -427,6 +434,51 @@ describe('log retention (spec.md, "Compaction")', () => {
     for (let i = 0; i < 3; i++) await fixture.tick();
     expect(fixture.saves).to.deep.equal([6, 6]);
     expect(fixture.cuts).to.deep.equal([6]);
+  });
+});
+
+describe('an application whose state shrinks (spec.md, "Reclaiming space")', () => {
+  const LARGE_BYTES = 17 * MIB;
+  const sizes = ({ snapshots }: Fixture): number[] => snapshots.complete.map(({ app_bytes }) => app_bytes);
+
+  /** Returns a node with large snapshots at 10 and 30, and one later write. */
+  async function large(): Promise<Fixture> {
+    const fixture = (await Fixture.of()).configure();
+    fixture.state_bytes = LARGE_BYTES;
+    for (const entries of [10, 20, 1]) await fixture.grow(entries);
+    return fixture;
+  }
+
+  it('has both snapshots replaced within a minute, without further writes', async () => {
+    const fixture = await large();
+    fixture.state_bytes = 100;
+    await fixture.wait(60);
+    expect(sizes(fixture)).to.deep.equal([100, 100]);
+    await fixture.wait(600);
+    expect([fixture.saves, fixture.cuts]).to.deep.equal([
+      [10, 30, 31, 31],
+      [10, 30, 31],
+    ]);
+  });
+
+  it('has them replaced at once if space is short, except for the one that a hold retains', async () => {
+    const fixture = await large();
+    const hold = fixture.holds.add(entry(30));
+    fixture.state_bytes = 100;
+    fixture.free_bytes = 60 * MIB;
+    await fixture.wait(2);
+    expect(sizes(fixture)).to.deep.equal([LARGE_BYTES, 100, 100]);
+    hold.release();
+    await fixture.tick();
+    expect(sizes(fixture)).to.deep.equal([100, 100]);
+  });
+
+  it('retains its snapshots and its log if the probe finds no decrease, and is then left alone', async () => {
+    const fixture = await large();
+    await fixture.wait(600);
+    expect([fixture.saves, fixture.cuts]).to.deep.equal([[10, 30, 31], [10]]);
+    expect(fixture.snapshots.complete.map(({ entry: at }) => at)).to.deep.equal([10, 30]);
+    expect(fixture.storage.paths().filter((path) => path.includes('snapshots/'))).to.have.length(4);
   });
 });
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { EVERY, itSlow } from '../../support/depth.js';
 import { useClusters } from '../../support/cluster-hooks.js';
@@ -67,6 +67,26 @@ describe('integration: --keep DIR', function () {
     expect(await copyFrom(primary)).to.include({ code: 0, stderr: '' });
     expect(await copyFrom(replica)).to.include({ code: 1 });
     for (const { path } of machines) expect(readdirSync(`${path}.paxosd`)).to.not.include('before-1');
+  });
+
+  it('replaces a snapshot after a large deletion, without further writes', async () => {
+    const [machine] = await FilesMachine.on(await cluster({ nodes: 1, starting: [], flags: SNAPSHOTS }));
+    await machine.start();
+    await machine.list();
+    const acknowledged = {};
+    await machine.upload(acknowledged, 20 * MIB);
+    const newestBytes = async (): Promise<number> =>
+      (await machine.node.status())?.snapshots?.kept.at(-1)?.bytes ?? NaN;
+    await eventually('a snapshot with the file', async () => {
+      await machine.upload({}, MIB / 4);
+      return (await newestBytes()) > 20 * MIB || undefined;
+    });
+    const [name = ''] = Object.keys(acknowledged);
+    rmSync(join(machine.path, 'uploads', name[0]!, name));
+    await eventually('a snapshot without it', async () => (await newestBytes()) < 20 * MIB || undefined, {
+      timeout_ms: 120_000,
+      poll_ms: 500,
+    });
   });
 
   it('adopts a directory while its old process serves, and never guesses between two', async () => {
