@@ -168,6 +168,7 @@ export const LOG_CODES = {
     'No `--front` of the primary matches one of this node, so its clients are not forwarded.',
   'keep-proxy-retry':
     'A port is in HTTP mode and `--front-retry` is not set, so a PUT or DELETE can be executed twice.',
+  'keep-proxy-spill': 'The proxy cannot write or read the files that hold the data of slow clients.',
   'keep-proxy-untrusted':
     'The proxy discarded forwarding headers from a loopback or private address that is not in `--front-trust`.',
   'keep-refused': 'The proxy refused a connection at its connection limit.',

@@ -21,7 +21,7 @@
  *   effects.
  * - Buffered output leaves only through a `release` effect.
  */
-import { resolve } from 'node:path';
+import { resolve, join } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { OptionError } from '../cluster/common/options.js';
 import { afterTimeout } from '../cluster/common/platform.js';
@@ -219,6 +219,7 @@ export class ProgramManager {
       listen: fronts.map(({ listen }) => listen),
       program_ports: ports,
       max_connections: options.max_connections,
+      spill_dir: join(options.replica_dir, 'spill'),
       log,
       upstream: (front) => this.#upstream(front),
       isProgram: (front) => this.#epoch?.health?.ownsPort(front) === true,
@@ -258,8 +259,8 @@ export class ProgramManager {
     peers.attach({
       report: () => this.#reporter.report,
       copy: () => this.#data.copy,
-      isProxyFull: () => this.#proxy.limits.is_at_connection_limit,
       fileBytes: () => this.#data.bytes,
+      isProxyFull: () => this.#proxy.limits.is_at_connection_limit,
       retainedPrimary: () => (cluster.failovers.monitor.verdict ? undefined : this.#state.epochs.node),
       onChange: () => checks.wake(),
       moveTo: (target) => this.#switchOver(cluster, target),

@@ -68,6 +68,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   'keep/program-paths': 'quick',
   'keep/proxy': 'quick',
   'keep/proxy/peers': 'system',
+  'keep/proxy/slow-clients': 'system',
   'keep/slow-primary': 'quick',
   'keep/state-machine': 'quick',
   'keep/stats': 'quick',
@@ -76,6 +77,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
 
   // Sweeps, searches and large inputs.
   'cluster/tiebreaker/claim': 'system',
+  'common/child-memory': 'system',
   'core/long-campaign': 'system',
   'journal/crash': 'system',
   'journal/damage': 'system',

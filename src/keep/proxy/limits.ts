@@ -1,8 +1,10 @@
 /**
  * Bounds the connections and the buffered output of all proxy ports of one node. The program's output stays
  * in memory while it waits for replication or for a slow client. At a limit the proxy stops reading from the
- * program, and discards nothing. A connection beyond `max_connections` is refused.
+ * program, and discards nothing. `Spill` keeps slow clients from holding the shared limit. A connection beyond
+ * `max_connections` is refused.
  */
+import type { Spill } from './spill.js';
 
 /**
  * A connection may always buffer this much of the program's output, so stalled clients cannot block the
@@ -40,11 +42,12 @@ export class ProxyLimits {
     failed_total: 0,
     refused_total: 0,
   };
-  /** Output that waits for replication or for a slow client. */
+  /** Output in memory that waits for replication or for a slow client. */
   buffered_bytes = 0;
 
   constructor(
     readonly max_connections: number,
+    readonly spill: Spill,
     /** Called for each connection that is refused. */
     readonly onRefused: () => void,
   ) {}
@@ -71,8 +74,9 @@ export class ProxyLimits {
   }
 
   /** Whether the proxy must stop reading from a connection that has buffered `bytes`. */
-  isFull(bytes: number): boolean {
+  isFull(bytes: number, read_ahead_bytes: number): boolean {
     if (bytes < MIN_BUFFER_BYTES) return false;
-    return bytes >= MAX_BUFFER_BYTES || this.buffered_bytes >= MAX_TOTAL_BUFFER_BYTES;
+    const max_bytes = Math.min(MAX_BUFFER_BYTES, read_ahead_bytes);
+    return bytes >= max_bytes || this.buffered_bytes >= MAX_TOTAL_BUFFER_BYTES;
   }
 }

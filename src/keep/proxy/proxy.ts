@@ -47,6 +47,7 @@ import { endpointsOf, readProxyHeader, type Endpoints } from './proxy-protocol.j
 import { Router, type ProxyMode, type RouterOptions } from './router.js';
 import { SocketChannel } from './socket-channel.js';
 import { resetNow } from './sockets.js';
+import { Spill } from './spill.js';
 import { isPrivateAddress, TrustedHosts, type Subnet } from './trusted-hosts.js';
 import { TunnelServer, type StreamRequest, type TunnelStream } from './tunnel.js';
 
@@ -101,6 +102,8 @@ export interface ProxyOptions
   readonly listen: readonly Address[];
   readonly program_ports: readonly number[];
   readonly max_connections: number;
+  /** For the files of `Spill`. Its contents are deleted. */
+  readonly spill_dir: string;
   /** Whether this node is the primary, and has paused its program. `onPauseEnd` must follow. */
   readonly isPaused?: () => boolean;
   readonly log: Log;
@@ -135,7 +138,8 @@ export class ProgramProxy {
   constructor(options: ProxyOptions) {
     const { listen, modes, retry, max_connections } = options;
     const log = limitedLog(options.log, () => performance.now());
-    const limits = new ProxyLimits(max_connections, () => {
+    const spill = new Spill(options.spill_dir, log);
+    const limits = new ProxyLimits(max_connections, spill, () => {
       const text =
         `the proxy refused a connection: the limit of ${max_connections} is reached. ` +
         'Raise --front-max-connections and the limit on open files';
@@ -184,6 +188,7 @@ export class ProgramProxy {
   /** Rejects with a `ListenError` if an address is unavailable. */
   async open(): Promise<void> {
     const { listen, modes, retry, log } = this.#options;
+    this.limits.spill.clear();
     for (const [front, address] of listen.entries()) {
       const server = createServer({ ...SOCKET_OPTIONS, pauseOnConnect: true }, (socket) =>
         this.#accept(socket, front),
@@ -286,6 +291,7 @@ export class ProgramProxy {
       this.fronts,
       (stream, request) => this.#onStream(stream, request),
       this.#options.grace_ms?.(),
+      this.limits.spill,
     );
     this.#tunnels.add(tunnel);
     socket.on('close', () => this.#tunnels.delete(tunnel));

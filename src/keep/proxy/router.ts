@@ -289,7 +289,7 @@ export class Router {
     if (performance.now() - this.#tunnel_ms < TUNNEL_RETRY_MS) return undefined;
     this.#tunnel_ms = performance.now();
     const socket = this.#options.peers()?.dialTunnel(address);
-    this.#tunnel = socket && new TunnelClient(socket, this.#options.grace_ms?.());
+    this.#tunnel = socket && new TunnelClient(socket, this.#options.grace_ms?.(), this.#options.limits.spill);
     return undefined;
   }
 

@@ -48,7 +48,7 @@ export class SocketChannel extends Channel {
   readonly #socket: Socket;
   readonly #gate: Gate | undefined;
   readonly #timer: ResponseTimer | undefined;
-  /** Input that waits in the gate or for the listener. */
+  /** Input that waits in memory, in the gate or for the listener. */
   #buffered_bytes = 0;
   #written_ms = -Infinity;
   /** The bytes sent since the last wait for the gate, and whether such a wait is in progress. */
@@ -58,7 +58,7 @@ export class SocketChannel extends Channel {
   #input: 'open' | 'end' | 'reset' = 'open';
 
   private constructor(open: (onread: OnReadOpts) => Socket, gate?: Gate) {
-    super();
+    super(gate?.limits.spill);
     let is_bulk = false;
     const socket = open({
       buffer: () => (is_bulk ? READ_BUFFER : SHORT_READ_BUFFER),
@@ -178,8 +178,12 @@ export class SocketChannel extends Channel {
     this.#socket.destroy();
   }
 
-  protected consumed(bytes: number): void {
-    this.#account(-bytes - READ_OVERHEAD_BYTES);
+  protected consumed(bytes: number, was_spilled: boolean): void {
+    this.#account(was_spilled ? 0 : -bytes - READ_OVERHEAD_BYTES);
+  }
+
+  protected spilled(bytes: number, chunks: number): void {
+    this.#account(-bytes - chunks * READ_OVERHEAD_BYTES);
   }
 
   #onData(chunk: Buffer): void {
@@ -191,7 +195,8 @@ export class SocketChannel extends Channel {
 
   /** Without a gate there is no reason to read ahead of the listener. */
   #isFull(): boolean {
-    return this.#gate?.limits.isFull(this.#buffered_bytes) ?? this.#buffered_bytes > 0;
+    if (this.#gate === undefined) return this.#buffered_bytes > 0;
+    return this.has_spilled_input || this.#gate.limits.isFull(this.#buffered_bytes, this.read_ahead_bytes);
   }
 
   #account(bytes: number): void {

@@ -29,6 +29,8 @@
  * - The shared socket is never paused, or one stalled client would block all others. Each stream has a window
  *   instead: the sender stops when its credit is used up, and the receiver returns Credit for the bytes that
  *   it has consumed. A stream that exceeds its window by more than `WINDOW_SLACK_BYTES` is reset.
+ * - Only streams whose data moves retain the shared budget for windows. A slow receiver spills its queue and
+ *   withholds as much credit. The sender of an idle stream gives its credit back on request (Reclaim, Release).
  */
 import { isIP, type Socket } from 'node:net';
 import type { PortMapping } from '../../cluster/common/port-mappings.js';
@@ -38,6 +40,7 @@ import { freeAfterWrite } from './buffer-pool.js';
 import { Channel, type ChannelInput } from './channel.js';
 import { Drain } from './drain.js';
 import type { Endpoints } from './proxy-protocol.js';
+import type { Spill } from './spill.js';
 
 /** The frame types (spec.md, "Proxy tunnels"). */
 const Frame = {
@@ -53,6 +56,8 @@ const Frame = {
   Resume: 10,
   Ping: 11,
   Pong: 12,
+  Reclaim: 13,
+  Release: 14,
 } as const;
 
 /** The type (1 byte), the stream (6 bytes) and the length of the payload (3 bytes). */
@@ -99,6 +104,7 @@ interface StreamTransport {
   readonly send: (type: number, id: number, payload?: Buffer) => void;
   /** The bytes by which windows may still grow. */
   spare_bytes: number;
+  readonly spill: Spill | undefined;
 }
 
 /** One client connection inside a tunnel. */
@@ -109,12 +115,14 @@ export class TunnelStream extends Channel {
   #credit_bytes = MIN_WINDOW_BYTES;
   /** The window that this side grants, and the received bytes that its listener has not taken yet. */
   #window_bytes = MIN_WINDOW_BYTES;
-  #queued_bytes = 0;
-  /** Consumed, and not yet returned to the sender as credit. */
+  #unread_bytes = 0;
+  /** Consumed, and not yet returned to the sender as credit. Negative while a spill has left the window overfull. */
   #consumed_bytes = 0;
+  /** Whether data has arrived since the last `reclaimIfIdle`. */
+  #has_input = false;
 
   constructor(transport: StreamTransport, id: number) {
-    super();
+    super(transport.spill);
     this.#transport = transport;
     this.#id = id;
     this.onClosed(() => (transport.spare_bytes += this.#window_bytes - MIN_WINDOW_BYTES));
@@ -131,14 +139,49 @@ export class TunnelStream extends Channel {
   }
 
   onInput(input: ChannelInput): void {
-    if (typeof input !== 'string') this.#queued_bytes += input.length;
-    if (this.#queued_bytes > this.#window_bytes + WINDOW_SLACK_BYTES) this.drop();
+    if (typeof input !== 'string') this.#unread_bytes += input.length;
+    this.#has_input = true;
+    const excess_bytes = this.#unread_bytes + Math.min(0, this.#consumed_bytes) - this.#window_bytes;
+    if (excess_bytes > WINDOW_SLACK_BYTES) this.drop();
     else this.receive(input);
   }
 
   onCredit(bytes: number): void {
     this.#credit_bytes += bytes;
     if (this.#credit_bytes > 0) this.drained();
+  }
+
+  /** Requests the unused credit of a large window, if no data has arrived since the last call. */
+  reclaimIfIdle(): void {
+    const has_grown = this.#window_bytes > MIN_WINDOW_BYTES;
+    if (has_grown && !this.#has_input) this.#transport.send(Frame.Reclaim, this.#id);
+    this.#has_input = false;
+  }
+
+  onReclaim(): void {
+    const bytes = this.#credit_bytes - MIN_WINDOW_BYTES;
+    if (bytes <= 0) return;
+    this.#credit_bytes -= bytes;
+    this.#transport.send(Frame.Release, this.#id, encodeBytes(bytes));
+  }
+
+  /** Released credit is as if it had been used and consumed, and the window shrinks instead of returning it. */
+  onRelease(released_bytes: number): void {
+    const granted_bytes = this.#window_bytes - this.#unread_bytes - this.#consumed_bytes;
+    const bytes = Math.max(0, Math.min(released_bytes, granted_bytes));
+    this.#consumed_bytes += bytes;
+    this.#shrinkWindow(bytes);
+  }
+
+  protected spilled(bytes: number): void {
+    this.#shrinkWindow(bytes);
+  }
+
+  #shrinkWindow(max_bytes: number): void {
+    const bytes = Math.min(max_bytes, this.#window_bytes - MIN_WINDOW_BYTES);
+    this.#window_bytes -= bytes;
+    this.#consumed_bytes -= bytes;
+    this.#transport.spare_bytes += bytes;
   }
 
   protected sendData(chunk: Buffer): boolean {
@@ -160,28 +203,36 @@ export class TunnelStream extends Channel {
   }
 
   protected consumed(bytes: number): void {
-    this.#queued_bytes -= bytes;
+    this.#unread_bytes -= bytes;
     this.#consumed_bytes += bytes;
     if (this.#consumed_bytes < MIN_WINDOW_BYTES / 2) return;
-    const wanted_bytes = Math.min(WINDOW_GROWTH * this.#window_bytes, MAX_WINDOW_BYTES) - this.#window_bytes;
-    const growth_bytes = this.#queued_bytes > 0 ? 0 : Math.min(wanted_bytes, this.#transport.spare_bytes);
+    const target_bytes = Math.min(
+      WINDOW_GROWTH * this.#window_bytes,
+      MAX_WINDOW_BYTES,
+      this.read_ahead_bytes,
+    );
+    const wanted_bytes = Math.max(0, target_bytes - this.#window_bytes);
+    const growth_bytes = this.#unread_bytes > 0 ? 0 : Math.min(wanted_bytes, this.#transport.spare_bytes);
     this.#transport.spare_bytes -= growth_bytes;
     this.#window_bytes += growth_bytes;
-    const credit = Buffer.allocUnsafe(4);
-    credit.writeUInt32BE(this.#consumed_bytes + growth_bytes);
+    const credit = encodeBytes(this.#consumed_bytes + growth_bytes);
     this.#consumed_bytes = 0;
     this.#transport.send(Frame.Credit, this.#id, credit);
   }
+}
+
+/** The payload of Credit and Release. */
+function encodeBytes(bytes: number): Buffer {
+  const payload = Buffer.allocUnsafe(4);
+  payload.writeUInt32BE(bytes);
+  return payload;
 }
 
 /** The framing and the table of streams, which are the same on both sides. */
 abstract class Tunnel {
   readonly #socket: Socket;
   readonly #streams = new Map<number, TunnelStream>();
-  readonly #transport: StreamTransport = {
-    send: (type, id, payload) => this.send(type, id, payload),
-    spare_bytes: WINDOW_BUDGET_BYTES,
-  };
+  readonly #transport: StreamTransport;
   /** The beginning of a header or of a control frame. */
   #partial: Buffer | undefined;
   /** The Data frame whose payload is arriving. */
@@ -194,7 +245,10 @@ abstract class Tunnel {
   /** A peer ignores unknown frames, so its silence is a failure only if it has sent Ping or Pong before. */
   #supports_ping = false;
   #onProbeSuccess: (() => void) | undefined;
-  readonly #stopChecks = atEveryTick(PING_INTERVAL_MS, () => this.checkLiveness());
+  readonly #stopChecks = atEveryTick(PING_INTERVAL_MS, () => {
+    this.checkLiveness();
+    this.reclaimWindows();
+  });
 
   readonly #max_silent_checks: number;
   protected readonly response_timeout_ms: number;
@@ -202,7 +256,12 @@ abstract class Tunnel {
   /**
    * A pause that causes no failover must not reset clients either, so a long grace period extends the limits.
    */
-  constructor(socket: Socket, grace_ms = 0) {
+  constructor(socket: Socket, grace_ms = 0, spill?: Spill) {
+    this.#transport = {
+      send: (type, id, payload) => this.send(type, id, payload),
+      spare_bytes: WINDOW_BUDGET_BYTES,
+      spill,
+    };
     this.response_timeout_ms = Math.max(RESPONSE_TIMEOUT_MS, grace_ms);
     this.#max_silent_checks = Math.max(MAX_SILENT_CHECKS, (2 * grace_ms) / PING_INTERVAL_MS);
     this.#socket = socket;
@@ -243,6 +302,12 @@ abstract class Tunnel {
     if (this.#silent_checks >= this.#max_silent_checks) this.close();
     // A side that receives data pings too: on a slow link, the sender's own Ping is queued behind that data.
     else if (expects_input) this.send(Frame.Ping);
+  }
+
+  /** A connection that stays open after a download would otherwise retain its window. */
+  reclaimWindows(): void {
+    if (this.#transport.spare_bytes > WINDOW_BUDGET_BYTES / 2) return;
+    for (const stream of this.#streams.values()) stream.reclaimIfIdle();
   }
 
   close(): void {
@@ -310,13 +375,19 @@ abstract class Tunnel {
     this.#partial = at < bytes.length ? bytes.subarray(at) : undefined;
   }
 
-  #onFrame(type: number, id: number, payload: Buffer): void {
+  #onStreamFrame(type: number, id: number, payload: Buffer): void {
     const stream = this.#streams.get(id);
     if (type === Frame.End) stream?.onInput('end');
     else if (type === Frame.Reset) stream?.onInput('reset');
     else if (type === Frame.Credit && payload.length === 4) stream?.onCredit(payload.readUInt32BE());
+    else if (type === Frame.Reclaim) stream?.onReclaim();
+    else if (type === Frame.Release && payload.length === 4) stream?.onRelease(payload.readUInt32BE());
+  }
+
+  #onFrame(type: number, id: number, payload: Buffer): void {
+    this.#onStreamFrame(type, id, payload);
     // Queued output also proves liveness, and a peer that does not read must not make the queue grow.
-    else if (type === Frame.Ping && !this.#socket.writableNeedDrain) this.send(Frame.Pong);
+    if (type === Frame.Ping && !this.#socket.writableNeedDrain) this.send(Frame.Pong);
     if (type === Frame.Ping || type === Frame.Pong) this.#supports_ping = true;
     if (type === Frame.Pong) {
       this.#onProbeSuccess?.();
@@ -401,8 +472,9 @@ export class TunnelServer extends Tunnel {
     mappings: readonly PortMapping[],
     onStream: (stream: TunnelStream, request: StreamRequest) => void,
     grace_ms?: number,
+    spill?: Spill,
   ) {
-    super(socket, grace_ms);
+    super(socket, grace_ms, spill);
     this.#onStream = onStream;
     this.send(Frame.Hello, 0, encodeMappings(mappings));
   }

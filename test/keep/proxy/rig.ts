@@ -1,6 +1,10 @@
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
+import { rmSync } from 'node:fs';
 import { createServer as createHttpServer, type RequestListener, type Server as HttpServer } from 'node:http';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { errorCode } from '../../../src/common/errors.js';
 import type { Address } from '../../../src/core/types/address.js';
 import { OutputGate } from '../../../src/keep/proxy/output-gate.js';
@@ -21,6 +25,7 @@ export interface TestProxy {
   readonly port: number;
   /** The port on which it accepts tunnels. */
   readonly node_port: number;
+  readonly spill_dir: string;
   readonly codes: string[];
   readonly gate: OutputGate;
   /** The numbers of the outputs that wait in the gate, while `is_withholding` is set. */
@@ -66,6 +71,7 @@ export class Rig {
 
   async node(options: Partial<ProxyOptions> = {}): Promise<TestProxy> {
     const [port = 0] = await freePorts(1);
+    const spill_dir = join(tmpdir(), `paxosd-spill-${randomUUID()}`);
     const gate = new OutputGate(() => undefined);
     const proxy: ProgramProxy = new ProgramProxy({
       listen: [local(port)],
@@ -77,6 +83,7 @@ export class Rig {
       drain_ms: 60_000,
       wait_ms: 60_000,
       max_connections: 100,
+      spill_dir,
       log: (_, code) => void node.codes.push(code),
       upstream: () => node.upstream,
       isProgram: () => true,
@@ -94,13 +101,14 @@ export class Rig {
       createServer({ noDelay: true }, (socket) => proxy.acceptTunnel(socket)),
     );
     const node: TestProxy = {
-      ...{ proxy, port, node_port, gate, codes: [], withheld: [] },
+      ...{ proxy, port, node_port, spill_dir, gate, codes: [], withheld: [] },
       ...{ is_withholding: false, upstream: undefined },
     };
     const timer = setInterval(() => proxy.poll(node.upstream !== undefined), 5);
     this.defer(() => {
       clearInterval(timer);
       proxy.close();
+      rmSync(spill_dir, { recursive: true, force: true, maxRetries: 3 });
     });
     await proxy.open();
     return node;
