@@ -19,6 +19,8 @@ services:
       PAXOSD_KEY: /run/secrets/cluster.key
       PAXOSD_BACKUP_KEY: /run/secrets/backup.key
       PAXOSD_DATA_DIR: /var/lib/paxosd/node
+    read_only: true # a write outside the volume fails, instead of being lost in a failover
+    tmpfs: [/tmp, /run]
     volumes: ['notes:/data:nocopy', 'node:/var/lib/paxosd']
     secrets: [cluster.key, backup.key]
     healthcheck:

@@ -4,6 +4,7 @@ import { readText } from '../../project/docs/markdown.js';
 import { substitute } from '../../support/patterns.js';
 import { containerGuide } from './systems/guide.js';
 import {
+  createCertificate,
   GATEWAY_ADDRESS,
   guideSettings,
   Hosts,
@@ -19,6 +20,7 @@ import { describeSystems, succeed, useSite, type System } from './systems/system
 /** Runs the commands of docs/guides/containers.md with Debian's Docker, on three systems that reach no registry. */
 
 const EXEC = 'docker compose exec notes';
+const UPLOAD = ['--request', 'PUT', '--data', 'Soup'];
 const RECREATE = containerGuide('up --detach --wait');
 
 /** Builds a version of the Debian image that renames its table. The earlier version would then find no notes. */
@@ -104,9 +106,38 @@ function onThreeHosts(): void {
   });
 
   describeSystems('with Debian and two volumes', () => {
+    it('lists an upload outside the volume of the original container', async () => {
+      await curl(...UPLOAD, `http://${hosts.first.address}:8000/files/menu.txt`);
+      expect(await hosts.first.run(containerGuide('docker diff'))).to.include('A /app/uploads/menu.txt');
+    });
+
     followRecipe(DEBIAN, {
       instructions: containerGuide('ln -s', 'dockerfile'),
       before_start: containerGuide('notes-config:/old'),
+    });
+
+    it('fails an upload outside the volume', async () => {
+      const url = `https://${GATEWAY_ADDRESS}/files/menu.txt`;
+      expect(await curl(...UPLOAD, url).catch(String)).to.include('returned error: 502');
+      await (await hosts.primary()).until('docker compose logs notes', 'Read-only file system');
+    });
+
+    it('checks its continuous backup on a read-only root', () =>
+      hosts.first.until(hosts.inspectBackup('--check'), '1 of 1 databases passed'));
+
+    it('serves a renewed certificate', async () => {
+      const { first } = hosts;
+      await first.write('renew.sh', containerGuide('RENEWED_LINEAGE'));
+      const renewed = `${site().files}/renewed`;
+      await createCertificate(renewed);
+      // The second renewal restores the certificate that the other steps trust.
+      for (const lineage of ['/mnt/files/renewed', '/mnt/files']) {
+        await first.run(`chmod +x renew.sh && cd / && RENEWED_LINEAGE=${lineage} ~/renew.sh`);
+        await first.until(
+          `curl --fail --cacert ${lineage}/fullchain.pem --connect-to ::${first.address}: https://${GATEWAY_ADDRESS}/`,
+        );
+      }
+      await hosts.healthy();
     });
 
     it('passes the drill', async () => {
@@ -232,9 +263,10 @@ function onThreeHosts(): void {
     });
   });
 
-  describeSystems('without a shell, read-only and with its own user', () => {
+  describeSystems('without a shell or /tmp, and with its own user', () => {
     followRecipe(SCRATCH, {
-      service: { read_only: true, environment: { PAXOSD_HEALTH_URL: '/api/health' } },
+      service: { environment: { PAXOSD_HEALTH_URL: '/api/health' } },
+      omitted: ['tmpfs'],
     });
 
     it('checks the databases in its continuous backup', () =>

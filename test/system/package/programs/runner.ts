@@ -1,6 +1,7 @@
 /**
  * Takes a real program through the container recipe with the default timeouts: twice around the cluster, through a kill
  * under load, and through a restore onto empty volumes. Clients write to all three proxies, without the gateway.
+ * The containers have a writable root.
  */
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -91,7 +92,7 @@ function declareSteps(
   });
 
   it('retains its data in a cluster', async () => {
-    await hosts.deploy({ data: program.data, service: serviceOf(program) });
+    await hosts.deploy({ data: program.data, service: serviceOf(program), omitted: ['read_only', 'tmpfs'] });
     notes.client = clientOf(
       name,
       session,

@@ -32,6 +32,8 @@ export interface Deployment {
   readonly instructions?: string;
   /** Settings that Compose merges into the service. */
   readonly service?: object;
+  /** The names of the recipe's settings that are removed from the service. */
+  readonly omitted?: readonly string[];
   /** Runs on the first host once the original container is removed. */
   readonly before_start?: string;
 }
@@ -62,11 +64,7 @@ export class Hosts {
     const minio = new Program('minio', command, { env, cwd: home });
     await hosts.first.until(`curl --fail ${S3_ADDRESS}/minio/health/cluster`);
     expect(minio.running, minio.stderr).to.equal(true);
-    await succeed(
-      ['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-noenc', '-subj', '/CN=notes']
-        .concat('-addext', `subjectAltName=IP:${GATEWAY_ADDRESS}`)
-        .concat('-out', hosts.certificate, '-keyout', `${site.files}/privkey.pem`),
-    );
+    await createCertificate(site.files);
     return hosts;
   }
 
@@ -109,6 +107,7 @@ export class Hosts {
     data = '/data',
     instructions = '',
     service = {},
+    omitted = [],
     before_start = '',
   }: Deployment): Promise<void> {
     this.#deployments++;
@@ -119,7 +118,7 @@ export class Hosts {
     const [, path = '', args = '', user = ''] = /^(".*?") (\[.*\]) (.*)/.exec(output)!;
     const command = [JSON.parse(path) as string, ...(JSON.parse(args) as string[])];
     await this.first.write('notes.Containerfile', wrappingContainerfile(command) + instructions);
-    await this.#writeFiles(data, service);
+    await this.#writeFiles(data, service, this.#has_gateway ? omitted : [...omitted, 'include']);
 
     await this.onAll(containerGuide('docker volume create'));
     if (user !== '') {
@@ -138,12 +137,10 @@ export class Hosts {
     ).trim();
   }
 
-  async #writeFiles(data: string, service: object): Promise<void> {
+  async #writeFiles(data: string, service: object, omitted: readonly string[]): Promise<void> {
     const compose = substitute(containerGuide('PAXOSD_KEEP', 'yaml'), [/\/data/g, data]);
-    await this.first.write(
-      'compose.yaml',
-      this.#has_gateway ? compose : substitute(compose, [/^include:.*/m, '']),
-    );
+    const removals = omitted.map((name) => [new RegExp(`^ *${name}:.*`, 'm'), ''] as const);
+    await this.first.write('compose.yaml', substitute(compose, ...removals));
     const env = substitute(
       containerGuide('PAXOSD_JOIN', 'ini'),
       ['eth0', 'host0'],
@@ -251,4 +248,14 @@ export class Hosts {
 /** The settings of a service in a block of the guide. */
 export function guideSettings(text: string): object {
   return parse(containerGuide(text, 'yaml')) as object;
+}
+
+/** Creates a self-signed certificate for the gateway, with the file names of Certbot. */
+export async function createCertificate(directory: string): Promise<void> {
+  mkdirSync(directory, { recursive: true });
+  await succeed(
+    ['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-noenc', '-subj', '/CN=notes']
+      .concat('-addext', `subjectAltName=IP:${GATEWAY_ADDRESS}`)
+      .concat('-out', `${directory}/fullchain.pem`, '-keyout', `${directory}/privkey.pem`),
+  );
 }

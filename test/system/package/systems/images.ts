@@ -29,7 +29,10 @@ const ABOUT = `    settings = Path("/config/notes.conf").read_text().strip()
             client = [self.headers[name] for name in ("x-forwarded-for", "x-forwarded-proto")]
             return self.answer(200, f"{client} {self.settings} {os.getenv('NOTES_TITLE')}".encode())`;
 
-/** The entrypoint switches users. Its NODE_OPTIONS would stop paxosd's runtime, and it has a file in /data. */
+/**
+ * The entrypoint switches users. Its NODE_OPTIONS would stop paxosd's runtime, it has a file in /data, and it stores
+ * uploads outside that volume.
+ */
 export const DEBIAN: Image = {
   parts: ['python'],
   base: 'python',
@@ -38,6 +41,7 @@ export const DEBIAN: Image = {
       readText('examples/notes/notes.py'),
       ['import sys', 'import os, sys'],
       ['"127.0.0.1"', 'os.getenv("NOTES_ADDRESS", "")'],
+      [/^UPLOADS = .*/m, 'UPLOADS = Path("/app/uploads")'],
       ['    def do_GET(self) -> None:', ABOUT],
     ),
     'config/notes.conf': 'theme=default',
@@ -49,7 +53,7 @@ export const DEBIAN: Image = {
       chown -R 1000:1000 /data
       exec setpriv --reuid 1000 --regid 1000 --clear-groups python3 /notes.py 8000 /data/notes.db`,
   },
-  setup: 'chmod +x entrypoint.sh usr/bin/notes-admin',
+  setup: 'chmod +x entrypoint.sh usr/bin/notes-admin && install -d -o 1000 app',
   instructions: ['ENV NODE_OPTIONS=--require=/missing.js dotted.name=a=b'],
   command: ['/entrypoint.sh', 'serve'],
   path: '/',
