@@ -48,6 +48,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   'keep/control': 'quick',
   'keep/database-names': 'quick',
   'keep/directory/attachments': 'quick',
+  'keep/directory/directory-marker': 'quick',
   'keep/directory/extract': 'quick',
   'keep/directory/failed-flush': 'quick',
   'keep/directory/kept-directory': 'quick',

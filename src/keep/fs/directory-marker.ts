@@ -13,10 +13,21 @@
  *
  * - A missing marker is safe, and so is one that covers too little. One that covers too much is not, so a
  *   marker that must shrink is deleted if it cannot be written.
- * - It is flushed under a temporary name and then renamed, so a crash leaves the old or the new one.
+ * - A crash leaves the old or the new marker. It is flushed under a temporary name and then renamed, or renewed
+ *   in place if that changes only one sector.
  */
-import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  constants,
+  fdatasyncSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
+import { writeFullySync } from '../../common/file-io.js';
 import { flushFileSync } from '../store/flush.js';
 import { unlessGone } from './paths.js';
 import type { Tree } from './tree.js';
@@ -31,6 +42,8 @@ const PROGRAM_LEASE_MS = 6_000;
 /** File timestamps lag behind the clock by up to one tick. */
 export const TICK_MS = 20;
 const MAX_PERIODS = 8;
+/** The smallest unit that a disk writes as a whole. */
+const SECTOR_BYTES = 512;
 
 /** Which node last maintained the directory, and when. */
 export interface DirectoryMarker {
@@ -60,7 +73,7 @@ export interface DirectoryMarker {
 export function readDirectoryMarker(state_path: string): DirectoryMarker | undefined {
   try {
     const marker = JSON.parse(
-      readFileSync(join(state_path, DIRECTORY_MARKER), 'utf8'),
+      readStableText(join(state_path, DIRECTORY_MARKER)),
     ) as Partial<DirectoryMarker> | null;
     return typeof marker?.journal === 'string' && Array.isArray(marker.periods)
       ? (marker as DirectoryMarker)
@@ -68,6 +81,48 @@ export function readDirectoryMarker(state_path: string): DirectoryMarker | undef
   } catch {
     return undefined;
   }
+}
+
+/** A read during a renewal in place can mix the digits of two times, so it counts only if the next agrees. */
+function readStableText(path: string): string {
+  let text = readFileSync(path, 'utf8');
+  for (;;) {
+    const again = readFileSync(path, 'utf8');
+    if (again === text) return text;
+    text = again;
+  }
+}
+
+/**
+ * Overwrites the marker durably, if a power failure cannot tear that write. This changes one block, whereas a
+ * new file changes about ten. Returns false if the caller must replace the file instead.
+ */
+function overwriteDirectoryMarker(state_path: string, marker: DirectoryMarker): boolean {
+  const bytes = Buffer.from(JSON.stringify(marker));
+  try {
+    const fd = openSync(join(state_path, DIRECTORY_MARKER), constants.O_RDWR | constants.O_NOFOLLOW);
+    try {
+      if (!differInOneSector(readFileSync(fd), bytes)) return false;
+      writeFullySync(fd, bytes, 0);
+      fdatasyncSync(fd);
+      return true;
+    } finally {
+      closeSync(fd);
+    }
+  } catch {
+    return false;
+  }
+}
+
+/** Whether two contents have the same length, and are equal outside one sector. */
+function differInOneSector(before: Buffer, after: Buffer): boolean {
+  if (before.length !== after.length) return false;
+  let changed = 0;
+  for (let start = 0; start < after.length; start += SECTOR_BYTES) {
+    const end = start + SECTOR_BYTES;
+    if (!before.subarray(start, end).equals(after.subarray(start, end))) changed++;
+  }
+  return changed <= 1;
 }
 
 /** `draft` is a name that no other process writes to. Returns false if the previous marker remains. */
@@ -175,6 +230,8 @@ export class MarkerWriter {
   #settled_ms: number;
   /** Since when the program is paused. Slow disks pause it often, so a pause alone writes nothing. */
   #paused_ms: number | undefined;
+  /** Whether the directory was flushed since this writer last renamed a marker into it. */
+  #is_name_durable = false;
   /** See `DirectoryMarker.entry`. It is stored with the next write. */
   entry: number;
 
@@ -225,8 +282,23 @@ export class MarkerWriter {
     }
   }
 
+  /** This recurs every few seconds for as long as the program runs, so it avoids a new file. */
   #renew(lease_ms: number): void {
-    if (Date.now() + lease_ms / 2 >= this.#until_ms) this.#writeWithLease(lease_ms);
+    if (Date.now() + lease_ms / 2 < this.#until_ms) return;
+    this.#until_ms = Date.now() + lease_ms;
+    const is_renewed = this.#tryFlushName() && overwriteDirectoryMarker(this.#state_path, this.#marker);
+    if (!is_renewed) this.#writeWithLease(lease_ms);
+  }
+
+  /** Otherwise a power failure could bring back the replaced file, which no renewal in place has reached. */
+  #tryFlushName(): boolean {
+    try {
+      if (!this.#is_name_durable) flushFileSync(this.#state_path);
+      this.#is_name_durable = true;
+    } catch {
+      // The marker is replaced instead.
+    }
+    return this.#is_name_durable;
   }
 
   #coverAll(): void {
@@ -270,10 +342,12 @@ export class MarkerWriter {
 
   #writeWithLease(lease_ms: number): void {
     this.#until_ms = Date.now() + lease_ms;
+    this.#is_name_durable = false;
     writeDirectoryMarker(this.#state_path, this.#marker, 'marker.new');
   }
 
   #narrow(): void {
+    this.#is_name_durable = false;
     narrowDirectoryMarker(this.#state_path, this.#marker, 'marker.new');
   }
 
