@@ -34,7 +34,7 @@ import { whyInsideOtherNode } from './program/locks/nested-paths.js';
 import { ProgramPaths } from './program/paths/program-paths.js';
 import type { PathAlias } from './fs/aliases.js';
 import type { Program } from './program/process/supervisor.js';
-import { VolumeMonitor, type Volume } from './program/files/volume-monitor.js';
+import { NO_DEMAND, VolumeMonitor, type Demand, type Volume } from './program/files/volume-monitor.js';
 import { ControlClient, unlessUnavailable } from './replica/control.js';
 import { tryResolveLinks } from './sqlite/paths.js';
 import { hasOtherFiles } from './primary/state-machine.js';
@@ -69,7 +69,7 @@ export interface ProgramDataOptions extends DataSettings {
   readonly ports: readonly number[];
   readonly program: Program;
   readonly state: () => ProgramState;
-  readonly hasClients: () => boolean;
+  readonly demand: () => Demand;
   /** Undefined until the node has started. */
   readonly peers: () => ReplicationPeers | undefined;
 }
@@ -146,7 +146,7 @@ export class ProgramData {
     this.#volumes = new VolumeMonitor({
       volumes: () => this.#listVolumes(),
       timer: () => options.peers()?.flush_timer,
-      isServing: () => this.#is_primary && options.hasClients(),
+      demand: () => (this.#is_primary ? options.demand() : NO_DEMAND),
       log,
     });
   }

@@ -139,7 +139,10 @@ export class ProgramManager {
       ports,
       program,
       state: () => this.#state,
-      hasClients: () => this.#proxy.counts.connections > 0,
+      demand: () => ({
+        responses: this.#stats.traffic.responses,
+        longest_wait_ms: Math.max(this.#gate.longest_wait_ms, this.#proxy.longest_unanswered_ms),
+      }),
       peers: () => this.#cluster?.peers,
     });
     this.#data = data;

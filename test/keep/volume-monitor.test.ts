@@ -4,8 +4,11 @@ import type { FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   DEADLINE_POLLS,
+  NO_DEMAND,
+  POLLS_PER_CHECK,
   POLLS_PER_PROBE,
   VolumeMonitor,
+  type Demand,
 } from '../../src/keep/program/files/volume-monitor.js';
 import { eventually } from '../support/process.js';
 import { systemError } from '../support/system-faults.js';
@@ -14,8 +17,11 @@ import { useTempDirectory } from '../support/temp-directory.js';
 describe('keep: the volume monitor', () => {
   const top = useTempDirectory('suite');
 
-  /** Monitors two databases on one device. `onCall` receives each system call of the probe. */
-  function monitorWith(onCall: (call: string) => Promise<void> | undefined): [VolumeMonitor, string[]] {
+  /** Monitors two databases on one device. `onCall` receives each check, and each system call of the probe. */
+  function monitorWith(
+    onCall: (call: string) => Promise<void> | undefined,
+    demand = (): Demand => NO_DEMAND,
+  ): [VolumeMonitor, string[]] {
     const logged: string[] = [];
     const file = {
       stat: async () => (await onCall('stat'), { dev: 1 }),
@@ -26,6 +32,8 @@ describe('keep: the volume monitor', () => {
     const monitor = new VolumeMonitor({
       volumes: () => ['a.db', 'b.db'].map((name) => ({ name, directory: top() })),
       log: (level, code) => logged.push(`${level} ${code}`),
+      demand,
+      check: async () => onCall('check'),
       create: async () => (await onCall('create'), file as unknown as FileHandle),
     });
     return [monitor, logged];
@@ -34,15 +42,59 @@ describe('keep: the volume monitor', () => {
   it('leaves no file, and accepts a directory that does not exist yet', async () => {
     const volumes = [top(), join(top(), 'missing')].map((directory) => ({ name: directory, directory }));
     const monitor = new VolumeMonitor({ volumes: () => volumes, log: () => undefined });
-    await monitor.poll();
+    for (let i = 0; i <= POLLS_PER_CHECK; i++) await monitor.poll();
     expect([monitor.problem, readdirSync(top())]).to.deep.equal([undefined, []]);
   });
 
-  it('flushes a healthy device once in several polls', async () => {
-    let flushes = 0;
-    const [monitor] = monitorWith((call) => void (flushes += Number(call === 'flush')));
-    for (let i = 0; i < 3 * POLLS_PER_PROBE; i++) await monitor.poll();
-    expect(flushes).to.equal(3);
+  for (const [title, demandAt, probes, checks] of [
+    ['without requests', () => NO_DEMAND, 1, POLLS_PER_PROBE / POLLS_PER_CHECK - 1],
+    ['during a long poll', (s) => ({ responses: 0, longest_wait_ms: 1 + 1_000 * s }), 2, POLLS_PER_PROBE - 2],
+    [
+      'with quick requests',
+      (s) => ({ responses: s, longest_wait_ms: 0 }),
+      POLLS_PER_PROBE / POLLS_PER_CHECK,
+      0,
+    ],
+    ['while requests wait', (s) => ({ responses: s, longest_wait_ms: 5_000 }), POLLS_PER_PROBE, 0],
+  ] satisfies [string, (s: number) => Demand, number, number][]) {
+    it(`makes ${probes} probes and ${checks} checks a minute ${title}`, async () => {
+      const calls: string[] = [];
+      let second = 0;
+      const [monitor] = monitorWith(
+        (call) => void calls.push(call),
+        () => demandAt(second),
+      );
+      for (; second < POLLS_PER_PROBE; second++) await monitor.poll();
+      const count = (call: string): number => calls.filter((one) => one === call).length;
+      // Each volume is checked, but only one per device is flushed.
+      expect([count('flush'), count('check')]).to.deep.equal([probes, 2 * checks]);
+    });
+  }
+
+  it('reports an idle volume at the first check that fails', async () => {
+    let is_broken = false;
+    const [monitor] = monitorWith((call) =>
+      is_broken ? Promise.reject(systemError('EROFS', call)) : undefined,
+    );
+    await monitor.poll();
+    is_broken = true;
+    for (let i = 0; i < POLLS_PER_CHECK; i++) await monitor.poll();
+    expect(monitor.problem).to.include('read-only');
+  });
+
+  it('reports a check that hangs, until it returns', async () => {
+    let thaw: (() => void) | undefined;
+    const [monitor] = monitorWith((call) =>
+      call === 'check' && thaw === undefined ? new Promise((resolve) => (thaw = resolve)) : undefined,
+    );
+    for (let i = 0; i < POLLS_PER_CHECK; i++) await monitor.poll();
+    const checking = monitor.poll();
+    await eventually('the check', () => thaw, { poll_ms: 1 });
+    for (let i = 0; i < DEADLINE_POLLS; i++) await monitor.poll();
+    expect([monitor.is_hung, monitor.problem?.includes('frozen')]).to.deep.equal([true, true]);
+    thaw!();
+    await checking;
+    expect(monitor.problem).to.equal(undefined);
   });
 
   for (const [call, code, remedy] of [

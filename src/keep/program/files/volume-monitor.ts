@@ -1,7 +1,11 @@
 /**
- * Detects a full or broken volume on the primary and on replicas, by creating, flushing and deleting a small
- * file. While there is a `problem`, the program runs on another node if one is eligible. The problem clears
- * by itself when the checks pass again.
+ * Detects a full or broken volume on the primary and on replicas. While there is a `problem`, the program runs
+ * on another node if one is eligible. The problem clears by itself when the tests pass again.
+ *
+ * Only a *probe*, which creates, flushes and deletes a small file, shows that a volume accepts writes. But it
+ * writes about 50 kB, which wears out the SD card of an idle node. Most tests are therefore *checks*, which
+ * write nothing, and still find a volume that is frozen, stalled, read-only, failed or out of inodes. A check
+ * that fails only causes a probe, which names the cause. The free space is read at every poll.
  *
  * A stalled volume blocks system calls indefinitely, and the node must still vote. All calls are therefore
  * asynchronous and made one at a time, so stalled volumes occupy only one thread of libuv's pool.
@@ -11,11 +15,17 @@ import { join } from 'node:path';
 import { errorCode } from '../../../common/errors.js';
 import type { Log } from '../../../common/logging.js';
 import { DiskSpace } from './disk-space.js';
-import { createUnnamed, PROBE_DATA } from '../../../common/probe-file.js';
+import { checkWritable, createUnnamed, PROBE_DATA } from '../../../common/probe-file.js';
 import type { FlushTimer } from '../../../cluster/members/pace-monitor.js';
 
-/** A healthy volume is probed at every this many polls, so that an idle node rarely flushes. */
-export const POLLS_PER_PROBE = 5;
+/** A healthy volume is tested at every this many polls, unless a client is waiting. */
+export const POLLS_PER_CHECK = 5;
+
+/** Without clients, one test in this many polls is a probe. It also finds an exceeded quota. */
+export const POLLS_PER_PROBE = 60;
+
+/** A request that has waited for less than this has arrived since the previous poll, which may have been late. */
+const NEW_REQUEST_MS = 1_500;
 
 /**
  * A system call of the probe may take this many polls, because a flush waits behind the program's writes.
@@ -47,13 +57,23 @@ export interface Volume {
   readonly directory: string;
 }
 
+/** The clients of the program on this node. */
+export interface Demand {
+  /** A counter that changes with each response. */
+  readonly responses: number;
+  /** The longest time for which a request in progress has waited; 0 if there is none. */
+  readonly longest_wait_ms: number;
+}
+
+export const NO_DEMAND: Demand = { responses: 0, longest_wait_ms: 0 };
+
 export interface VolumeMonitorOptions {
   readonly volumes: () => readonly Volume[];
   readonly log: Log;
-  /** Times the probes, which detects a volume that is only slow. */
+  /** Times the tests, which detects a volume that is only slow. */
   readonly timer?: () => FlushTimer | undefined;
-  /** Whether clients may be waiting for the program on this node. */
-  readonly isServing?: () => boolean;
+  readonly demand?: () => Demand;
+  readonly check?: (directory: string) => Promise<void>;
   readonly create?: (directory: string) => Promise<FileHandle>;
 }
 
@@ -63,7 +83,10 @@ export class VolumeMonitor {
   /** The volume of the system call in progress, and the polls since it began. */
   #pending: { readonly name: string; polls: number } | undefined;
   readonly #without_inodes = new Set<string>();
+  #polls_to_check = 0;
   #polls_to_probe = 0;
+  /** `Demand.responses` at the last probe. */
+  #probed_responses = 0;
   #full: string | undefined;
   #broken: { readonly name: string; readonly text: string } | undefined;
 
@@ -109,12 +132,49 @@ export class VolumeMonitor {
     }
     this.#full = full;
     if (full !== undefined) return;
-    // Probe at every poll if a change must be noticed at once: a recovery, or a failure that delays clients.
-    if (this.#broken === undefined && this.#options.isServing?.() !== true) {
-      this.#polls_to_probe--;
-      if (this.#polls_to_probe > 0) return;
+    const demand = this.#options.demand?.() ?? NO_DEMAND;
+    this.#polls_to_check--;
+    this.#polls_to_probe--;
+    const test = this.#dueTest(demand);
+    if (test === undefined) return;
+    this.#polls_to_check = POLLS_PER_CHECK;
+    if (test === 'check' && (await this.#passChecks(volumes))) {
+      this.#report(undefined);
+      return;
     }
     this.#polls_to_probe = POLLS_PER_PROBE;
+    this.#probed_responses = demand.responses;
+    await this.#probeAll(volumes);
+  }
+
+  #dueTest({ responses, longest_wait_ms }: Demand): 'probe' | 'check' | undefined {
+    // A recovery must be noticed at once.
+    if (this.#broken !== undefined || this.#polls_to_probe <= 0) return 'probe';
+    // A response may have reported a failed write.
+    const has_responded = responses !== this.#probed_responses;
+    // A failure that delays clients is urgent too, but a long poll alone must not cause a write every second.
+    if (longest_wait_ms > 0) return has_responded || longest_wait_ms < NEW_REQUEST_MS ? 'probe' : 'check';
+    if (this.#polls_to_check > 0) return undefined;
+    return has_responded ? 'probe' : 'check';
+  }
+
+  async #passChecks(volumes: readonly Volume[]): Promise<boolean> {
+    for (const { name, directory } of volumes) {
+      const timer = this.#options.timer?.();
+      timer?.onFlushStart(directory);
+      try {
+        await this.#timed(name, (this.#options.check ?? checkWritable)(directory));
+      } catch {
+        return false;
+      } finally {
+        timer?.onFlushEnd(directory);
+      }
+      if ((await this.#freeInodes(name, directory)) === 0) return false;
+    }
+    return true;
+  }
+
+  async #probeAll(volumes: readonly Volume[]): Promise<void> {
     const flushed = new Set<number>();
     for (const { name, directory } of volumes) {
       const timer = this.#options.timer?.();
