@@ -9,6 +9,8 @@ import { MAX_DATAGRAM_BYTES } from '../../src/core/types/limits.js';
 import {
   MessageType,
   type Accepted,
+  type Empty,
+  type Greeting,
   type Heartbeat,
   type PeerMessage,
 } from '../../src/core/types/message.js';
@@ -19,7 +21,7 @@ import {
   PROBE_INTERVAL_MS,
 } from '../../src/net/agents/coalescing.js';
 import { ListenError } from '../../src/net/common/listen-error.js';
-import { encodeMessage } from '../../src/wire/codec/codec.js';
+import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
 import { COALESCED_BYTES, FRAME_BYTES, WIDE_BYTES } from '../../src/wire/bytes/datagram.js';
 import { acceptRequest, decree, nack } from '../support/make.js';
 import { freeAddresses, Inbox, ManualClock, rawUdp, recordingLog, within, type RawUdp } from './support.js';
@@ -27,6 +29,7 @@ import { freeAddresses, Inbox, ManualClock, rawUdp, recordingLog, within, type R
 interface Node {
   readonly socket: AgentSocket;
   readonly messages: Inbox<{ from: AgentIndex; message: PeerMessage }>;
+  readonly greetings: Inbox<Greeting>;
   readonly drops: Inbox<DropCode>;
   readonly dones: Inbox<AgentIndex>;
 }
@@ -58,12 +61,14 @@ describe('net: UDP between agents', () => {
 
   async function open(index: AgentIndex, clock?: ManualClock, log = recordingLog().log): Promise<Node> {
     const messages: Node['messages'] = new Inbox('messages');
+    const greetings: Node['greetings'] = new Inbox('greetings');
     const drops: Node['drops'] = new Inbox('drops');
     const dones: Node['dones'] = new Inbox('Dones');
     const socket = newAgentSocket({
       self: index,
       agents,
       onMessage: (from, message) => messages.push({ from, message }),
+      onGreeting: (_from, greeting) => greetings.push(greeting),
       onDone: (from) => dones.push(from),
       onDropped: (code) => drops.push(code),
       log,
@@ -71,7 +76,7 @@ describe('net: UDP between agents', () => {
     });
     await socket.bind();
     cleanups.push(() => socket.close());
-    return { socket, messages, drops, dones };
+    return { socket, messages, greetings, drops, dones };
   }
 
   async function raw(address?: Address): Promise<RawUdp> {
@@ -98,6 +103,21 @@ describe('net: UDP between agents', () => {
     const [a, b] = [await open(SELF), await open(PEER)];
     a.socket.send(PEER, accepted(7, 'привет\n\u2028'), false);
     expect(await b.messages.next()).to.deep.equal({ from: SELF, message: accepted(7, 'привет\n\u2028') });
+  });
+
+  it('sends and receives an unchanged greeting in its short form', async () => {
+    const node = await open(SELF);
+    const peer = await raw(peer_address);
+    const text = '{"greeting":{"life":"a","count":10,"heard":10,"time_ms":5000,"accepts_repeat":true}}';
+    const { greeting } = (decodeMessage(text) as { message: Required<Empty> }).message;
+    node.socket.greet(PEER, greeting);
+    await peer.send(self, encodeMessage({ type: MessageType.Empty, greeting }, peer_address));
+    await peer.send(self, '{"repeat":"10,2,0,200"}');
+    const later = { ...greeting, count: 12, time_ms: 5_200 };
+    expect([await node.greetings.next(), await node.greetings.next()]).to.deep.equal([greeting, later]);
+    node.socket.greet(PEER, later);
+    await peer.datagrams.next();
+    expect(await peer.datagrams.next()).to.equal('{"repeat":"10,2,0,200"}');
   });
 
   it('keeps raw values in a datagram of only AcceptRequests, and decodes a mixed datagram in full', async () => {

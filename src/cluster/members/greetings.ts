@@ -339,6 +339,7 @@ export class Greetings {
       journals: journalsOf(this.#context),
       obstacle: this.#options.notReadyReason().slice(0, MAX_REASON_LENGTH),
       format: NEWEST_FORMAT,
+      accepts_repeat: true,
       ...this.#options.peerState(),
     };
   }

@@ -269,6 +269,8 @@ const GREETING = {
    * short.
    */
   flush_ms: optional(counter()),
+  /** The sender accepts short greetings (spec.md, "Short greetings"). Absent in releases up to 0.7.0. */
+  accepts_repeat: optional(FLAG),
 };
 
 /**
@@ -331,6 +333,8 @@ export const MESSAGES = {
      * there.
      */
     ticket: optional(TEXT),
+    /** Extension: a greeting, as its difference from an earlier one (spec.md, "Short greetings"). */
+    repeat: optional(TEXT),
   },
   /** Proposer → agents: requests a promise for the entire log, and a report from `entry` on. */
   Prepare: {

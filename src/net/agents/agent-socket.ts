@@ -11,7 +11,7 @@
  * - Delivery is best effort. A message may be dropped or reordered, and the sender is not told, because the
  *   core retransmits. Sending therefore never blocks, and every queue is bounded.
  * - `onMessage` receives only validated messages that come from a member's address and name that member as
- *   their sender. From an unknown address, only a greeting is examined.
+ *   their sender. From an unknown address, only a full greeting is examined.
  * - Heartbeats, Prepares and greetings bypass the throttle for unreachable peers, and have their own
  *   allowance in the send queue. Otherwise load could depose a leader, or prevent contact from resuming.
  * - Protocol messages share a datagram only after the peer has shown that it can parse such datagrams
@@ -101,7 +101,7 @@ export interface AgentSocket {
    * and `alone` is false. The caller must not modify the message, because a broadcast encodes it only once.
    */
   send(to: AgentIndex, message: PeerMessage, alone: boolean): void;
-  /** Sends a greeting immediately, in its own datagram. */
+  /** Sends a greeting immediately, in its own datagram, and shortened if possible (`short-greetings.ts`). */
   greet(to: AgentIndex, greeting: Greeting): void;
   /**
    * Returns whether `ticket` was offered to the peer at `end`. If so, the connection now carries large
@@ -245,8 +245,10 @@ class UdpAgentSocket implements AgentSocket {
 
   greet(to: AgentIndex, greeting: Greeting): void {
     const peer = this.#peers.find(to);
-    const text = encodeMessage({ type: MessageType.Empty, greeting }, this.#name);
-    if (peer !== undefined) this.#transmit(peer, Buffer.from(text), true);
+    if (peer === undefined) return;
+    const fields = peer.greetings.shorten(greeting);
+    const sender = fields.repeat === undefined ? this.#name : undefined;
+    this.#transmit(peer, Buffer.from(encodeMessage({ type: MessageType.Empty, ...fields }, sender)), true);
   }
 
   redeem(end: StreamEnd, ticket: string): boolean {
@@ -386,7 +388,8 @@ class UdpAgentSocket implements AgentSocket {
     if (isPeerMessage(message)) this.#options.onMessage(peer.index, message);
     else if (message.type === MessageType.Done) this.#options.onDone(peer.index);
     else if (message.type === MessageType.Empty) {
-      if (message.greeting !== undefined) this.#options.onGreeting?.(peer.index, message.greeting);
+      const greeting = peer.greetings.restore(message);
+      if (greeting !== undefined) this.#options.onGreeting?.(peer.index, greeting);
       if (message.ticket !== undefined) peer.largeReceiver.take(message.ticket);
     } else {
       const name = MESSAGE_NAMES[message.type] ?? 'a message';

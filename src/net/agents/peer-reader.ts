@@ -50,7 +50,7 @@ export class PeerReader {
           'datagram-malformed',
           `dropped a message from ${this.#source}: ${decoded.code}: ${decoded.text}`,
         );
-      } else if (decoded.from === undefined || !sameAddress(decoded.from, this.#peer)) {
+      } else if (!this.#isFromPeer(decoded.message, decoded.from)) {
         const claim = decoded.from === undefined ? 'no address' : formatAddress(decoded.from);
         this.#dropped(
           'datagram-forged',
@@ -61,5 +61,12 @@ export class PeerReader {
       } else messages.push(decoded.message);
     }
     return messages;
+  }
+
+  /** A short greeting names no sender, because it is valid only together with a full one that did. */
+  #isFromPeer(message: Message, from: Address | undefined): boolean {
+    if (from !== undefined) return sameAddress(from, this.#peer);
+    if (message.type !== MessageType.Empty) return false;
+    return message.repeat !== undefined && message.greeting === undefined && message.ticket === undefined;
   }
 }

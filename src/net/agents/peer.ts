@@ -8,6 +8,7 @@ import { LargeValueReceiver } from './large-value-receiver.js';
 import { LargeValueSender } from './large-value-sender.js';
 import { PeerReader, type OnUnread } from './peer-reader.js';
 import { Lane } from './send-queue.js';
+import { ShortGreetings } from './short-greetings.js';
 import { hostFor, isLoopback, type LocalEndpoint } from '../common/hosts.js';
 import type { PeerAuth } from './peer-auth.js';
 import { TokenBucket } from '../../common/token-bucket.js';
@@ -25,6 +26,7 @@ export interface Peer {
   readonly packer: DatagramPacker;
   readonly reader: PeerReader;
   readonly evidence: CoalescingEvidence;
+  readonly greetings: ShortGreetings;
   readonly size: DatagramSize;
   readonly nacks: TokenBucket;
   readonly throttle: UnreachablePeerThrottle;
@@ -84,6 +86,7 @@ export function newPeer(options: PeerOptions): Peer {
     packer: new DatagramPacker(undefined, options.joiner),
     reader: new PeerReader(options.name, address, options.onUnread),
     evidence: new CoalescingEvidence(),
+    greetings: new ShortGreetings(),
     size: new DatagramSize(now_ms()),
     nacks: new TokenBucket({ ...NACK_RATE, now_ms }),
     urgent: false,

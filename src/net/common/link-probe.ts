@@ -7,7 +7,8 @@ import { connect } from 'node:net';
 import type { Address } from '../../core/types/address.js';
 import { connectFrom } from './hosts.js';
 
-const PADDING = Buffer.alloc(2_000, '\t');
+/** The least that exceeds Ethernet's MTU. Probes are the largest part of an idle cluster's traffic. */
+const PADDING = Buffer.alloc(1_501, '\t');
 
 /** Shorter than any first packet, and not the start of any client's message. */
 const PREFIX = PADDING.subarray(0, 64);
