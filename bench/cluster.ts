@@ -2,6 +2,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Address, AgentStatus } from '../src/index.js';
 import type { AppPlace } from '../src/cluster/common/options.js';
+import type { Host } from '../test/support/node-host.js';
 import { makeKey } from './key.js';
 import { BenchNode } from './node.js';
 import { LOOPBACK } from './paths.js';
@@ -21,14 +22,21 @@ const MAX_LAG_ENTRIES = 1_000;
 /** Enough for the largest load, 1,000 clients, plus the peers. */
 const MAX_CONNECTIONS = 1_100;
 
+/** The host of a node, and the parent of its data. */
+export interface Place extends Host {
+  readonly directory: string;
+}
+
 export interface ClusterOptions {
   readonly nodes: number;
+  /** One for each node. By default, the nodes share the loopback address and the cluster's directory. */
+  readonly places?: readonly Place[];
   /** The `paxosd.js` of another checkout. */
   readonly script?: string;
   /** Application placement. The default on one machine is leader-only. */
   readonly app_on?: AppPlace;
-  /** Flags that replace the key-value application. `directory` is the cluster's directory. */
-  readonly runs?: (node: number, directory: string) => readonly string[];
+  /** Flags that replace the key-value application. `directory` and `host` are those of the node's place. */
+  readonly runs?: (node: number, directory: string, host: string) => readonly string[];
   /** Additional environment variables for the nodes and their applications. */
   readonly env?: Readonly<Record<string, string>>;
   /** Whether the nodes have a cluster key. The load generator has no credentials, so only proxies can be loaded then. */
@@ -69,7 +77,12 @@ export class BenchCluster {
     const directory = join(options.directory, `cluster-${++clusters_made}`);
     await mkdir(directory, { recursive: true });
     const ports = await freePorts(2 * options.nodes);
-    const address = (port: number | undefined): Address => ({ address: LOOPBACK, port: String(port) });
+    const placeOf = (node: number): Place =>
+      options.places?.[node] ?? { address: LOOPBACK, within: [], directory };
+    const address = (port: number | undefined, node: number): Address => ({
+      address: placeOf(node).address,
+      port: String(port),
+    });
     const addresses = ports.slice(0, options.nodes).map(address);
     const { app_on = 'leader', env = {}, profile_dir } = options;
     const key = options.has_key === true ? await makeKey(directory) : undefined;
@@ -78,13 +91,19 @@ export class BenchCluster {
         new BenchNode({
           script: options.script,
           address: own,
-          http: address(ports[options.nodes + i]),
+          http: address(ports[options.nodes + i], i),
           peers: addresses.filter((other) => other !== own),
-          directory,
+          directory: placeOf(i).directory,
+          within: placeOf(i).within,
           key,
           env,
           flags: [
-            ...(options.runs?.(i, directory) ?? ['--app', 'kvapp', '--app-on', app_on]),
+            ...(options.runs?.(i, placeOf(i).directory, own.address) ?? [
+              '--app',
+              'kvapp',
+              '--app-on',
+              app_on,
+            ]),
             ...['--max-connections', String(MAX_CONNECTIONS)],
           ],
           node_flags: profile_dir === undefined ? [] : profilingInto(profile_dir),

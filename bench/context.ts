@@ -8,6 +8,7 @@ import {
 } from './cluster.js';
 import type { Baseline } from './baseline.js';
 import type { Generator } from './generator.js';
+import { PAXOSD } from './paths.js';
 import { cpu_us } from './proc.js';
 import type { Section } from './report.js';
 import type { Scale } from './scale.js';
@@ -41,6 +42,18 @@ export interface Measure {
   /** The number of calls to `Context.step`. */
   steps(scale: Scale): number;
   run(context: Context): Promise<Section>;
+}
+
+/** A build to measure. `script` is its `paxosd.js`. */
+export interface Checkout {
+  readonly name: string;
+  readonly script: string;
+}
+
+/** The checkout that `--against` names, if there is one, and this one. */
+export function checkoutsOf({ against }: Context): Checkout[] {
+  const own = { name: 'this', script: PAXOSD };
+  return against === undefined ? [own] : [{ name: 'other', script: against }, own];
 }
 
 export const VALUE_BYTES = 64;

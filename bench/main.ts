@@ -76,7 +76,7 @@ const program = new Command('bench')
   .option('--gb <sizes>', 'sizes for large-directory, separated by commas', sizesOf)
   .option('--mb <sizes>', 'sizes for programs, separated by commas', sizesOf)
   .option('--program <names>', 'lived-in programs to measure, separated by commas', programsOf)
-  .option('--against <dir>', 'another built checkout to compare with, in programs and checkouts', scriptOf)
+  .option('--against <dir>', 'another built checkout to compare with', scriptOf)
   .option(
     '--peer <names>',
     `other systems to compare with, separated by commas: ${PEER_NAMES.join(', ')}`,
@@ -123,10 +123,11 @@ if (node !== process.execPath) {
 const scale = flags.quick ? QUICK : flags.full ? FULL : USUAL;
 const directory = { ...scale.directory, large_gb: flags.gb ?? scale.directory.large_gb };
 const programs = { names: flags.program ?? scale.programs.names, mb: flags.mb ?? scale.programs.mb };
+const rounds = flags.rounds === undefined ? {} : { rounds: flags.rounds, paired_rounds: flags.rounds };
 
 try {
   const path = await runBench({
-    scale: { ...scale, directory, programs, rounds: flags.rounds ?? scale.rounds },
+    scale: { ...scale, directory, programs, ...rounds },
     only: flags.only,
     peers: flags.peer,
     against: flags.against,

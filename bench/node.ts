@@ -28,6 +28,8 @@ export interface BenchNodeOptions {
   readonly http: Address;
   readonly peers: readonly Address[];
   readonly directory: string;
+  /** The command prefix that runs a program on the node's host. */
+  readonly within?: readonly string[];
   readonly key?: BenchKey | undefined;
   /** Additional environment variables. */
   readonly env: Readonly<Record<string, string>>;
@@ -66,9 +68,8 @@ export class BenchNode {
     const { peers, script = PAXOSD } = this.#options;
     const list = peers.map(({ address, port }) => `${address}:${port}`).join(',');
     const words = ['init', '--listen', this.name, '--data-dir', this.directory];
-    const child = spawn(process.execPath, [script, ...words, ...(list === '' ? [] : ['--peers', list])], {
-      stdio: ['ignore', 'ignore', 'inherit'],
-    });
+    const command = this.#command([script, ...words, ...(list === '' ? [] : ['--peers', list])]);
+    const child = spawn(...command, { stdio: ['ignore', 'ignore', 'inherit'] });
     endWithBench(child);
     const [code] = (await once(child, 'exit')) as [number | null];
     if (code !== 0) throw new BenchError(`paxosd init of ${this.name} exited with ${code ?? 'a signal'}`);
@@ -80,14 +81,11 @@ export class BenchNode {
     const words = ['start', '--data-dir', this.directory, '--http', `${http.address}:${http.port}`];
     if (key !== undefined) words.push('--key', key.path);
     const format = ['--log-format', 'json'];
-    const child = spawn(
-      process.execPath,
-      [...node_flags, script, ...words, ...format, ...flags, ...MORE_FLAGS],
-      {
-        stdio: ['ignore', 'ignore', 'pipe'],
-        env: { ...process.env, LOG_LEVEL: 'info', ...env },
-      },
-    );
+    const command = this.#command([...node_flags, script, ...words, ...format, ...flags, ...MORE_FLAGS]);
+    const child = spawn(...command, {
+      stdio: ['ignore', 'ignore', 'pipe'],
+      env: { ...process.env, LOG_LEVEL: 'info', ...env },
+    });
     this.#child = endWithBench(child);
     this.#lines = [];
     const file = createWriteStream(`${this.directory}.log`, { flags: 'a' });
@@ -114,6 +112,12 @@ export class BenchNode {
           fail('exited during startup');
         });
     });
+  }
+
+  /** Returns the command that runs Node.js with these words on the node's host. */
+  #command(words: readonly string[]): [program: string, words: string[]] {
+    const [program = '', ...rest] = [...(this.#options.within ?? []), process.execPath, ...words];
+    return [program, rest];
   }
 
   #keep(line: string): void {

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { allProcesses, processInfo } from '../src/process/processes.js';
 
 /** Ticks per second in /proc. */
@@ -37,6 +37,47 @@ export function descendants(roots: readonly number[]): number[] {
 /** Cumulative CPU time of these processes and their present and past descendants. */
 export function treeCpu_us(roots: readonly number[]): number {
   return descendants(roots).reduce((sum, pid) => sum + cpu_us(pid, true), 0);
+}
+
+/** The average activity of some processes over a period. */
+export interface Activity {
+  readonly cpu_percent: number;
+  /** Voluntary context switches. Unlike CPU time, they hardly depend on the machine's other work. */
+  readonly wakeups_per_s: number;
+}
+
+interface ThreadTotals {
+  readonly cpu_ns: number;
+  readonly wakeups: number;
+}
+
+function threadsOf(pid: number): [string, ThreadTotals][] {
+  try {
+    return readdirSync(`/proc/${pid}/task`).map((id) => {
+      const read = (file: string): string => readFileSync(`/proc/${pid}/task/${id}/${file}`, 'latin1');
+      const wakeups = Number(/^voluntary_ctxt_switches:\s+(\d+)/m.exec(read('status'))?.[1]);
+      return [id, { cpu_ns: Number.parseInt(read('schedstat')), wakeups }];
+    });
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * Starts to measure these processes and their descendants, and returns the function that ends the period. The
+ * ticks of `cpu_us` are too coarse for an idle process. Threads that start or exit meanwhile do not count.
+ */
+export function watchActivity(roots: readonly number[]): () => Activity {
+  const pids = descendants(roots);
+  const before = new Map(pids.flatMap(threadsOf));
+  const from_ms = performance.now();
+  return () => {
+    const seconds = (performance.now() - from_ms) / 1000;
+    const after = pids.flatMap(threadsOf);
+    const perSecond = (field: keyof ThreadTotals): number =>
+      after.reduce((sum, [id, now]) => sum + now[field] - (before.get(id) ?? now)[field], 0) / seconds;
+    return { cpu_percent: perSecond('cpu_ns') / 1e7, wakeups_per_s: perSecond('wakeups') };
+  };
 }
 
 /** Proportional set size, which divides shared pages among their processes; 0 if the process has exited. */

@@ -12,6 +12,8 @@ import { bulk } from './measures/bulk.js';
 import { catchUp } from './measures/catch-up.js';
 import { core } from './measures/core.js';
 import { failover } from './measures/failover.js';
+import { freedSpace, leaderMemory, pausedDownloads } from './measures/footprint.js';
+import { IDLE_MEASURES } from './measures/idle.js';
 import { backupMemory } from './measures/backup-memory.js';
 import { backup } from './measures/backup.js';
 import { keptDirectory } from './measures/kept-directory.js';
@@ -38,6 +40,10 @@ const OTHERS: readonly Measure[] = [
   keptHttp,
   proxyModes,
   checkouts,
+  ...IDLE_MEASURES,
+  freedSpace,
+  pausedDownloads,
+  leaderMemory,
   programs,
   keptDistance,
   ...POSTGRES_MEASURES,

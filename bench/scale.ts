@@ -6,6 +6,8 @@ export interface Scale {
   readonly name: 'tiny' | 'quick' | 'usual' | 'full';
   readonly baseline: BaselineScale;
   readonly rounds: number;
+  /** Number of short rounds in which two systems take turns. */
+  readonly paired_rounds: number;
   readonly warm_up_ms: number;
   readonly measure_ms: number;
   /** Duration of the unmeasured load that warms up the JIT compiler of new processes. */
@@ -20,6 +22,8 @@ export interface Scale {
   readonly core_requests: number;
   /** Size of the large SQLite transaction. */
   readonly transaction_mb: number;
+  /** Durations of each idle period, of the wait for freed space, and of the writes with a backup. */
+  readonly footprint: { readonly idle_ms: number; readonly reclaim_ms: number; readonly backup_ms: number };
   /** The lived-in programs, and the sizes of their data. */
   readonly programs: { readonly names: readonly string[]; readonly mb: readonly number[] };
   /** Sizes of the replicated directory, in ascending order, and of the upload into it. */
@@ -37,6 +41,7 @@ export const TINY: Scale = {
   name: 'tiny',
   baseline: { samples: 20, write_bytes: 2 ** 20 },
   rounds: 1,
+  paired_rounds: 2,
   warm_up_ms: 50,
   measure_ms: 300,
   compile_ms: 100,
@@ -45,6 +50,7 @@ export const TINY: Scale = {
   missed: 200,
   core_requests: 500,
   transaction_mb: 3,
+  footprint: { idle_ms: 1_000, reclaim_ms: 1_000, backup_ms: 3_000 },
   programs: { names: LIVED_IN_NAMES, mb: [1] },
   directory: { files: [10, 100], mb: [1, 3], upload_mb: 3, large_gb: [0.002] },
 };
@@ -54,6 +60,7 @@ export const QUICK: Scale = {
   name: 'quick',
   baseline: { samples: 1000, write_bytes: 32 * 2 ** 20 },
   rounds: 1,
+  paired_rounds: 10,
   warm_up_ms: 500,
   measure_ms: 1_500,
   compile_ms: 2_000,
@@ -62,6 +69,7 @@ export const QUICK: Scale = {
   missed: 10_000,
   core_requests: 50_000,
   transaction_mb: 50,
+  footprint: { idle_ms: 5_000, reclaim_ms: 10_000, backup_ms: 10_000 },
   programs: { names: LIVED_IN_NAMES, mb: [30] },
   directory: { files: [100, 10_000], mb: [10, 100], upload_mb: 50, large_gb: [0.1] },
 };
@@ -70,6 +78,7 @@ export const USUAL: Scale = {
   name: 'usual',
   baseline: { samples: 5000, write_bytes: 256 * 2 ** 20 },
   rounds: 3,
+  paired_rounds: 40,
   warm_up_ms: 2_000,
   measure_ms: 5_000,
   compile_ms: 8_000,
@@ -78,6 +87,7 @@ export const USUAL: Scale = {
   missed: 200_000,
   core_requests: 200_000,
   transaction_mb: 200,
+  footprint: { idle_ms: 30_000, reclaim_ms: 90_000, backup_ms: 240_000 },
   programs: { names: LIVED_IN_NAMES, mb: [30, 300] },
   directory: { files: [100, 100_000], mb: [100, 1_000], upload_mb: 200, large_gb: [0.1, 1] },
 };
@@ -86,6 +96,7 @@ export const FULL: Scale = {
   name: 'full',
   baseline: { samples: 10_000, write_bytes: 512 * 2 ** 20 },
   rounds: 5,
+  paired_rounds: 160,
   warm_up_ms: 3_000,
   measure_ms: 10_000,
   compile_ms: 10_000,
@@ -94,6 +105,7 @@ export const FULL: Scale = {
   missed: 1_000_000,
   core_requests: 500_000,
   transaction_mb: 1_000,
+  footprint: { idle_ms: 600_000, reclaim_ms: 300_000, backup_ms: 900_000 },
   programs: { names: LIVED_IN_NAMES, mb: [30, 300] },
   directory: { files: [100, 100_000], mb: [100, 10_000], upload_mb: 200, large_gb: [1, 10] },
 };

@@ -41,3 +41,37 @@ export function over<T>(rounds: readonly T[], pick: (round: T) => number): strin
 export function median<T>(rounds: readonly T[], pick: (round: T) => number): number {
   return spread(rounds.map(pick)).median;
 }
+
+/** A statistic, and half the width of its 95% confidence interval. One round has no interval. */
+export interface Estimate {
+  readonly value: number;
+  readonly margin: number | undefined;
+}
+
+/** Student's t for 95% and 1 to 4 degrees of freedom. Above that, a series is accurate to 1%. */
+const SMALL_T = [12.71, 4.3, 3.18, 2.78];
+
+/**
+ * Estimates a statistic of independent rounds. The interval comes from the jackknife, which omits each round in
+ * turn, and so also works for a ratio of sums.
+ */
+export function estimate<T>(rounds: readonly T[], statistic: (rounds: readonly T[]) => number): Estimate {
+  const value = statistic(rounds);
+  const degrees = rounds.length - 1;
+  if (degrees < 1) return { value, margin: undefined };
+  const partial = rounds.map((_, i) => statistic(rounds.toSpliced(i, 1)));
+  const center = mean(partial, (one) => one);
+  const variance = degrees * mean(partial, (one) => (one - center) ** 2);
+  const t = SMALL_T[degrees - 1] ?? 1.96 + 2.4 / degrees + 3 / degrees ** 2;
+  // A ratio is undefined without the only round in which a system responded.
+  return { value, margin: Number.isFinite(variance) ? t * Math.sqrt(variance) : undefined };
+}
+
+/** Formats as `value ± margin`. */
+export function estimateText({ value, margin }: Estimate): string {
+  return margin === undefined ? value.toFixed(2) : `${value.toFixed(2)} ± ${margin.toFixed(2)}`;
+}
+
+export function mean<T>(rounds: readonly T[], pick: (round: T) => number): number {
+  return rounds.reduce((sum, round) => sum + pick(round), 0) / rounds.length;
+}

@@ -7,7 +7,7 @@ import { endWithBench } from '../children.js';
 import { appPid, type BenchCluster, type Roles } from '../cluster.js';
 import type { Context } from '../context.js';
 import type { BenchNode } from '../node.js';
-import { benchProgram, LOOPBACK, PROJECT } from '../paths.js';
+import { benchProgram, PROJECT } from '../paths.js';
 import { freePorts } from '../ports.js';
 import { until } from '../wait.js';
 import { ProgramClient } from './program-client.js';
@@ -18,10 +18,11 @@ const NODES = 3;
 const START_TIMEOUT_MS = 60_000;
 const CATCH_UP_TIMEOUT_MS = 600_000;
 
-/** A node and its proxy port. */
+/** A node, its proxy port and the directory of its program. */
 export interface Machine {
   readonly node: BenchNode;
   readonly front: number;
+  readonly home: string;
 }
 
 /** The primary and the other nodes. */
@@ -48,21 +49,28 @@ export class KeptCluster {
   readonly #machines: readonly Machine[];
   readonly #bare: ChildProcess;
 
-  private constructor(cluster: BenchCluster, fronts: readonly number[], bare_port: number) {
+  private constructor(
+    cluster: BenchCluster,
+    fronts: readonly number[],
+    homes: readonly string[],
+    bare_port: number,
+  ) {
     this.bare_port = bare_port;
     this.#cluster = cluster;
-    this.#machines = cluster.nodes.map((node, i) => ({ node, front: fronts[i] ?? 0 }));
+    this.#machines = cluster.nodes.map((node, i) => ({ node, front: fronts[i] ?? 0, home: homes[i] ?? '' }));
     const words = [PROGRAM, join(cluster.directory, 'bare.db'), String(bare_port), 'directory'];
     this.#bare = endWithBench(spawn('python3', words, { stdio: ['ignore', 'ignore', 'inherit'] }));
   }
 
   static async start(
-    context: Context,
+    context: Pick<Context, 'freshCluster'>,
     { flags = [], kept = 'database', python = 'python3', round_trip_ms = 0, script }: KeptOptions = {},
   ): Promise<KeptCluster> {
     const [bare_port = 0, ...ports] = await freePorts(1 + 2 * NODES);
-    const runs = (node: number, directory: string): string[] => {
+    const homes: string[] = [];
+    const runs = (node: number, directory: string, host: string): string[] => {
       const file = join(directory, `machine-${node}`, 'data.db');
+      homes[node] = dirname(file);
       mkdirSync(dirname(file), { recursive: true });
       const port = String(ports[NODES + node]);
       const run = joinWords([python, PROGRAM, file, port, kept]);
@@ -72,7 +80,7 @@ export class KeptCluster {
         '--keep',
         kept === 'database' ? file : dirname(file),
         '--front',
-        `${LOOPBACK}:${ports[node]}=${port}`,
+        `${host}:${ports[node]}=${port}`,
         ...flags,
       ];
     };
@@ -82,7 +90,7 @@ export class KeptCluster {
     };
     const env = round_trip_ms > 0 ? delay : {};
     const cluster = await context.freshCluster(NODES, { runs, env, script, has_key: true });
-    return new KeptCluster(cluster, ports, bare_port);
+    return new KeptCluster(cluster, ports, homes, bare_port);
   }
 
   get directory(): string {

@@ -8,6 +8,9 @@ function init(args)
   if wrk.method ~= "GET" then
     wrk.body = table.concat(bytes)
   end
+  -- The caller times the turn from this line on.
+  print("started")
+  io.flush()
 end
 
 function done(summary)

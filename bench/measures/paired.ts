@@ -9,13 +9,13 @@ type Variant = KeptOptions & { readonly name: string };
 
 const METHOD =
   "Two clusters replicate bench/kept/program.py. wrk loads them in turns, through the primary's proxy. " +
-  'CPU time includes the program.';
+  'CPU time includes the program. An interval covers the variation between rounds, but not between starts.';
 
 /** Measures the cost of HTTP mode. */
 export const proxyModes: Measure = {
   name: 'proxy-modes',
   title: 'HTTP mode and TCP mode',
-  steps: ({ rounds }) => rounds * LOADS.length,
+  steps: () => LOADS.length,
   async run(context) {
     const { title } = this;
     if (!hasWrk()) return { title, text: ['Skipped: this needs wrk.'], tables: [] };
@@ -29,7 +29,7 @@ export const proxyModes: Measure = {
 export const checkouts: Measure = {
   name: 'checkouts',
   title: 'Small writes in two checkouts',
-  steps: ({ rounds }) => 2 * rounds * WRITES.length,
+  steps: () => 2 * WRITES.length,
   async run(context) {
     const { title } = this;
     if (context.against === undefined || !hasWrk()) {

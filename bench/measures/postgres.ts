@@ -20,7 +20,7 @@ function postgresMeasure(name: string, variant: string, options: KeptOptions): M
   return {
     name,
     title,
-    steps: ({ rounds }) => rounds * LOADS.length,
+    steps: () => LOADS.length,
     async run(context) {
       const programs = postgresPrograms();
       const python = PYTHONS.find((one) => spawnSync(one, ['-c', 'import psycopg2']).status === 0);

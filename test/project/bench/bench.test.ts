@@ -29,6 +29,10 @@ const TIMEOUT_MS = 600_000;
 /** The time limit for the first response to a load. */
 const FIRST_RESPONSE_TIMEOUT_MS = 20_000;
 
+/** A load, its clients, two rates and their ratio. */
+const COMPARISON_ROW =
+  /^\| (write|read|1 MiB response|20 kB upload) (\| [\d,.]*[1-9][\d,.]* ){3}\| \d+\.\d\d /gm;
+
 interface LogLine {
   readonly request?: { readonly id?: number; readonly no?: number };
 }
@@ -191,9 +195,7 @@ describe('bench', function () {
       await chmod(directory(), 0o711);
       const text = await report({ only: ['postgres'] });
       skipIf(this, /Skipped: (.*)\./.exec(text)?.[1]);
-      const rows = text.match(
-        /^\| (write|read|1 MiB response|20 kB upload) (\| [\d,.]*[1-9][\d,.]* ){4}\|/gm,
-      );
+      const rows = text.match(COMPARISON_ROW);
       expect(rows, text).to.have.length(6);
     },
   );
@@ -201,8 +203,22 @@ describe('bench', function () {
   itSlow('compares the proxy modes, and two checkouts (needs wrk)', async function () {
     const text = await report({ only: ['proxy-modes', 'checkouts'], against: PAXOSD });
     skipIf(this, /Skipped: (.*)\./.exec(text)?.[1]);
-    const rows = text.match(/^\| (write|read|1 MiB response|20 kB upload) (\| [\d,.]*[1-9][\d,.]* ){4}\|/gm);
+    const rows = text.match(COMPARISON_ROW);
     expect(rows, text).to.have.length(10);
+  });
+
+  itSlow('reports the traffic, wake-ups and writes of idle machines (needs root)', async function () {
+    const text = await report({ only: ['idle', 'idle-app'] });
+    skipIf(this, /Skipped: (.*)\./.exec(text)?.[1]);
+    const rows = text.match(/^\| this \| (leader|follower) (\| [\d,.]*[1-9][\d,.]* ){4}\| [\d,.]+ \|/gm);
+    expect(rows, text).to.have.length(4);
+  });
+
+  itSlow('reports freed space, downloads beside paused ones, and the memory with a backup', async () => {
+    const text = await report({ only: ['freed-space', 'paused-downloads', 'leader-memory'] });
+    expect(text).to.match(/s until .*\n.*\n\| this \| [\d.]*[1-9]/);
+    expect(text).to.match(/beside 100 .*\n.*\n\| this \| [\d,.]*[1-9]/);
+    expect(text).to.match(/a follower .*\n.*\n\| this (\| [1-9][\d.]* ){5}\|/);
   });
 
   itSlow('measures each lived-in program alone and replicated (needs KEPT_PROGRAMS)', async function () {
