@@ -173,15 +173,16 @@ export class Driver {
       });
     this.#staleness = new Staleness(state.clients.reads, now_ms);
     this.#batch_timers = new BatchTimers(after, () => this.#begin());
+    const { heartbeat_ms, leader_timeout_ms } = state.config;
     this.#timers = new Timers({
       onTimer: (timer) => this.#onTimer(timer),
       drain: (done) => ports.drain(done),
       random: () => ports.random(),
       atNextTick: ports.atNextTick,
+      heartbeat_ms,
       after,
       now_ms,
     });
-    const { heartbeat_ms, leader_timeout_ms } = state.config;
     this.#probe = new LeaderProbe({
       heartbeat_ms,
       leader_timeout_ms,

@@ -21,6 +21,7 @@ export interface TimersOptions extends Pick<Ports, 'drain' | 'random'> {
   onTimer(timer: TimerName): void;
   readonly after: After;
   readonly atNextTick?: After | undefined;
+  readonly heartbeat_ms: number;
   /** A monotonic clock. */
   readonly now_ms: () => number;
 }
@@ -84,10 +85,15 @@ export class Timers {
 
   #arm(name: TimerName, timer: Timer): void {
     timer.cancel?.();
-    const { after, now_ms } = this.#options;
+    const { after, atNextTick, heartbeat_ms, now_ms } = this.#options;
     const deadline_ms = timer.deadline_ms ?? 0;
+    const wait_ms = Math.max(0, deadline_ms - now_ms());
+    const wake = (): void => this.#wake(name, timer);
     timer.wakes_ms = deadline_ms;
-    timer.cancel = after(Math.max(0, deadline_ms - now_ms()), () => this.#wake(name, timer));
+    // Each heartbeat moves the leader timer's deadline, so a wake-up of its own would nearly always be in vain.
+    // It shares the ticks of the greetings until the deadline is less than one interval away.
+    const shares_ticks = name === 'leader' && atNextTick !== undefined && wait_ms > heartbeat_ms;
+    timer.cancel = shares_ticks ? atNextTick(heartbeat_ms, wake) : after(wait_ms, wake);
   }
 
   #wake(name: TimerName, timer: Timer): void {

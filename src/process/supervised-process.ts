@@ -1,6 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import type { Writable } from 'node:stream';
 import type { Log } from '../common/logging.js';
+import { atNextTick } from '../common/ticks.js';
 import { AppGuard } from './app-guard.js';
 import type { AppPipes } from './app-pipes.js';
 import {
@@ -113,7 +114,7 @@ export class SupervisedProcess {
   #has_warned = false;
   #onExited: (exit: ProcessExit) => void = () => undefined;
   #onDrained: () => void = () => undefined;
-  #scanTimer: NodeJS.Timeout | undefined;
+  #cancelScan: (() => void) | undefined;
   #killTimer: NodeJS.Timeout | undefined;
   #resumeTimer: NodeJS.Timeout | undefined;
 
@@ -156,7 +157,7 @@ export class SupervisedProcess {
       groups.add(child.pid);
     } else {
       this.#tree = new ProcessTree({ roots: [child.pid], older: tag.older, mark: tag.mark, outputs });
-      this.#scanTimer = setTimeout(() => this.#poll(), SCAN_MS);
+      this.#scheduleScan(SCAN_MS);
     }
     // The command need not read all of its input.
     child.stdin?.on('error', () => undefined);
@@ -288,7 +289,7 @@ export class SupervisedProcess {
   #poll(): void {
     if (this.#state === 'gone') return;
     if (this.#group !== undefined) return this.#pollGroup(this.#group);
-    clearTimeout(this.#scanTimer);
+    this.#cancelScan?.();
     if (this.#is_suspended && this.#is_suspension_partial) this.#suspendTree();
     const is_alive =
       this.#state === 'killed' ? this.#tree.kill() : this.#scan().length > 0 || this.#tree.is_outdated;
@@ -299,8 +300,17 @@ export class SupervisedProcess {
     if (is_inconclusive) this.#inconclusive_scans++;
     const may_have_daemon = is_inconclusive && this.#inconclusive_scans <= MAX_INCONCLUSIVE_SCANS;
     if (!is_alive && !may_have_daemon && this.#exit !== undefined) return this.#finish(this.#exit);
-    const delay_ms = this.#state === 'running' && !may_have_daemon ? SCAN_MS : EXIT_SCAN_MS;
-    this.#scanTimer = setTimeout(() => this.#poll(), delay_ms);
+    this.#scheduleScan(this.#state === 'running' && !may_have_daemon ? SCAN_MS : EXIT_SCAN_MS);
+  }
+
+  /** A shared tick saves a wake-up, but does not keep this process alive. Only a running child does that. */
+  #scheduleScan(delay_ms: number): void {
+    if (this.#exit === undefined && delay_ms === SCAN_MS) {
+      this.#cancelScan = atNextTick(SCAN_MS, () => this.#poll());
+      return;
+    }
+    const timer = setTimeout(() => this.#poll(), delay_ms);
+    this.#cancelScan = () => clearTimeout(timer);
   }
 
   #pollGroup(group: number): void {
@@ -327,7 +337,8 @@ export class SupervisedProcess {
   #finish(exit: ProcessExit): void {
     if (this.#state === 'gone') return;
     this.#state = 'gone';
-    for (const timer of [this.#scanTimer, this.#killTimer, this.#resumeTimer]) clearTimeout(timer);
+    this.#cancelScan?.();
+    for (const timer of [this.#killTimer, this.#resumeTimer]) clearTimeout(timer);
     this.#guard.dismiss();
     this.#child?.stdin?.destroy();
     if (this.#options.pipes.over) this.#onDrained();

@@ -3,6 +3,7 @@ import type { TimerName } from '../../src/core/types/event.js';
 import { Timers } from '../../src/driver/timers.js';
 import { afterTimeout } from '../../src/cluster/common/platform.js';
 import { eventually } from '../support/process.js';
+import { VirtualTicks } from '../support/virtual-ticks.js';
 
 /** `Timers` with a manual clock. Real timeouts only make them read that clock. */
 class Fixture {
@@ -18,6 +19,7 @@ class Fixture {
     onTimer: (timer) => this.fired.push(timer),
     drain: (done) => this.drains.push(done),
     after: afterTimeout,
+    heartbeat_ms: 200,
     random: () => this.random_value,
     now_ms: () => {
       this.clock_reads++;
@@ -127,4 +129,37 @@ describe('driver, timers (spec.md, "Liveness")', () => {
     other.timers.stop();
     expect(fixture.fired).to.eql(['heartbeat']);
   });
+});
+
+describe('driver, the leader timer of an idle follower', () => {
+  const heartbeat_ms = 200;
+
+  for (const [offset_ms, random] of [
+    [1, 0],
+    [1, 0.7],
+    [130, 0],
+    [199, 0.99],
+  ] as const) {
+    it(`wakes only at ticks, and expires on time, with heartbeats ${offset_ms} ms after them and a delay of ${random}`, () => {
+      const time = new VirtualTicks();
+      const fired_ms: number[] = [];
+      const timers = new Timers({
+        onTimer: () => fired_ms.push(time.now_ms),
+        drain: (done) => done(),
+        random: () => random,
+        now_ms: () => time.now_ms,
+        after: time.after,
+        atNextTick: time.ticks.next,
+        heartbeat_ms,
+      });
+      for (let beat = 0; beat <= 10; beat++) {
+        time.runUntil(beat * heartbeat_ms + offset_ms);
+        timers.set('leader', 400, 600);
+      }
+      expect(time.wakeups).to.deep.equal(Array.from({ length: 10 }, (_, i) => (i + 1) * heartbeat_ms));
+      const deadline_ms = time.now_ms + 400 + random * 200;
+      time.runUntil(10_000);
+      expect(fired_ms).to.deep.equal([deadline_ms]);
+    });
+  }
 });

@@ -33,6 +33,7 @@ class Primary {
       now_ms: () => time.now_ms,
       after: time.after,
       atNextTick: time.ticks.next,
+      heartbeat_ms,
     });
     timers.set('heartbeat', heartbeat_ms, heartbeat_ms);
     this.dispatch({ type: 'session', session: 7 });
