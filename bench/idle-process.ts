@@ -30,6 +30,8 @@ export interface IdleCosts {
   readonly alone: readonly MachineCosts[];
   /** While a client is connected to the proxy. Absent with an application. */
   readonly connected: readonly MachineCosts[] | undefined;
+  /** Entries show that the cluster was not idle, as after an election on an overloaded machine. */
+  readonly new_entries: number;
 }
 
 const NODES = 3;
@@ -107,6 +109,9 @@ async function measureConnected(port: number): Promise<MachineCosts[]> {
 
 // The first period lets the nodes preallocate their journals, and compile their periodic work.
 await pause(period_ms);
+const chosen = async (): Promise<number> => (await leader.status())?.entries.chosen ?? Number.NaN;
+const chosen_before = await chosen();
 const connected = front === undefined ? undefined : await measureConnected(front);
-const costs: IdleCosts = { connected, alone: await measureAll() };
+const alone = await measureAll();
+const costs: IdleCosts = { connected, alone, new_entries: (await chosen()) - chosen_before };
 process.stdout.write(JSON.stringify(costs), () => process.exit(0));

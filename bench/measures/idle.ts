@@ -65,16 +65,17 @@ async function rowsOf(context: Context, kind: IdleKind, { name, script }: Checko
     directory,
     String(context.scale.footprint.idle_ms),
   ];
-  const { alone, connected } = JSON.parse(
+  const { alone, connected, new_entries } = JSON.parse(
     await run(unshare, [...flags, process.execPath, ...words]),
   ) as IdleCosts;
   await rm(directory, { recursive: true });
 
+  const label = new_entries === 0 ? name : `${name} (not idle: the log has grown; repeat the run)`;
   const row = (role: string, start: number, end?: number): string[] => {
     const cell = (machines: readonly MachineCosts[], field: keyof MachineCosts, factor = 1): string =>
       figure(factor * mean(machines.slice(start, end), (costs) => costs[field]));
     return [
-      name,
+      label,
       role,
       cell(alone, 'cpu_percent'),
       cell(alone, 'wakeups_per_s'),

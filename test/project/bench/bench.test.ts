@@ -210,7 +210,7 @@ describe('bench', function () {
   itSlow('reports the traffic, wake-ups and writes of idle machines (needs root)', async function () {
     const text = await report({ only: ['idle', 'idle-app'] });
     skipIf(this, /Skipped: (.*)\./.exec(text)?.[1]);
-    const rows = text.match(/^\| this \| (leader|follower) (\| [\d,.]*[1-9][\d,.]* ){4}\| [\d,.]+ \|/gm);
+    const rows = text.match(/^\| this [^|]*\| (leader|follower) (\| [\d,.]*[1-9][\d,.]* ){4}\| [\d,.]+ \|/gm);
     expect(rows, text).to.have.length(4);
   });
 
