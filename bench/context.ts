@@ -56,6 +56,16 @@ export function checkoutsOf({ against }: Context): Checkout[] {
   return against === undefined ? [own] : [{ name: 'other', script: against }, own];
 }
 
+/** Measures all checkouts at once. A failure is thrown only after all have ended and removed their clusters. */
+export async function sideBySide<T>(
+  context: Context,
+  measure: (checkout: Checkout) => Promise<T>,
+): Promise<T[]> {
+  const results = checkoutsOf(context).map(measure);
+  await Promise.allSettled(results);
+  return Promise.all(results);
+}
+
 export const VALUE_BYTES = 64;
 
 /** The load with the highest throughput. */

@@ -47,9 +47,11 @@ export async function compare(
     const turnOf = (system: System): Promise<Sample> => runWrk(system, load, turns * TURN_MS);
     const rounds: Round[] = [];
     while (rounds.length < paired_rounds / turns) {
-      if (Math.random() < 0.5)
+      if (Math.random() < 0.5) {
         rounds.push({ reference: await turnOf(reference), subject: await turnOf(subject) });
-      else rounds.push({ subject: await turnOf(subject), reference: await turnOf(reference) });
+      } else {
+        rounds.push({ subject: await turnOf(subject), reference: await turnOf(reference) });
+      }
     }
     rows.push(rowOf(load, rounds));
   }

@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { appPid } from '../cluster.js';
-import { checkoutsOf, type Checkout, type Context, type Measure } from '../context.js';
+import { checkoutsOf, sideBySide, type Checkout, type Context, type Measure } from '../context.js';
 import { KeptCluster, type KeptOptions, type Placement } from '../kept/cluster.js';
 import { ProgramClient } from '../kept/program-client.js';
 import type { BenchNode } from '../node.js';
@@ -64,9 +64,7 @@ export const freedSpace: Measure = {
         return [figure(before_mib), figure(after_mib), is_freed ? String(seconds) : `more than ${seconds}`];
       }
     };
-    const rows = await Promise.all(
-      checkoutsOf(context).map((checkout) => rowOf(context, checkout, {}, measure)),
-    );
+    const rows = await sideBySide(context, (checkout) => rowOf(context, checkout, {}, measure));
     const text =
       `The program writes ${directory.upload_mb} MB of files, which are then deleted. One small write per second follows. ` +
       'Sizes are those of the largest data directory, without its log.';
@@ -167,12 +165,10 @@ export const leaderMemory: Measure = {
       const follower_mib = mean(others, (other) => rss_mib(ownProcesses(other.node)));
       return [...[[node.pid], [replica], uploader, all].map(rss_mib), follower_mib].map(figure);
     };
-    const rows = await Promise.all(
-      checkoutsOf(context).map(async (checkout) => {
-        const store = await mkdtemp(join(context.directory, 'store-'));
-        return rowOf(context, checkout, { flags: ['--backup-to', store] }, measure);
-      }),
-    );
+    const rows = await sideBySide(context, async (checkout) => {
+      const store = await mkdtemp(join(context.directory, 'store-'));
+      return rowOf(context, checkout, { flags: ['--backup-to', store] }, measure);
+    });
     const text =
       `For ${backup_ms / 1000} s, the program overwrites up to ${PAGES.per_s} of ${PAGES.count} files of ${PAGES.bytes / 1000} kB per second, ` +
       'and the leader uploads to a directory. Figures are MiB of resident memory at the end, without the program. ' +

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { unshareCommand, whyNoNamespaces } from '../../test/system/faults/support/namespaces.js';
-import { checkoutsOf, type Checkout, type Context, type Measure } from '../context.js';
+import { sideBySide, type Checkout, type Context, type Measure } from '../context.js';
 import type { IdleCosts, IdleKind, MachineCosts } from '../idle-process.js';
 import { run } from '../kept/directory-cluster.js';
 import { benchProgram } from '../paths.js';
@@ -44,7 +44,7 @@ function idleMeasure(name: string, kind: IdleKind, title: string): Measure {
         'Three nodes with a key, each with its own link and ext4 volume; the checkouts run side by side. ' +
         `Figures are per machine, with the program or application, and extrapolated from ${context.scale.footprint.idle_ms / 1000} s. ` +
         'Traffic counts both directions, with Ethernet headers.';
-      const rows = await Promise.all(checkoutsOf(context).map((checkout) => rowsOf(context, kind, checkout)));
+      const rows = await sideBySide(context, (checkout) => rowsOf(context, kind, checkout));
       return { title, text: [text], tables: [{ headings: HEADINGS, rows: rows.flat() }] };
     },
   };
