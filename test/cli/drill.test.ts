@@ -213,6 +213,7 @@ describe('a drill', () => {
     site.onCrash = () => (site.refusal = 'member 2 is unreachable');
     const result = await site.drill();
     expect(result).to.include({ result: 'failed', likely_cause: null, primary: 1 });
+    expect(site.now_ms, 'it must not wait until a failed member can be tried again').to.be.below(60_000);
     expect(resultText(result)).to.include('"paxosd move-program 2"');
   });
 

@@ -39,6 +39,12 @@ const QUIET_WAIT_MS = 3_000;
 /** A program may accept connections before it can respond, so a failed check is repeated for this long. */
 const CHECK_PATIENCE_MS = 5_000;
 
+/**
+ * A switch back is retried for this long. A member on which the program has failed refuses it for a minute, and
+ * each attempt after that would interrupt the service again.
+ */
+const RETURN_PATIENCE_MS = 30_000;
+
 const POLL_MS = 500;
 
 export type CrashResponse =
@@ -316,9 +322,14 @@ export class Drill {
     const { cluster, now_ms, pause, timeout_ms, onProgress } = this.#options;
     onProgress(`The drill stops here. Returning the program to member ${original}.`);
     const until_ms = now_ms() + timeout_ms;
+    let first_move_ms: number | undefined;
     for (;;) {
       const survey = await this.#survey();
       if (this.#primary === original) return 'done';
+      if (this.#primary !== undefined) {
+        first_move_ms ??= now_ms();
+        if (now_ms() - first_move_ms >= RETURN_PATIENCE_MS) return 'gave-up';
+      }
       if (now_ms() >= until_ms) {
         return typeof survey === 'object' && this.#primary === undefined ? 'no-primary' : 'gave-up';
       }
