@@ -30,9 +30,9 @@ describe('the test runner', () => {
   });
 
   it('selects a directory or a file of the source or the build, once', () => {
-    const paths = ['test/runner', 'test/runner/runner.test.ts', 'dist/test/runner/runner.test.js'];
-    for (const path of paths) expect(selectFiles([path])).to.deep.equal(['runner/runner']);
-    expect(selectFiles(paths)).to.deep.equal(['runner/runner']);
+    const files = ['test/runner/runner.test.ts', 'dist/test/runner/runner.test.js'];
+    for (const path of files) expect(selectFiles([path])).to.deep.equal(['runner/runner']);
+    expect(selectFiles(['test/runner', ...files])).to.deep.equal(['runner/runner', 'runner/seeded']);
     expect(() => selectFiles(['test/runner', 'test/run'])).to.throw('"test/run" is not a test file');
   });
 
