@@ -255,6 +255,7 @@ export class ProgramManager {
   /** Joins the cluster. The program may run here from now on. */
   async begin(peers: ReplicationPeers): Promise<void> {
     const { files, log } = this.#options;
+    this.#proxy.removeLeftovers();
     const cluster = new JoinedCluster(peers, this.#graceWith(peers), log);
     this.#cluster = cluster;
     const checks = this.#newChecks(cluster);

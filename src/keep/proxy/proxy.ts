@@ -188,7 +188,6 @@ export class ProgramProxy {
   /** Rejects with a `ListenError` if an address is unavailable. */
   async open(): Promise<void> {
     const { listen, modes, retry, log } = this.#options;
-    this.limits.spill.clear();
     for (const [front, address] of listen.entries()) {
       const server = createServer({ ...SOCKET_OPTIONS, pauseOnConnect: true }, (socket) =>
         this.#accept(socket, front),
@@ -210,6 +209,14 @@ export class ProgramProxy {
       'they share its rate limits and any access that it grants to localhost. ' +
       'Use --front-mode http, proxy-v1 or proxy-v2, or confirm this with --front-mode tcp';
     log('warn', 'keep-proxy-address', text);
+  }
+
+  /**
+   * Removes the files that an earlier process has left in `spill_dir`. Call this only with the lock of the data
+   * directory, because they may otherwise belong to a running node.
+   */
+  removeLeftovers(): void {
+    this.limits.spill.clear();
   }
 
   get counts(): Readonly<ProxyCounts> {

@@ -95,8 +95,16 @@ describe('the proxy with paused downloads', () => {
     const spill_dir = join(directory(), 'spill');
     mkdirSync(spill_dir);
     writeFileSync(join(spill_dir, '1'), 'a response');
-    await rig.node({ spill_dir });
+    (await rig.node({ spill_dir })).proxy.removeLeftovers();
     await eventually('the removal', () => readdirSync(directory()).length === 0 || undefined);
+  });
+
+  it("leaves a running node's files when it opens, which precedes the lock of the data directory", async () => {
+    const spill_dir = join(directory(), 'spill');
+    const file = await new Spill(spill_dir, () => undefined).write([FILM]);
+    const { proxy } = await rig.node({ spill_dir });
+    // File operations run in order, so this read would follow a removal.
+    expect((await proxy.limits.spill.read(file))?.length).to.equal(FILM.length);
   });
 
   it('retains their data in memory if no file can be written', async () => {
