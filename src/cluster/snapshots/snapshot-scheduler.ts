@@ -258,6 +258,7 @@ export class SnapshotScheduler {
       overhead_bytes: this.#overhead_bytes,
       free_bytes: this.#compactor.free_bytes,
       can_probe: !has_files,
+      probe_delays_clients: state.proposer.term !== undefined && this.#may_interrupt,
     };
     const work = this.#reclaimer.poll(usage);
     if (work === undefined || this.#is_postponed || (has_state && !this.can_save)) return;

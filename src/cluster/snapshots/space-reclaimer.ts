@@ -58,6 +58,8 @@ export interface SpaceUsage {
   readonly free_bytes: number;
   /** Whether only a snapshot can show the size of the state. */
   readonly can_probe: boolean;
+  /** Whether clients would wait for a probe, as on a single node. It is then taken only if space is short. */
+  readonly probe_delays_clients: boolean;
 }
 
 /** Whether a state of `bytes` is small enough to be saved in place of the snapshot `before`. */
@@ -109,6 +111,7 @@ export class SpaceReclaimer {
     const has_writes = usage.committed > Math.max(entry, newest.entry);
     if (!has_writes || stateBytes(newest) < MIN_FREED_BYTES.usually) return undefined;
     const is_short = usage.free_bytes < stateBytes(newest) + RESERVE_BYTES;
+    if (usage.probe_delays_clients && !is_short) return undefined;
     const wait_ms = is_short ? Math.min(interval_ms, PROBE_INTERVAL.max_if_short_ms) : interval_ms;
     return usage.now_ms >= at_ms + wait_ms ? { work: 'probe', is_short } : undefined;
   }

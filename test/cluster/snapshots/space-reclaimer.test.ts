@@ -38,6 +38,7 @@ function snapshotTimes({ mib, seconds = HOUR_S, is_app = false, fails = false, u
       overhead_bytes: is_app ? 200 * MIB : 0,
       free_bytes: Infinity,
       can_probe: is_app,
+      probe_delays_clients: false,
       ...usage,
     };
     const work = reclaimer.poll(now);
@@ -81,6 +82,13 @@ describe('reclaiming the space of deleted data (spec.md, "Reclaiming space")', (
   for (const [title, scenario] of Object.entries(QUIET)) {
     it(`takes no snapshot for ${title}`, () => expect(snapshotTimes(scenario)).to.be.empty);
   }
+
+  it('makes clients wait for a probe only if space is short', () => {
+    const withFree = (free_bytes: number): number[] =>
+      snapshotTimes({ mib: () => 1, is_app: true, usage: { probe_delays_clients: true, free_bytes } });
+    expect(withFree(Infinity)).to.be.empty;
+    expect(withFree(250 * MIB)).to.deep.equal([0, 1]);
+  });
 
   it('backs off if snapshots fail, or are larger than the reported files', () => {
     const usage = { free_bytes: MIB };
