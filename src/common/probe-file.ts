@@ -29,8 +29,8 @@ export async function createUnnamed(directory: string): Promise<FileHandle> {
 }
 
 /**
- * Tests a volume without changing it. This blocks if the file system is frozen or its device has stalled, and
- * throws if it is read-only, has failed, or denies access.
+ * Tests a volume without changing it. This blocks if the file system is frozen, and throws if it is read-only,
+ * has failed, or denies access. On an idle file system it causes no I/O, so it misses a stalled device.
  */
 export async function checkWritable(directory: string): Promise<void> {
   await access(directory, constants.W_OK);

@@ -4,8 +4,8 @@
  *
  * Only a *probe*, which creates, flushes and deletes a small file, shows that a volume accepts writes. But it
  * writes about 50 kB, which wears out the SD card of an idle node. Most tests are therefore *checks*, which
- * write nothing, and still find a volume that is frozen, stalled, read-only, failed or out of inodes. A check
- * that fails only causes a probe, which names the cause. The free space is read at every poll.
+ * write nothing, and still find a file system that is frozen, read-only, failed or out of inodes. A check that
+ * fails only causes a probe, which names the cause. The free space is read at every poll.
  *
  * A stalled volume blocks system calls indefinitely, and the node must still vote. All calls are therefore
  * asynchronous and made one at a time, so stalled volumes occupy only one thread of libuv's pool.
