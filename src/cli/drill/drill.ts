@@ -359,6 +359,6 @@ export class Drill {
 function limitsOf(survey: Survey, targets: readonly MemberStatus[], { is_manual }: Probe): Limit[] {
   const limits: Limit[] = ['other-data', 'machine-failure'];
   if (targets.length === 1 || sharesMachine(survey)) limits.push('shared-machine');
-  if (is_manual) limits.push('manual-delay');
+  limits.push(is_manual ? 'manual-delay' : 'command-delay');
   return limits;
 }

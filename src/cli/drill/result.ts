@@ -55,6 +55,9 @@ const LIMIT_TEXTS = {
   'shared-machine':
     'Files outside the replicated directory. Members on one machine usually share them, so they seem to survive.',
   'manual-delay': 'A program that saves a few seconds late. Use --write and --check to crash it sooner.',
+  'command-delay':
+    'A program that saves just after it responds. The kill comes some milliseconds after --write exits, which ' +
+    'leaves earlier steps of that command even more time. Check in its documentation that it saves first.',
 } as const;
 
 export function resultText(result: DrillResult): string {
