@@ -131,7 +131,7 @@ describe('integration: supervision and administration', function () {
       prints(['status', `${first.node.address}:${first.node.http_port}`], `(healthy, pid ${first.pid})`),
       prints(['members', replica.node.name], `healthy, pid ${first.pid}.`),
     ]);
-    expect(status).to.include(`${first.url}/`);
+    expect(status).to.include(`Address:     ${new URL(first.url).host}\n`);
 
     const hang = (): void => void fetch(`${first.url}/hang`, { method: 'POST' }).catch(() => undefined);
     hang();
