@@ -97,7 +97,7 @@ export class Sandbox {
         construct: (target, args) => Reflect.construct(target, args.length === 0 ? [now()] : args) as Date,
       }),
       Math: Object.create(Math, { random: { value: random } }) as object,
-      performance: { now: () => this.host.scheduler.now_ms },
+      performance: { timeOrigin: 0, now: () => this.host.scheduler.now_ms },
       setTimeout: (callback: () => void, delay_ms: number) => this.#timeout(callback, delay_ms),
       setInterval: (callback: () => void, delay_ms: number) => this.#timeout(callback, delay_ms, true),
       setImmediate: (callback: () => void) => this.#timeout(callback),

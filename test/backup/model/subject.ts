@@ -67,6 +67,9 @@ const CHANGES: readonly Change[] = [
   ['commands/running-members.ts', /'.\/members-request.js'/, "'model:members'"],
 ];
 
+/** The memory limits would apply to the test's own process. Release 0.4.0 has none. */
+const NO_MEMORY_LIMITS: Change = ['common/child-memory.ts', /^.*$/s, 'export function limitChildMemory() {}'];
+
 /** The names that the simulated node uses and that release 0.4.0 spells differently. */
 const RENAMES: readonly Substitution[] = [
   [/proposer\.reign/g, 'proposer.term'],
@@ -85,8 +88,11 @@ export async function loadSubject(release?: '0.4.0', mutant?: Mutant): Promise<S
     if (path === undefined || others.length > 0) throw new Error(`expected one ${file} in ${checkout}/src`);
     return join(checkout, 'src', path);
   };
+  const changes = [...CHANGES];
+  if (release === undefined) changes.push(NO_MEMORY_LIMITS);
+  if (mutant !== undefined) changes.push(MUTANTS[mutant]);
   const changed = new Map(
-    [...CHANGES, ...(mutant === undefined ? [] : [MUTANTS[mutant]])].map(([file, pattern, replacement]) => {
+    changes.map(([file, pattern, replacement]) => {
       const text = readFileSync(pathOf(file), 'utf8');
       if (!pattern.test(text)) {
         throw new Error(`${file} no longer matches ${pattern}; update CHANGES or MUTANTS`);
