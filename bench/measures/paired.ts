@@ -40,7 +40,11 @@ export const checkouts: Measure = {
       const other = { name: 'other', kept, script: context.against };
       tables.push(...(await compareVariants(context, other, { name: 'this', kept }, WRITES)));
     }
-    return { title, text: [METHOD, 'Two tables are for `--keep FILE`, and two for `--keep DIR`.'], tables };
+    return {
+      title,
+      text: [METHOD, 'The first two tables are for `--keep FILE`, and the others for `--keep DIR`.'],
+      tables,
+    };
   },
 };
 
