@@ -46,7 +46,7 @@ export async function placeHistory(history: History, at_ms: number, linesOf: Lin
   const has_begun = from_ms <= at_ms;
   const has_ended = at_ms !== from_ms && (await endsBefore(history, at_ms, linesOf));
   const has_returned = has_begun
-    ? has_ended && history.path.some(({ time_ms }) => time_ms > at_ms)
+    ? has_ended && (await hasReached(history, at_ms, linesOf))
     : await returnsTo(history, at_ms, linesOf);
   return { history, has_begun, has_ended, has_returned };
 }
@@ -57,6 +57,20 @@ async function endsBefore({ path, last_ms }: History, at_ms: number, linesOf: Li
   if (last === undefined || last_ms >= at_ms) return false;
   const lines = (await linesOf(last).catch(ifDamaged)) ?? [];
   return (lines.flatMap((line) => timeOfLine(line) ?? []).at(-1) ?? last_ms) < at_ms;
+}
+
+/**
+ * Whether a history that ends before `at_ms` had reached that time earlier. Names omit the highest timestamps,
+ * which are in the two segments around a step back.
+ */
+async function hasReached({ path }: History, at_ms: number, linesOf: LinesOf): Promise<boolean> {
+  if (path.some(({ time_ms }) => time_ms > at_ms)) return true;
+  const goesBack = (i: number): boolean => (path[i]?.time_ms ?? Infinity) < (path[i - 1]?.time_ms ?? 0);
+  for (const segment of path.filter((_, i) => goesBack(i) || goesBack(i + 1))) {
+    const lines = (await linesOf(segment).catch(ifDamaged)) ?? [];
+    if (lines.some((line) => (timeOfLine(line) ?? 0) >= at_ms)) return true;
+  }
+  return false;
 }
 
 /** Whether a history that starts after `at_ms` shows that the clock then went back to it, or earlier. */

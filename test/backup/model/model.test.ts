@@ -94,6 +94,8 @@ describe('the continuous backup against a simulated store', function () {
   it('passes seed 1654, in which a late upload and a wrong clock offer an older timeline for a time', () =>
     expectPass(1654, 1654));
 
+  it('passes seed 242, which restores the last write before a clock went back', () => expectPass(242, 242));
+
   it('produces the same trace when a seed is replayed', async () => {
     expect(await runSeed(subject, 1)).to.eql(await runSeed(subject, 1));
   });
