@@ -15,9 +15,13 @@ function faultOf(file: string, target: string): string | undefined {
 }
 
 /** The pages that name source files. Tutorials name the reader's files instead. */
-const NAMING_FILES = ['README.md', 'CONTRIBUTING.md', 'tools/README.md', ...markdownFiles('docs')].filter(
-  (page) => !page.endsWith('tutorial.md'),
-);
+const NAMING_FILES = [
+  'README.md',
+  'CONTRIBUTING.md',
+  'tools/README.md',
+  'test/system/faults/README.md',
+  ...markdownFiles('docs'),
+].filter((page) => !page.endsWith('tutorial.md'));
 
 function filesBelow(directory: string): string[] {
   return readdirSync(directory, { recursive: true, withFileTypes: true }).map((entry) => entry.name);
@@ -88,7 +92,9 @@ describe('the documentation', () => {
       ]);
       const spans = codeSpans(readText(file));
       const paths = spans.filter((span) => /^(src|tools|clients|schema|test|docs)\/[\w./-]+$/.test(span));
-      expect(paths.filter((path) => !existsSync(path))).to.deep.equal([]);
+      // The table of faults names scenarios relative to `test`, and without their extension.
+      const exists = (path: string): boolean => existsSync(path) || existsSync(`test/${path}.txt`);
+      expect(paths.filter((path) => !exists(path))).to.deep.equal([]);
       const bare = spans.filter((span) => /^[\w-]+\.ts$/.test(span));
       expect(bare.filter((name) => !names.has(basename(name)))).to.deep.equal([]);
     });
