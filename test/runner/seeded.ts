@@ -49,6 +49,10 @@ const TESTS: Readonly<Record<string, Entry>> = {
     summary: 'Run a replicated program under faults and full write load.',
     load: () => import('../system/soak/keep/seeded.js'),
   },
+  steady: {
+    summary: 'Check that memory, descriptors and disk use level off under a load without faults.',
+    load: () => import('../system/soak/steady/seeded.js'),
+  },
 };
 
 interface CommonOptions {

@@ -1,4 +1,4 @@
-"""The program of the soak test: streams.py serve DIRECTORY PORT, or streams.py check DIRECTORY.
+"""The program of the soak test: streams.py serve DIRECTORY PORT [DATABASE...], or streams.py check DIRECTORY.
 
 Each client appends numbered records to its own stream, which is a table in one of two SQLite databases, or a directory.
 A stream retains only its newest records, so the size of the data stays level. The deletions cannot hide a loss, because
@@ -159,5 +159,5 @@ def check():
 if sys.argv[1] == "check":
     check()
 else:
-    databases.update({kind: connect(kind) for kind in JOURNAL_MODES})
+    databases.update({kind: connect(kind) for kind in sys.argv[4:] or JOURNAL_MODES})
     Server(("127.0.0.1", int(sys.argv[3])), Handler).serve_forever()
