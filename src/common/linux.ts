@@ -84,6 +84,7 @@ export const libc = {
   clockGettime: bind<[clock: number, time: BigInt64Array]>('int clock_gettime(int, void *)'),
   setfsuid: bind<[uid: number]>('int setfsuid(uint32_t)'),
   setfsgid: bind<[gid: number]>('int setfsgid(uint32_t)'),
+  prctl: bind<[operation: number, argument: number]>('int prctl(int, unsigned long)'),
   /** Addresses are numbers, because those of a process have at most 52 bits. */
   mmap: bind<[address: 0, bytes: number, protection: number, flags: number, fd: number, offset: number]>(
     'intptr_t mmap(intptr_t, size_t, int, int, int, int64_t)',

@@ -1,4 +1,5 @@
 /** Prints what the checks of a node find out about a process. Its arguments are the pid and `--keep DIR`. */
+import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { findDeletedDatabases } from '../../src/keep/checkout/vanished-databases.js';
 import { StrayDatabases } from '../../src/keep/databases/node/stray-database.js';
@@ -12,6 +13,8 @@ export interface Observations {
   readonly stray: string | undefined;
   readonly deleted: readonly string[];
   readonly has_tag: boolean;
+  /** Whether another process can still read the observer's descriptors, as `replacePredecessor` must. */
+  readonly is_still_visible: boolean;
 }
 
 const [pid = '', directory = ''] = process.argv.slice(2);
@@ -60,5 +63,6 @@ const observations: Observations = {
   stray: findStray(),
   deleted,
   has_tag: hasTag(Number(pid), 'TEST_TAG=set'),
+  is_still_visible: spawnSync('readlink', [`/proc/${process.pid}/fd/1`]).status === 0,
 };
 process.stdout.write(JSON.stringify(observations));

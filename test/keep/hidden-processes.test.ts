@@ -61,6 +61,7 @@ describeUnless(lacksRoot() ?? lacksPrograms('setpriv'))('keep: a root node witho
       stray: at('other/app.db'),
       deleted: [at('app/files/deleted.db')],
       has_tag: true,
+      is_still_visible: true,
     });
   });
 
