@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { readdirSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
+import { PaceMonitor, type FlushTimer } from '../../src/cluster/members/pace-monitor.js';
 import {
   DEADLINE_POLLS,
   NO_DEMAND,
@@ -21,6 +22,7 @@ describe('keep: the volume monitor', () => {
   function monitorWith(
     onCall: (call: string) => Promise<void> | undefined,
     demand = (): Demand => NO_DEMAND,
+    timer?: FlushTimer,
   ): [VolumeMonitor, string[]] {
     const logged: string[] = [];
     const file = {
@@ -33,6 +35,7 @@ describe('keep: the volume monitor', () => {
       volumes: () => ['a.db', 'b.db'].map((name) => ({ name, directory: top() })),
       log: (level, code) => logged.push(`${level} ${code}`),
       demand,
+      timer: () => timer,
       check: async () => onCall('check'),
       create: async () => (await onCall('create'), file as unknown as FileHandle),
     });
@@ -70,6 +73,27 @@ describe('keep: the volume monitor', () => {
       expect([count('flush'), count('check')]).to.deep.equal([probes, 2 * checks]);
     });
   }
+
+  it('takes a test that writes nothing as evidence of a slow disk, but never of a fast one', async () => {
+    let now_ms = 0;
+    const durations_ms: Record<string, number> = { flush: 160 };
+    const timer = new PaceMonitor({
+      leader_timeout_ms: 400,
+      test: () => Promise.resolve(),
+      watchWork: () => () => false,
+      now_ms: () => now_ms,
+    });
+    const onCall = (call: string): undefined => {
+      now_ms += durations_ms[call] ?? 0;
+    };
+    const [monitor] = monitorWith(onCall, undefined, timer);
+    for (let i = 0; i <= 10 * POLLS_PER_PROBE; i++) await monitor.poll();
+    timer.tick();
+    expect([timer.pace, timer.is_in_doubt]).to.deep.equal(['moderate', false]);
+    durations_ms['check'] = 300;
+    for (let i = 0; i < POLLS_PER_CHECK; i++) await monitor.poll();
+    expect(timer.is_in_doubt).to.equal(true);
+  });
 
   it('reports an idle volume at the first check that fails', async () => {
     let is_broken = false;

@@ -89,12 +89,13 @@ export class PaceMonitor {
     this.#flushes.set(directory, this.#options.now_ms());
   }
 
-  onFlushEnd(directory: string): void {
+  /** A flush without data may not reach the device, so it can show only that the volume is slow. */
+  onFlushEnd(directory: string, has_written = true): void {
     const started_ms = this.#flushes.get(directory);
     if (started_ms === undefined) return;
     this.#flushes.delete(directory);
     const took_ms = this.#options.now_ms() - started_ms;
-    this.#addToAverage(took_ms);
+    if (has_written) this.#addToAverage(took_ms);
     if (took_ms > this.#slow_flush_ms) this.#startCheck(directory);
   }
 

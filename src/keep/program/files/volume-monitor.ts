@@ -167,7 +167,7 @@ export class VolumeMonitor {
       } catch {
         return false;
       } finally {
-        timer?.onFlushEnd(directory);
+        timer?.onFlushEnd(directory, false);
       }
       if ((await this.#freeInodes(name, directory)) === 0) return false;
     }
@@ -178,9 +178,10 @@ export class VolumeMonitor {
     const flushed = new Set<number>();
     for (const { name, directory } of volumes) {
       const timer = this.#options.timer?.();
+      const devices_before = flushed.size;
       timer?.onFlushStart(directory);
       const text = await this.#probe(name, directory, flushed);
-      timer?.onFlushEnd(directory);
+      timer?.onFlushEnd(directory, flushed.size > devices_before);
       if (text !== undefined) {
         this.#report({ name, text });
         return;
