@@ -110,6 +110,8 @@ export class ProgramManager {
   #checks: PeriodicChecks | undefined;
   #client: LogClient | undefined;
   #state: ProgramState = newProgramState(0);
+  /** See `Demand.inputs`. */
+  #inputs = 0;
   #events: ProgramEvent[] = [];
   #is_stopping = false;
   #is_handed_over = false;
@@ -140,6 +142,7 @@ export class ProgramManager {
       program,
       state: () => this.#state,
       demand: () => ({
+        inputs: this.#inputs,
         responses: this.#stats.traffic.responses,
         longest_wait_ms: Math.max(this.#gate.longest_wait_ms, this.#proxy.longest_unanswered_ms),
       }),
@@ -227,7 +230,10 @@ export class ProgramManager {
       upstream: (front) => this.#upstream(front),
       isProgram: (front) => this.#epoch?.health?.ownsPort(front) === true,
       listenerOf: (front) => this.#epoch?.health?.listenerOf(front),
-      onInput: (has_bytes) => this.#dispatch({ type: 'input', has_bytes }),
+      onInput: (has_bytes) => {
+        if (has_bytes) this.#inputs++;
+        this.#dispatch({ type: 'input', has_bytes });
+      },
       onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
       onResponse: (total_ms, delay_ms) => this.#stats.traffic.note(total_ms, delay_ms),
       isPaused: () => this.#reporter.is_serving && this.#state.program === 'paused',

@@ -51,14 +51,25 @@ describe('keep: the volume monitor', () => {
 
   for (const [title, demandAt, probes, checks] of [
     ['without requests', () => NO_DEMAND, 1, POLLS_PER_PROBE / POLLS_PER_CHECK - 1],
-    ['during a long poll', (s) => ({ responses: 0, longest_wait_ms: 1 + 1_000 * s }), 2, POLLS_PER_PROBE - 2],
+    [
+      'during a long poll',
+      (s) => ({ inputs: 1, responses: 0, longest_wait_ms: 1 + 1_000 * s }),
+      2,
+      POLLS_PER_PROBE - 2,
+    ],
     [
       'with quick requests',
-      (s) => ({ responses: s, longest_wait_ms: 0 }),
+      (s) => ({ inputs: 1, responses: s, longest_wait_ms: 0 }),
       POLLS_PER_PROBE / POLLS_PER_CHECK,
       0,
     ],
-    ['while requests wait', (s) => ({ responses: s, longest_wait_ms: 5_000 }), POLLS_PER_PROBE, 0],
+    ['while requests wait', (s) => ({ inputs: 1, responses: s, longest_wait_ms: 5_000 }), POLLS_PER_PROBE, 0],
+    [
+      'while new requests hang beside a long poll',
+      (s) => ({ inputs: s, responses: 0, longest_wait_ms: 5_000 }),
+      POLLS_PER_PROBE,
+      0,
+    ],
   ] satisfies [string, (s: number) => Demand, number, number][]) {
     it(`makes ${probes} probes and ${checks} checks a minute ${title}`, async () => {
       const calls: string[] = [];

@@ -59,13 +59,15 @@ export interface Volume {
 
 /** The clients of the program on this node. */
 export interface Demand {
+  /** A counter that changes whenever the program receives bytes. */
+  readonly inputs: number;
   /** A counter that changes with each response. */
   readonly responses: number;
   /** The longest time for which a request in progress has waited; 0 if there is none. */
   readonly longest_wait_ms: number;
 }
 
-export const NO_DEMAND: Demand = { responses: 0, longest_wait_ms: 0 };
+export const NO_DEMAND: Demand = { inputs: 0, responses: 0, longest_wait_ms: 0 };
 
 export interface VolumeMonitorOptions {
   readonly volumes: () => readonly Volume[];
@@ -85,8 +87,8 @@ export class VolumeMonitor {
   readonly #without_inodes = new Set<string>();
   #polls_to_check = 0;
   #polls_to_probe = 0;
-  /** `Demand.responses` at the last probe. */
-  #probed_responses = 0;
+  /** The demand at the last probe. */
+  #probed = NO_DEMAND;
   #full: string | undefined;
   #broken: { readonly name: string; readonly text: string } | undefined;
 
@@ -143,17 +145,19 @@ export class VolumeMonitor {
       return;
     }
     this.#polls_to_probe = POLLS_PER_PROBE;
-    this.#probed_responses = demand.responses;
+    this.#probed = demand;
     await this.#probeAll(volumes);
   }
 
-  #dueTest({ responses, longest_wait_ms }: Demand): 'probe' | 'check' | undefined {
+  #dueTest({ inputs, responses, longest_wait_ms }: Demand): 'probe' | 'check' | undefined {
     // A recovery must be noticed at once.
     if (this.#broken !== undefined || this.#polls_to_probe <= 0) return 'probe';
     // A response may have reported a failed write.
-    const has_responded = responses !== this.#probed_responses;
+    const has_responded = responses !== this.#probed.responses;
+    // Beside a long poll, the longest wait does not show a new request.
+    const has_new_request = inputs !== this.#probed.inputs || longest_wait_ms < NEW_REQUEST_MS;
     // A failure that delays clients is urgent too, but a long poll alone must not cause a write every second.
-    if (longest_wait_ms > 0) return has_responded || longest_wait_ms < NEW_REQUEST_MS ? 'probe' : 'check';
+    if (longest_wait_ms > 0) return has_responded || has_new_request ? 'probe' : 'check';
     if (this.#polls_to_check > 0) return undefined;
     return has_responded ? 'probe' : 'check';
   }
