@@ -2,17 +2,17 @@ import { expect } from 'chai';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { onFirstByte } from '../../src/net/common/first-byte.js';
-import { probeLink } from '../../src/net/common/link-probe.js';
+import { probeLink, type ProbeSize } from '../../src/net/common/link-probe.js';
 
 describe('the TCP probe of a link', () => {
   let server: Server;
   afterEach(() => server.close());
 
-  async function probe(onConnection: (socket: Socket) => void): Promise<void> {
+  async function probe(onConnection: (socket: Socket) => void, size: ProbeSize = 'ethernet'): Promise<void> {
     server = createServer({ allowHalfOpen: true }, onConnection).listen(0, '127.0.0.1');
     await once(server, 'listening');
     const address = { address: '127.0.0.1', port: `${(server.address() as AddressInfo).port}` };
-    await new Promise<void>((resolve) => probeLink(address, address, true, resolve));
+    await new Promise<void>((resolve) => probeLink(address, address, size, resolve));
   }
 
   it('succeeds only after the peer has received more than an Ethernet frame', async () => {
@@ -23,12 +23,21 @@ describe('the TCP probe of a link', () => {
     expect(bytes).to.be.above(1_500);
   });
 
+  it('fills a jumbo frame on request', async () => {
+    let bytes = 0;
+    await probe(
+      (socket) => socket.on('data', ({ length }) => (bytes += length)).on('end', () => socket.end()),
+      'jumbo',
+    );
+    expect(bytes).to.be.above(9_216);
+  });
+
   it('does not succeed on a reset', async () => {
     server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
     const address = { address: '127.0.0.1', port: `${(server.address() as AddressInfo).port}` };
     let has_succeeded = false;
-    probeLink(address, address, true, () => (has_succeeded = true));
+    probeLink(address, address, 'ethernet', () => (has_succeeded = true));
     const [socket] = (await once(server, 'connection')) as [Socket];
     await once(socket, 'data');
     socket.resetAndDestroy();

@@ -12,6 +12,7 @@
  */
 import { idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import type { Greeting } from '../../core/types/message.js';
+import type { ProbeSize } from '../../net/common/link-probe.js';
 import {
   excludedVoters,
   formatLinkFaults,
@@ -61,11 +62,13 @@ export interface LinkMonitorOptions {
   readonly leader_timeout_ms: number;
   readonly heartbeat_ms: number;
   /** See `probeLink`. */
-  readonly probe: (peer: AgentIndex, is_padded: boolean, onSuccess: () => void) => () => void;
+  readonly probe: (peer: AgentIndex, size: ProbeSize, onSuccess: () => void) => () => void;
   /** The same test over the proxy tunnel between this node and `peer`, if there is one. */
   readonly probeTunnel?: ((peer: AgentIndex, onSuccess: () => void) => void) | undefined;
   /** The phase of the managed program on a voter, which may be this node. */
   readonly phaseOf?: (voter: AgentIndex) => ProgramPhase;
+  /** The number of durable batches in this node's journal. */
+  readonly reached: () => number;
   /** This node's pace. */
   readonly pace: () => Pace;
   /** See `ExclusionInputs`. */
@@ -87,10 +90,13 @@ export interface PeerChecks {
 }
 
 interface Link {
-  /** The peer's last echo, commit index and report. */
+  /** The peer's last echo, commit index, journal length and report. */
   echo: number;
   committed: number;
+  reached: number;
   reported: VoterReport;
+  /** `#total_reached` at the start of the last jumbo probe that has succeeded. */
+  jumbo_reached?: number;
   /** The counted time since the last greeting, change of the echo, connection, and attempt to connect. */
   since_greeting_ms: number;
   since_echo_ms: number;
@@ -174,7 +180,8 @@ export class LinkMonitor {
       links,
       pace,
       committed = 0,
-    }: Pick<Greeting, 'heard' | 'links' | 'pace'> & { committed?: number },
+      reached = 0,
+    }: Pick<Greeting, 'heard' | 'links' | 'pace'> & { committed?: number; reached?: number },
   ): void {
     const reported = { faults: parseLinkFaults(links), pace: PACES.find((known) => known === pace) };
     const link = this.#links.get(from);
@@ -182,6 +189,7 @@ export class LinkMonitor {
       this.#links.set(from, {
         echo,
         committed,
+        reached,
         reported,
         since_greeting_ms: 0,
         since_echo_ms: 0,
@@ -197,6 +205,7 @@ export class LinkMonitor {
     if (echo !== link.echo) link.since_echo_ms = 0;
     link.echo = echo;
     link.committed = committed;
+    link.reached = reached;
     link.reported = reported;
     link.since_greeting_ms = 0;
     // A greeting may arrive just before or just after a tick, so two of them can share an interval.
@@ -264,9 +273,7 @@ export class LinkMonitor {
     if (link.since_probe_ms >= PROBE_INTERVAL_MS) {
       link.since_probe_ms = 0;
       if (link.probes.length === MAX_PROBES) link.probes.shift()?.();
-      // A release that reports no pace would count the padding as a client without TLS.
-      const is_padded = link.reported.pace !== undefined;
-      link.probes.push(this.#probe(peer, link, is_padded));
+      link.probes.push(this.#probe(peer, link));
     }
     const is_late = link.since_connection_ms > PROBE_INTERVAL_MS + TUNNEL_PROBE_MS;
     if (is_late && link.since_traffic_ms >= TUNNEL_PROBE_MS) this.#probeTunnel(peer, link);
@@ -286,14 +293,33 @@ export class LinkMonitor {
     if (is_serving && voters().includes(self)) probeTunnel?.(peer, () => (link.since_traffic_ms = 0));
   }
 
-  #probe(peer: AgentIndex, link: Link, is_padded: boolean): () => void {
+  /** The total length of all members' journals. It changes with a proposal, even if that reaches no peer. */
+  get #total_reached(): number {
+    return [...this.#links.values()].reduce((sum, { reached }) => sum + reached, this.#options.reached());
+  }
+
+  /**
+   * On a path that drops only jumbo frames, one large write blocks all later ones. Testing that costs too much
+   * for an idle cluster, so probes are large only from a write until one of them succeeds. A write on any
+   * member counts, because a fault of the whole network must appear on all links within `SETTLE_MS`.
+   */
+  #probeSize({ reported, jumbo_reached }: Link): ProbeSize {
+    // A release that reports no pace would count the padding as a client without TLS.
+    if (reported.pace === undefined) return 'empty';
+    return jumbo_reached === this.#total_reached ? 'ethernet' : 'jumbo';
+  }
+
+  #probe(peer: AgentIndex, link: Link): () => void {
     const { probe, now_ms } = this.#options;
     const started_ms = now_ms();
-    return probe(peer, is_padded, () => {
+    const size = this.#probeSize(link);
+    const reached = this.#total_reached;
+    return probe(peer, size, () => {
+      if (size === 'jumbo') link.jumbo_reached = reached;
       link.since_connection_ms = 0;
       link.since_traffic_ms = 0;
       // The padding needs a second round trip after the handshake.
-      link.round_trips_ms.push((now_ms() - started_ms) / (is_padded ? 2 : 1));
+      link.round_trips_ms.push((now_ms() - started_ms) / (size === 'empty' ? 1 : 2));
       if (link.round_trips_ms.length > ROUND_TRIP_SAMPLES) link.round_trips_ms.shift();
     });
   }

@@ -257,11 +257,12 @@ export class Peers {
       leader_timeout_ms,
       heartbeat_ms,
       voters: () => state.learner.membership.voters,
-      probe: (peer, is_padded, onSuccess) => {
+      probe: (peer, size, onSuccess) => {
         const route = this.routes.find(({ index }) => index === peer);
-        return route === undefined ? () => undefined : probeLink(here, route.address, is_padded, onSuccess);
+        return route === undefined ? () => undefined : probeLink(here, route.address, size, onSuccess);
       },
       probeTunnel: this.#options.probeTunnel,
+      reached: () => this.#options.journal.groups,
       phaseOf: (voter) => {
         const keeps = voter === self ? this.keeps : this.#reported.get(voter)?.keeps;
         const phase = phaseOf(keeps ?? {});

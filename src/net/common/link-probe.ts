@@ -7,28 +7,26 @@ import { connect } from 'node:net';
 import type { Address } from '../../core/types/address.js';
 import { connectFrom } from './hosts.js';
 
-/** The least that exceeds Ethernet's MTU. Probes are the largest part of an idle cluster's traffic. */
-const PADDING = Buffer.alloc(1_501, '\t');
+/** The least that exceeds each kind of frame. Probes are the largest part of an idle cluster's traffic. */
+const PADDING = { ethernet: Buffer.alloc(1_501, '\t'), jumbo: Buffer.alloc(9_217, '\t') };
+
+/** The frame that a probe fills. An `empty` probe only connects. */
+export type ProbeSize = keyof typeof PADDING | 'empty';
 
 /** Shorter than any first packet, and not the start of any client's message. */
-const PREFIX = PADDING.subarray(0, 64);
+const PREFIX = PADDING.ethernet.subarray(0, 64);
 
 export function isLinkProbe(first_chunk: Buffer): boolean {
   return PREFIX.equals(first_chunk.subarray(0, PREFIX.length));
 }
 
-/** Has no timeout, and returns a function that cancels the probe. Without `is_padded`, it only connects. */
-export function probeLink(
-  self: Address,
-  peer: Address,
-  is_padded: boolean,
-  onSuccess: () => void,
-): () => void {
+/** Has no timeout, and returns a function that cancels the probe. */
+export function probeLink(self: Address, peer: Address, size: ProbeSize, onSuccess: () => void): () => void {
   const socket = connect({ host: peer.address, port: Number(peer.port), ...connectFrom(self) });
   socket.on('error', () => undefined);
   socket.once('connect', () => {
     // A reset proves nothing, because a firewall may have sent it.
-    if (is_padded) socket.once('end', onSuccess).resume().end(PADDING);
+    if (size !== 'empty') socket.once('end', onSuccess).resume().end(PADDING[size]);
     else {
       socket.destroy();
       onSuccess();

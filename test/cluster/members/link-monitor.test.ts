@@ -14,7 +14,7 @@ const TICK_MS = 200;
 
 const indices = (count: number): AgentIndex[] => Array.from({ length: count }, (_, i) => i as AgentIndex);
 
-type Drops = (from: number, to: number, transport: 'udp' | 'tcp') => boolean;
+type Drops = (from: number, to: number, transport: 'udp' | 'tcp' | 'jumbo') => boolean;
 
 /** Nodes that exchange greetings in virtual time. They start one after another, so their probes are not aligned. */
 class Nodes {
@@ -26,6 +26,8 @@ class Nodes {
   /** The other nodes have a working tunnel to a node whose program serves. */
   phases: ProgramPhase[] = [];
   commit_indexes: number[] = [];
+  journal_lengths: number[] = [];
+  jumbo_probes = 0;
   exclusions = 0;
   #now_ms = 0;
   readonly #echoes = new Map<string, number>();
@@ -38,10 +40,13 @@ class Nodes {
           voters: () => indices(count),
           leader_timeout_ms: 400,
           heartbeat_ms: TICK_MS,
-          probe: (peer, _is_padded, onConnected) => {
-            if (!this.drops(self, peer, 'tcp')) onConnected();
+          probe: (peer, size, onConnected) => {
+            if (size === 'jumbo') this.jumbo_probes++;
+            const is_too_large = size === 'jumbo' && this.drops(self, peer, 'jumbo');
+            if (!is_too_large && !this.drops(self, peer, 'tcp')) onConnected();
             return () => undefined;
           },
+          reached: () => this.journal_lengths[self] ?? 0,
           probeTunnel: (_peer, onSuccess) => onSuccess(),
           phaseOf: (voter) => this.phases[voter] ?? 'replica',
           pace: () => this.paces[self] ?? 'fast',
@@ -67,6 +72,7 @@ class Nodes {
           this.monitors[to]!.onGreeting(from, {
             heard: this.#echoes.get(`${to} ${from}`) ?? 0,
             committed: this.commit_indexes[from] ?? 0,
+            reached: this.journal_lengths[from] ?? 0,
             links: this.monitors[from]!.report,
             pace: this.paces[from] ?? 'fast',
           });
@@ -106,6 +112,39 @@ describe('link checks', () => {
       }
     });
   }
+
+  it('exclude a voter that loses jumbo frames in either direction, once it has proposed a write', () => {
+    for (const is_incoming of [true, false]) {
+      const nodes = new Nodes(3);
+      nodes.run(4_000);
+      nodes.drops = (from, to, transport) => transport === 'jumbo' && (is_incoming ? to : from) === 0;
+      nodes.journal_lengths = [1];
+      for (const ms of [8_400, 60_000]) {
+        nodes.run(ms);
+        expect(nodes.excludedBy(1)).to.eql([0]);
+      }
+      nodes.drops = () => false;
+      nodes.run(3_000);
+      expect(nodes.excludedBy(1)).to.eql([]);
+    }
+  });
+
+  it('exclude no voter when all links lose jumbo frames, at any moment of the first write', () => {
+    for (let delay_ms = 0; delay_ms < 2_000; delay_ms += TICK_MS) {
+      const nodes = new Nodes(3);
+      nodes.run(4_000 + delay_ms);
+      nodes.drops = (_from, _to, transport) => transport === 'jumbo';
+      nodes.journal_lengths = [1];
+      nodes.run(20_000);
+      expect([nodes.exclusions, nodes.monitors[1]!.broken.length]).to.eql([0, 6]);
+    }
+  });
+
+  it('send one jumbo probe in each direction of a link while the cluster is idle', () => {
+    const nodes = new Nodes(3);
+    nodes.run(60_000);
+    expect(nodes.jumbo_probes).to.equal(6);
+  });
 
   it('report failed connections of a primary, and exclude it only once it stops serving', () => {
     for (const fault of ['accepts no connection', 'cannot connect']) {

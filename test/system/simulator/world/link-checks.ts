@@ -104,7 +104,7 @@ export class LinkChecks {
       voters: () => this.#voters,
       leader_timeout_ms: LEADER_TIMEOUT_MS,
       heartbeat_ms: GREETING_INTERVAL_MS,
-      probe: (peer, _is_padded, onSuccess) => {
+      probe: (peer, _size, onSuccess) => {
         if (carriesTcp(peer) && !drops(node, peer, 'syn')) onSuccess();
         return () => undefined;
       },
@@ -112,6 +112,7 @@ export class LinkChecks {
         if (carriesTcp(peer)) onSuccess();
       },
       ...(phaseOf && { phaseOf }),
+      reached: () => 0,
       pace: () => 'fast',
       canServe: () => true,
       onExclusion: (voter, exclusion) => {
