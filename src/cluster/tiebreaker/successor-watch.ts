@@ -42,6 +42,8 @@ export type FindSuccessor = (signal: AbortSignal) => Promise<Successor | undefin
 export interface SuccessorWatchOptions {
   /** Undefined if the node has no continuous backup. */
   readonly findSuccessor?: FindSuccessor | undefined;
+  /** The interval between two calls of `tick`. */
+  readonly tick_ms: number;
   readonly now_ms: () => number;
   /** The wall clock, which unlike `now_ms` advances while the machine is suspended. */
   readonly time_ms: () => number;
@@ -100,7 +102,7 @@ export class SuccessorWatch {
     const { findSuccessor, now_ms, log } = this.#options;
     if (this.successor !== undefined) return false;
     // A process that resumes can handle a response of the store before its next tick.
-    if (this.#since_tick_ms >= RESTORE_MS) this.#measureTick();
+    if (this.#isPause(this.#since_tick_ms)) this.#measureTick();
     if (findSuccessor === undefined || !this.#is_in_doubt) return true;
     this.#wait ??= { since_ms: now_ms(), has_expired: false };
     const wait = this.#wait;
@@ -133,12 +135,17 @@ export class SuccessorWatch {
     return Math.max(now_ms() - this.#last_tick.now_ms, time_ms() - this.#last_tick.time_ms);
   }
 
+  /** With a long leader timeout, even punctual ticks are `RESTORE_MS` apart. */
+  #isPause(since_tick_ms: number): boolean {
+    return since_tick_ms >= Math.max(RESTORE_MS, 2 * this.#options.tick_ms);
+  }
+
   /** Returns the time since the last tick. A pause counts as none, and voids what was known before it. */
   #measureTick(): number {
     const { now_ms, time_ms } = this.#options;
     const elapsed_ms = this.#since_tick_ms;
     this.#last_tick = { now_ms: now_ms(), time_ms: time_ms() };
-    if (elapsed_ms < RESTORE_MS) return elapsed_ms;
+    if (!this.#isPause(elapsed_ms)) return elapsed_ms;
     this.stop();
     this.#is_in_doubt = true;
     this.#present_ms = 0;

@@ -140,7 +140,8 @@ export class Tiebreaker {
     this.#detector = new FailureDetector(options.state);
     const { readmit_ms, state } = options;
     this.#readmission = new ReadmissionDelay(readmit_ms && readmit_ms / state.config.leader_timeout_ms);
-    this.#watch = new SuccessorWatch(options);
+    const tick_ms = state.config.leader_timeout_ms / TICKS_PER_TIMEOUT;
+    this.#watch = new SuccessorWatch({ ...options, tick_ms });
     this.#waiter = new ConditionWaiter(options.after);
   }
 

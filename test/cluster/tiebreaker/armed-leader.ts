@@ -10,7 +10,7 @@ export const ABSENT: PeerState = { ...PRESENT, is_present: false, idle_ms: 60_00
 
 /** The leader of an armed pair, with a manual clock and a store on which a claim hangs until the test settles it. */
 export function armedLeader(peer: PeerState, options: Partial<TiebreakerOptions> = {}) {
-  const { state } = new OneAgent(0, 2).lead();
+  const state = options.state ?? new OneAgent(0, 2).lead().state;
   const logged = { url: 's3://test', marker: 'm', armed: true } as const;
   state.learner.membership = { ...state.learner.membership, tiebreaker: logged };
   const objects = new Map([[markerKey(logged.marker), Buffer.from(logged.marker)]]);

@@ -2,14 +2,21 @@ import { expect } from 'chai';
 import type { Successor } from '../../../src/cluster/members/member-list.js';
 import type { PeerState } from '../../../src/cluster/members/peer-state.js';
 import { MAX_WAIT_MS } from '../../../src/cluster/tiebreaker/successor-watch.js';
+import type { TiebreakerOptions } from '../../../src/cluster/tiebreaker/tiebreaker.js';
+import { OneAgent } from '../../support/one-agent.js';
 import { ABSENT, armedLeader, PRESENT } from './armed-leader.js';
 
 const SUCCESSOR: Successor = { timeline: '20270112T093000.000Z-5f3a9c', addresses: ['10.0.0.2:7001'] };
 
 /** A leader with a backup, whose search has the result in `backup.shows`. */
-function setUp(peer: PeerState, shows: Successor | undefined | 'error' | 'nothing yet') {
+function setUp(
+  peer: PeerState,
+  shows: Successor | undefined | 'error' | 'nothing yet',
+  options: Partial<TiebreakerOptions> = {},
+) {
   const backup = { shows, searches: 0 };
   const leader = armedLeader(peer, {
+    ...options,
     findSuccessor() {
       backup.searches++;
       if (backup.shows === 'nothing yet') return new Promise(() => undefined);
@@ -44,6 +51,13 @@ describe('a node of a pair with a continuous backup', () => {
 
   it('continues after its start if none has', async () => {
     expect(await setUp(ABSENT, undefined).continuesWithin(2_000)).to.equal(true);
+  });
+
+  it('does not take the ticks of a long leader timeout for pauses', async () => {
+    const { state } = new OneAgent(0, 2).lead();
+    const config = { ...state.config, leader_timeout_ms: 40_000 };
+    const { continuesWithin } = setUp(ABSENT, undefined, { state: { ...state, config } });
+    expect(await continuesWithin(300_000)).to.equal(true);
   });
 
   it('continues once the restored cluster is gone from the backup', async () => {
