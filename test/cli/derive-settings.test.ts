@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { expect } from 'chai';
-import { readSettings } from '../../src/cli/config/config-file.js';
-import { nodeConfig } from '../../src/cli/derive/node-config.js';
+import { parseSettings, readSettings } from '../../src/cli/config/config-file.js';
+import { nodeConfig, openDecisions } from '../../src/cli/derive/node-config.js';
 import { overrideFile } from '../../src/cli/derive/override.js';
 import { serviceOf, type Service } from '../../src/cli/derive/service.js';
 import { undecidedSettings } from '../../src/cli/derive/unit-settings.js';
@@ -125,12 +125,20 @@ describe('the settings of a unit in config derive', () => {
     expect(undecided(serviceWith(text))).to.eql([]);
   });
 
-  it('make the node refuse the file until the decision is made', async () => {
+  it('mark an open decision in a file that the node accepts, as scripts for 0.7.0 expect', async () => {
     const { missing, text } = await configOf(serviceWith('ExecStartPost=/bin/register'));
-    expect(missing.map(({ name }) => name)).to.eql(['decide-ExecStartPost']);
-    expect(text).to.include('# FILL IN. ExecStartPost was not carried over.');
-    expect(await readSettings(path('node.yaml')).catch(String)).to.include(
-      'decide-ExecStartPost has no value',
-    );
+    expect((await readSettings(path('node.yaml')))[0]?.name).to.equal('run');
+    expect(missing).to.eql([]);
+    expect(openDecisions(text)).to.eql(['ExecStartPost']);
+  });
+
+  it('let a script for 0.7.0 add its own pre-start, but only one', async () => {
+    const { text } = await configOf(preparedBy(command(['/bin/a'])));
+    const own = 'pre-start: migrate\n';
+    for (const edited of [text + own, own + text]) {
+      const settings = (await parseSettings(edited, 'node.yaml')).filter(({ name }) => name === 'pre-start');
+      expect(settings.map(({ values }) => values[0]?.text)).to.eql(['migrate']);
+    }
+    expect(await parseSettings(text + own + own, 'node.yaml').catch(String)).to.include('is already set');
   });
 });

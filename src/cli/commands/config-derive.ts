@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { standardError } from '../../cluster/common/output.js';
 import { formatAddress, OptionError, type Address } from '../../index.js';
 import { targetsOf } from '../arguments/values.js';
 import { findDataDirectory } from '../derive/data-directory.js';
@@ -7,6 +8,8 @@ import { nextSteps } from '../derive/next-steps.js';
 import { nodeConfig } from '../derive/node-config.js';
 import { unitFiles } from '../derive/override.js';
 import { findService, type Service } from '../derive/service.js';
+import { undecidedSettings } from '../derive/unit-settings.js';
+import { paragraph } from '../terminal/columns.js';
 import { print } from '../terminal/print.js';
 import { ownAddress } from './own-address.js';
 
@@ -58,6 +61,12 @@ async function derive(target: string, flags: DeriveFlags): Promise<void> {
     );
   }
   print(steps);
+  for (const { name, reason } of undecidedSettings(service, keep)) {
+    const text =
+      `${name} was not carried over, so the program may fail to start after a reboot or a failover. ` +
+      `Decide on it before you run these commands. ${reason}.`;
+    standardError.write(`\n${paragraph(text, 'WARNING: ')}`);
+  }
 }
 
 /** Only the first node of the list may create the cluster, and it must be the one with the data. */

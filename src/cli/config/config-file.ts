@@ -24,6 +24,12 @@ export interface Setting {
   readonly is_list: boolean;
 }
 
+/**
+ * The comment after a generated value that another line may replace. Scripts for 0.7.0, whose `config derive`
+ * wrote no `pre-start`, add their own.
+ */
+export const REPLACEABLE = 'unless set again';
+
 const QUOTE = 'Put a value in quotes if it starts with punctuation, such as "[::]:7001", or contains ": "';
 
 /** Remedies for the common syntax errors. */
@@ -82,11 +88,16 @@ export async function parseSettings(text: string, path: string): Promise<Setting
   if (root === null) return [];
   if (!isMap(root)) throw new OptionError(`${whereIs(root)}: expected one "name: value" per line`);
   const resolved = (node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
+  const isReplaceable = (node: unknown): boolean => isScalar(node) && node.comment?.trim() === REPLACEABLE;
+  const final_names = new Set(
+    root.items.flatMap(({ key, value }) => (isScalar(key) && !isReplaceable(value) ? [nameOf(key)] : [])),
+  );
   const settings: Setting[] = [];
   for (const { key, value } of root.items) {
     const where = whereIs(key);
     if (!isScalar(key)) throw new OptionError(`${where}: expected one "name: value" per line`);
-    const name = String(key.value).replace(/^--/, '').replaceAll('_', '-');
+    const name = nameOf(key);
+    if (isReplaceable(value) && final_names.has(name)) continue;
     const earlier = settings.find((setting) => setting.name === name);
     if (earlier !== undefined) {
       throw new OptionError(
@@ -106,6 +117,10 @@ export async function parseSettings(text: string, path: string): Promise<Setting
     settings.push({ name, where, values, is_list: isSeq(content) });
   }
   return settings;
+}
+
+function nameOf(key: { readonly value: unknown }): string {
+  return String(key.value).replace(/^--/, '').replaceAll('_', '-');
 }
 
 /** Rejects values that are almost certainly editing accidents. */

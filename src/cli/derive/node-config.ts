@@ -3,6 +3,7 @@
  */
 import { formatAddress, type Address } from '../../index.js';
 import { joinWords } from '../../process/shell-words.js';
+import { REPLACEABLE } from '../config/config-file.js';
 import { caveatsOf } from './caveats.js';
 import { pidFilesIn, type DataDirectory } from './data-directory.js';
 import { comment, pathsFor, section, type DerivedFile } from './files.js';
@@ -28,6 +29,8 @@ export interface Setting {
   readonly value?: string | readonly string[];
   /** Replaces the value in the printed file. */
   readonly shown?: string;
+  /** Whether another line of the file may set it again. */
+  readonly is_replaceable?: true;
 }
 
 /** `join` starts with this machine, or is empty. The settings in `typed` take the place of derived ones. */
@@ -47,7 +50,6 @@ export async function nodeConfig(
   const listeners = main.listeners.filter(({ port }) => isProxied(port));
   const needs_probe = probes && valuesOf(typed, 'front-mode').length === 0;
   const derived = [
-    ...undecidedSettings(service, data.chosen?.path).map(decisionSetting),
     runSetting(service),
     ...preStartSettings(service),
     ...keepSettings(data, main.pid),
@@ -57,6 +59,7 @@ export async function nodeConfig(
     comment(
       `Derived from ${unit?.id ?? `process ${main.pid}`}. Check these points before you start the node:`,
     ),
+    ...undecidedSettings(service, data.chosen?.path).map(decisionComment),
     ...caveatsOf(service, data.chosen?.path).map((caveat) => comment(caveat, '- ')),
   ].join('\n');
   // The command may have secret arguments. The override gives the file to the program's group.
@@ -139,10 +142,10 @@ function retrySettings(settings: readonly Setting[]): Setting[] {
   return [{ name: 'front-retry', value: 'reads', evidence }];
 }
 
-function format({ name, evidence }: Setting, value: Setting['value']): string {
+function format({ name, evidence, is_replaceable }: Setting, value: Setting['value']): string {
   if (value === undefined) return section(`FILL IN. ${evidence}`, `${name}:`);
   const text = typeof value === 'string' ? scalar(value) : `[${value.map(scalar).join(', ')}]`;
-  return section(evidence, `${name}: ${text}`);
+  return section(evidence, `${name}: ${text}${is_replaceable ? ` # ${REPLACEABLE}` : ''}`);
 }
 
 /** A JSON string is a valid YAML scalar. */
@@ -169,12 +172,17 @@ function redactionNote(shown: string): string {
     : '';
 }
 
-/** The node has no such setting, so it refuses the file until the user has deleted the line. */
-function decisionSetting({ name, reason }: Decision): Setting {
-  return {
-    name: `decide-${name}`,
-    evidence: `${name} was not carried over. ${reason}. When you have decided, delete the next line.`,
-  };
+/**
+ * The node must accept the file, because scripts for 0.7.0 start it unedited, and many programs run without the
+ * setting.
+ */
+function decisionComment({ name, reason }: Decision): string {
+  return comment(`DECIDE: ${name} was not carried over. ${reason}. Then delete this comment.`, '- ');
+}
+
+/** Returns the settings of the unit whose `decisionComment` is still in a file. */
+export function openDecisions(text: string): string[] {
+  return [...text.matchAll(/^# - DECIDE: (\w+)/gm)].map(([, name = '']) => name);
 }
 
 function preStartSettings(service: Service): Setting[] {
@@ -183,7 +191,13 @@ function preStartSettings(service: Service): Setting[] {
   const shown = commands.map(({ words }) => redactCommand(words, service.main)).join(' && ');
   const origin = `ExecStartPre of ${service.unit?.id}. It runs on the primary, before each start of the program.`;
   return [
-    { name: 'pre-start', evidence: origin + redactionNote(shown), value: preStartCommand(commands), shown },
+    {
+      name: 'pre-start',
+      evidence: origin + redactionNote(shown),
+      value: preStartCommand(commands),
+      shown,
+      is_replaceable: true,
+    },
   ];
 }
 

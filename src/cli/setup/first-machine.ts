@@ -7,7 +7,7 @@ import { OptionError, type Address } from '../../index.js';
 import { ownAddress } from '../commands/own-address.js';
 import { startOptions, type StartFlags } from '../commands/start.js';
 import { pathsFor } from '../derive/files.js';
-import type { Setting } from '../derive/node-config.js';
+import { openDecisions, type Setting } from '../derive/node-config.js';
 import { usedPorts } from '../derive/running-process.js';
 import { findService, instanceName } from '../derive/service.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -55,7 +55,7 @@ export async function firstInstallation(
   else await checkProgramFlags(name, given.flags, omit);
   await requireFirst(join);
   await requireSystemd(name);
-  if (pathExists(pathsFor(name).config)) return earlierInstallation(program, target, given);
+  if (pathExists(pathsFor(name).config)) return earlierInstallation(program, target, given, omit);
   const choices: Choices = {
     join,
     keep: keep === undefined ? undefined : resolve(keep),
@@ -105,10 +105,19 @@ async function earlierInstallation(
   program: Command,
   target: string,
   given: Configuration,
+  omit: readonly string[],
 ): Promise<Installation> {
   const name = nameFor(target);
   const { config } = pathsFor(name);
-  const stored = await parseConfiguration(program, name, await readWholeText(config));
+  const text = await readWholeText(config);
+  const undecided = openDecisions(text).find((setting) => !omit.includes(setting));
+  if (undecided !== undefined) {
+    throw new OptionError(
+      `cannot set up ${name}: ${config} asks for a decision on ${undecided}. Nothing was changed. ` +
+        `Decide on it, and then add --omit ${undecided}`,
+    );
+  }
+  const stored = await parseConfiguration(program, name, text);
   const changed = given.settings.find(({ option, value }) => {
     const stored_value = stored.settings.find((setting) => setting.option === option)?.value;
     // A derived file adds the program's pid files.

@@ -110,9 +110,7 @@ export async function installationOfService(found: Service, choices: Choices): P
   const service = withoutOmitted(found, path, choices.omit);
   const config = await nodeConfig(service, data, join, true, settings);
   const questions = [
-    ...config.missing.flatMap(({ name, evidence }) =>
-      name.startsWith('decide-') ? [] : [`Add --${name}. ${evidence}`],
-    ),
+    ...config.missing.map(({ name, evidence }) => `Add --${name}. ${evidence}`),
     ...undecidedSettings(service, path).map(
       ({ name, reason }) => `Decide on ${name}, and then add --omit ${name}. ${reason}.`,
     ),
