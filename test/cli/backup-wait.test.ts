@@ -37,6 +37,10 @@ class NewLeader {
   /** The number of requests for the description of the log until the inherited entries are committed. */
   requests_left = Infinity;
 
+  /** The number of requests until a majority confirms a leadership check. Undefined imitates release 0.7.0. */
+  check_delay: number | undefined;
+  #checks = 0;
+
   get address(): Address {
     return { address: LOOPBACK, port: String((this.server.address() as AddressInfo).port) };
   }
@@ -66,6 +70,7 @@ class NewLeader {
 
   #describeLog(): LogDescription {
     this.requests_left--;
+    const requested = ++this.#checks;
     const name = formatAddress(this.address);
     return {
       member: memberId(1),
@@ -74,6 +79,9 @@ class NewLeader {
       membership: writeMembership(firstMembers([this.address])),
       committed: this.#committed,
       ...(this.requests_left > 0 && { is_taking_over: true }),
+      ...(this.check_delay !== undefined && {
+        check: { requested, confirmed: Math.max(0, requested - this.check_delay) },
+      }),
       round: 1,
     };
   }
@@ -102,6 +110,21 @@ describe('paxosd backup after an election', () => {
     await backup.close();
     expect(backup.state.learner.committed).to.equal(ACKNOWLEDGED);
     expect(backup.identity.is_all).to.not.equal(false);
+  });
+
+  it('is refused by a replaced leader that still counts its peers as reachable', async () => {
+    leader.requests_left = 0;
+    leader.check_delay = Infinity;
+    const { code, stderr } = await backUp();
+    expect(code).to.equal(1);
+    expect(stderr).to.include('no majority has confirmed').and.include('--accept-loss');
+  });
+
+  it('waits for its first leadership check, although later ones are still pending', async () => {
+    leader.requests_left = 0;
+    leader.check_delay = 4;
+    const { code, stderr } = await backUp('--timeout-ms', `${WAIT_TIMEOUT_MS}`);
+    expect(code, stderr).to.equal(0);
   });
 
   it('is refused, and writes nothing, if they are not committed in time', async () => {

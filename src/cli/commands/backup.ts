@@ -70,7 +70,10 @@ export function addBackup(program: Command): void {
     )
     .option('--timeline <id>', 'timeline to check (default: the latest; required during a conflict)')
     .addOption(backupKeyOption())
-    .option('--app <command>', 'with --check: also replay a continuous backup with this application')
+    .option(
+      '--app <command>',
+      "with --check: also replay a continuous backup with this application; never on a node's files, which it overwrites",
+    )
     .option(
       '--accept-loss <entry>',
       'back up without a leader, accepting that entries from this index on may be missing',
@@ -157,13 +160,18 @@ interface Logs {
   readonly why: string;
 }
 
-/** Polls a member and its leader until a leader is confirmed or the timeout expires. */
+/**
+ * Polls a member and its leader until a majority has confirmed the leader, or the timeout expires (spec.md,
+ * "Confirming the commit index").
+ */
 async function leadersLog(
   node: Address,
   timeout_ms: number,
   credentials: Credentials | undefined,
 ): Promise<Logs> {
-  const end_ms = performance.now() + timeout_ms;
+  let end_ms = performance.now() + timeout_ms;
+  /** The first leadership check that this command has requested from each leader. */
+  const first_checks = new Map<string, number>();
   for (;;) {
     const own = await logOf(node, timeout_ms, credentials);
     let why = 'the member knows no leader';
@@ -171,10 +179,18 @@ async function leadersLog(
       const leader = parseAddress(own.leader, 'the leader');
       try {
         const newest = await logOf(leader, timeout_ms, credentials);
+        const { check } = newest;
+        if (check !== undefined && !first_checks.has(own.leader)) {
+          first_checks.set(own.leader, check.requested);
+          // The result needs another poll, even if finding the leader has used up the timeout.
+          end_ms = performance.now() + timeout_ms;
+        }
         if (newest.leader !== own.leader || !(await leads(leader, timeout_ms, credentials))) {
           why = `${own.leader} is not a leader with a reachable majority`;
         } else if (newest.is_taking_over === true) {
           why = `the new leader ${own.leader} has not committed the last entries of its predecessor yet`;
+        } else if (check !== undefined && check.confirmed < (first_checks.get(own.leader) ?? Infinity)) {
+          why = `no majority has confirmed that ${own.leader} is still the leader`;
         } else return { own, newest, why: '' };
       } catch (error) {
         why = `the leader does not respond (${error instanceof Error ? error.message : String(error)})`;
@@ -186,7 +202,8 @@ async function leadersLog(
 }
 
 /**
- * Whether a node is the leader and reaches a majority. A partitioned leader may not have stepped down yet.
+ * Whether a node is the leader and has heard from a majority recently. That is no proof, but releases up to 0.7.0
+ * offer nothing better.
  */
 async function leads(
   node: Address,

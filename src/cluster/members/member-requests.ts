@@ -31,6 +31,7 @@ import {
 import { addressAt, indexOf, writeMembership, type Member } from '../../core/types/membership.js';
 import { MessageType, type ClientRequest, type Message } from '../../core/types/message.js';
 import type { AgentState } from '../../core/state/state.js';
+import type { Driver } from '../../driver/driver.js';
 import type { Predecessor } from '../../journal/identity.js';
 import { REPORT } from '../../net/agents/queries.js';
 import type { ClientConnection } from '../../net/clients/client-connection.js';
@@ -68,6 +69,7 @@ export interface EntryDecisions {
 
 export interface MemberRequestsOptions {
   readonly state: AgentState;
+  readonly driver: Pick<Driver, 'dispatch'>;
   readonly members: Members;
   readonly decisions: EntryDecisions;
   readonly peers: Pick<Peers, 'hosts' | 'command'>;
@@ -102,6 +104,12 @@ export interface LogDescription {
   readonly committed: number;
   /** Set on a new leader until it has committed the entries that its predecessors may have acknowledged. */
   readonly is_taking_over?: true;
+  /**
+   * The number of the leadership check that this request causes on a leader, and that of the last one
+   * that a majority has confirmed. Once `confirmed` reaches the `requested` of a response, `committed` covers
+   * every write that was acknowledged before that request. Absent before release 0.8.0.
+   */
+  readonly check?: { readonly requested: number; readonly confirmed: number };
   /** The highest round that the node has seen. */
   readonly round: number;
 }
@@ -142,7 +150,7 @@ export class MemberRequests {
     const [verb = '', ...words] = message.members.split(' ');
     if (verb === 'list' && words.length === 0) return respond(requester, message, members.list());
     if (verb === REPORT && words.length === 0) return respond(requester, message, report());
-    if (verb === 'log' && words.length === 0) return respond(requester, message, this.#log);
+    if (verb === 'log' && words.length === 0) return respond(requester, message, this.#describeLog());
     const command = this.#parseCommand(verb, words);
     if (command === undefined) {
       return refuse(
@@ -328,8 +336,11 @@ export class MemberRequests {
   }
 
   /** Returns the information needed to read the log and identify the members in it. */
-  get #log(): LogDescription {
-    const { state, before, founders } = this.#options;
+  #describeLog(): LogDescription {
+    const { state, driver, before, founders } = this.#options;
+    const requested = state.clients.reads.checks + 1;
+    driver.dispatch({ type: 'check-leadership' });
+    const check = { requested, confirmed: state.clients.reads.confirmed_check ?? 0 };
     const { config, learner, seen, proposer } = state;
     const { term } = proposer;
     const is_taking_over = term !== undefined && learner.committed < term.gap + term.inherited.length;
@@ -345,6 +356,7 @@ export class MemberRequests {
       membership: writeMembership(learner.membership),
       committed: Math.max(learner.committed, target(state)),
       ...(is_taking_over && { is_taking_over }),
+      check,
       round: Math.max(0, seen),
     };
   }

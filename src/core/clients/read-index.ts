@@ -91,6 +91,11 @@ export function onReadIndexRequest(agent: ReadIndexContext, out: Outbox, from: A
   agent.clients.reads.follower_requests.set(from, no);
 }
 
+/** A leader queues its own request like a follower's, under the number of the next check. */
+export function requestOwnCheck({ config, proposer, clients: { reads } }: ReadIndexContext): void {
+  if (proposer.term !== undefined) reads.follower_requests.set(config.self, reads.checks + 1);
+}
+
 /**
  * Responds after a successful leadership check. The commit index now covers every response that any client
  * had received when these requests arrived.
@@ -100,7 +105,10 @@ export function sendReadIndexResponses(
   out: Outbox,
   { follower_requests }: LeadershipCheck,
 ): void {
-  for (const [to, no] of follower_requests) sendReadIndex(agent, out, to, no);
+  for (const [to, no] of follower_requests) {
+    if (to === agent.config.self) agent.clients.reads.confirmed_check = no;
+    else sendReadIndex(agent, out, to, no);
+  }
 }
 
 function sendReadIndex(agent: ReadIndexContext, out: Outbox, to: AgentIndex, request_no: number): void {

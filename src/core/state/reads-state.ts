@@ -24,6 +24,8 @@ export interface ReadsState {
   fast_quorum: { readonly round: Round; readonly votes: Voters } | undefined;
   /** The number of each follower's latest read index request, to be confirmed by the next check. */
   follower_requests: Map<AgentIndex, number>;
+  /** The number of the last check that `requestOwnCheck` has requested and a majority has confirmed. */
+  confirmed_check?: number;
   /** This follower's read index request in flight, and (`last_response`) the last response. */
   read_index_request: ReadIndexRequest | undefined;
   last_response: { readonly request_no: number; readonly index: Entry } | undefined;

@@ -81,6 +81,8 @@ export type Event =
    * rejected.
    */
   | { readonly type: 'large-value-transport'; readonly refusal: string | undefined }
+  /** The node needs a leadership check without a read, to prove that its commit index is current. */
+  | { readonly type: 'check-leadership' }
   /** A snapshot is being taken at the commit index, which must be journaled first. */
   | { readonly type: 'saving' }
   /** A local snapshot is durable, and the entries below `first` are about to be removed from the journal. */

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { newAgent, recover } from '../../../src/core/agent.js';
 import { NO_OP, NO_REQUEST } from '../../../src/core/types/decree.js';
 import { agentIndex, entry, round, memberId } from '../../../src/core/types/ids.js';
+import { FIRST_CHECK_ENTRY } from '../../../src/core/types/limits.js';
 import { MessageType, type Message } from '../../../src/core/types/message.js';
 import type { KeptStatus } from '../../../src/cluster/members/program-status.js';
 import {
@@ -11,7 +12,7 @@ import {
 } from '../../../src/cluster/members/member-requests.js';
 import type { SwitchoverOutcome } from '../../../src/cluster/members/switchover.js';
 import { textOf } from '../../../src/core/types/value.js';
-import { config } from '../../support/make.js';
+import { config, promise } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
 import { commandTimeout, type CommandTimeout } from '../../../src/cluster/common/command-timeout.js';
 
@@ -36,6 +37,7 @@ async function responseTo(
   const options = {
     ...{ state: newAgent(config(0)), options: {}, replication, report: () => ({}) },
     ...{
+      driver: { dispatch: () => undefined },
       peers: { hosts: [] },
       members: { changes: { unknown: (name: string) => `unknown member ${name}?` } },
     },
@@ -57,6 +59,24 @@ async function responseTo(
 }
 
 describe('the description of the log', () => {
+  it('confirms a leader only by a check that began after the request', async () => {
+    const one = new OneAgent(0, 3).lead();
+    const around = { state: one.state, driver: { dispatch: one.step.bind(one) } };
+    const check = async (): Promise<unknown> => {
+      const { value } = (await responseTo({ around }, 'log')) as { value: string };
+      return (JSON.parse(value) as { check: unknown }).check;
+    };
+    const confirm = (n: number): OneAgent =>
+      one.message(1, promise(FIRST_CHECK_ENTRY + n, one.state.proposer.term!.round));
+    expect(await check()).to.eql({ requested: 1, confirmed: 0 });
+    expect(await check()).to.eql({ requested: 2, confirmed: 0 });
+    confirm(1);
+    confirm(1);
+    expect(await check(), 'after a repeated vote').to.eql({ requested: 3, confirmed: 1 });
+    confirm(2);
+    expect(await check()).to.eql({ requested: 4, confirmed: 2 });
+  });
+
   it('shows that a new leader has not committed its inherited entries, which a backup must wait for', async () => {
     const describeLog = async ({ state }: OneAgent): Promise<unknown> =>
       JSON.parse(((await responseTo({ around: { state } }, 'log')) as { value: string }).value);
