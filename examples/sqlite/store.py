@@ -104,6 +104,8 @@ def save(path: str) -> None:
     # The backup API preserves rowids, which "vacuum into" would change.
     with closing(sqlite3.connect(path)) as file:
         db.backup(file)
+        # The copy inherits WAL mode, in which a later change would bypass the snapshot's checksum.
+        file.execute("pragma journal_mode = delete")
 
 
 def load(path: str) -> None:

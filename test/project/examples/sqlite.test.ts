@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
@@ -127,6 +128,8 @@ describeUnless(lacks('Python 3.11', IS_NEW_PYTHON))('examples: the store on SQLi
     await one.handle('insert into t values (1), (2), (3)');
     await one.handle('delete from t where n < 3');
     expect(await one.save(join(directory(), 'saved'))).to.equal('');
+    // With a WAL, a shell that stays open could change the snapshot without changing its checksum.
+    expect(readFileSync(join(directory(), 'saved'))[18], 'the journal mode in the header').to.equal(1);
     const other = await start('other.db');
     expect(await other.load(join(directory(), 'saved'))).to.equal('');
     other.next = one.next;
