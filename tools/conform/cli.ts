@@ -73,7 +73,12 @@ const PLAIN_VALUES = ['one', 'two', 'one', 'three', 'two'];
 
 function addApp(conform: Command): void {
   addFlags(
-    conform.command('app').description('Test an application against a mock node.'),
+    conform
+      .command('app')
+      .summary('Test an application against a mock node.')
+      .description(
+        "Test an application against a mock node. This changes the application's files, so never use those of a node.",
+      ),
     'application command, as given to --app',
   )
     .option(

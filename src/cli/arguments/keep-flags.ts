@@ -104,7 +104,7 @@ export function addKeepFlags(command: Command): Command {
     )
     .option(
       '--keep-adopt',
-      "replicate this node's directory if several nodes have files at the first start, or after an upgrade from 0.4.0",
+      "replicate this node's directory if several nodes have files at the first start, if an earlier cluster has left it, or after an upgrade from 0.4.0",
     )
     .option('--keep-renamed', 'accept --keep paths that differ from those this node has used before');
   return addSupervisionFlags(addProxyFlags(command));

@@ -32,7 +32,13 @@ import {
   type SourceFlags,
 } from './backup-source.js';
 import { createMember } from './new-member.js';
-import { extractDatabases, extractDirectory, replayProgram, requireAbsent } from './restore-files.js';
+import {
+  extractDatabases,
+  extractDirectory,
+  hasProgram,
+  replayProgram,
+  requireAbsent,
+} from './restore-files.js';
 
 const NEXT_STEPS = `
 The result is a single-member cluster with the sessions and responses of the original. Start it, then add members with "paxosd start --join".
@@ -56,6 +62,10 @@ directory reduces the possible loss. If acknowledged requests may be missing, th
 requires --accept-loss. The source directories are not modified.
 ${NEXT_STEPS}
 Exit codes: 0 success, 1 failure or refusal, 2 usage error.`;
+
+/** Such a database has the responses to later entries, whose numbers the new cluster uses again. */
+const OWN_DATABASE =
+  'If the application has its own database, first move that away on every machine. Otherwise it may skip new requests.\n';
 
 /** The placeholder in the printed command if the cluster needs a key and `--key` was not given. */
 const UNKNOWN_KEY = 'KEY';
@@ -261,9 +271,10 @@ async function make(
   if (secured.length === 0 && insecure === undefined && !isLoopback(listen)) {
     standardError.write(`paxosd: ${noKeyWarning(listen)}\n`);
   }
+  const has_program = sources.some((source) => hasProgram({ source }));
   const created =
     `${dataDir} is now the data directory of member ${member}, a single-member cluster, with all entries below ` +
-    `${entries.toLocaleString('en')}.\n`;
+    `${entries.toLocaleString('en')}.\n${has_program ? '' : OWN_DATABASE}`;
   // With --data-dir, the node would ignore the variables, and so run without its program and its backup.
   if (usesEnvironment(command)) {
     return (

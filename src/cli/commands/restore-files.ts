@@ -13,7 +13,7 @@ import type { Replica } from '../../keep/replica/replica.js';
 import { CommandFailure } from '../terminal/failure.js';
 import type { OpenBackup } from './backup-source.js';
 
-export function hasProgram({ source }: OpenBackup): boolean {
+export function hasProgram({ source }: Pick<OpenBackup, 'source'>): boolean {
   return source.state.learner.active_version?.version.startsWith('kept-') === true;
 }
 

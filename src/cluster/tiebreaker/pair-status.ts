@@ -123,9 +123,10 @@ function stale({ state, other }: PairInputs, cause: string): PairStatus {
     state: 'waiting',
     text: `Waiting for member ${other.id}, which may have newer writes: ${cause}.`,
     advice:
-      `Start or reconnect member ${other.id}. If its disk is lost, use whichever has more: this node has the entries below ` +
+      `Start or reconnect member ${other.id}. If its disk is lost, use whichever has more: this node has committed the entries below ` +
       `${state.learner.committed.toLocaleString('en')}, and "paxosd backup --list URL" shows those of a backup. ` +
-      'Run "paxosd restore URL" for the backup, or "paxosd recover --accept-loss" for this node.',
+      'Run "paxosd restore URL" for the backup, or "paxosd recover --accept-loss" for this node. ' +
+      "Keep this node's data directory: it may have accepted later writes, which recover reports.",
   };
 }
 

@@ -247,3 +247,24 @@ describe('integration: rebuilding while the original cluster runs with a key', f
     await succeed(lost, ...words);
   });
 });
+
+describe('integration: the next steps after the restore of an application', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const cluster = useClusters();
+
+  it("include moving the application's own database away", async () => {
+    const all = await cluster(SINGLE);
+    const backup = await backUp(all, await all.leader());
+    const node = await all.another();
+    const output = await succeed(
+      node,
+      'restore',
+      backup,
+      '--listen',
+      node.name,
+      '--data-dir',
+      node.directory,
+    );
+    expect(output).to.include('its own database, first move that away');
+  });
+});
