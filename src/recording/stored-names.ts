@@ -1,6 +1,6 @@
 /**
  * The fields and event types that have another name in recordings than in the code. Recordings keep the
- * original names, so that each release reads those of the others. Add a row when you rename a field of the
+ * original names, so that each release reads those of earlier ones. Add a row when you rename a field of the
  * core's state or of an event.
  */
 

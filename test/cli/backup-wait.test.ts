@@ -39,6 +39,8 @@ class NewLeader {
 
   /** The number of requests until a majority confirms a leadership check. Undefined imitates release 0.7.0. */
   check_delay: number | undefined;
+  /** The numbers that the first requests return, from before a restart. */
+  earlier_checks: number[] = [];
   #checks = 0;
 
   get address(): Address {
@@ -70,7 +72,7 @@ class NewLeader {
 
   #describeLog(): LogDescription {
     this.requests_left--;
-    const requested = ++this.#checks;
+    const requested = this.earlier_checks.shift() ?? ++this.#checks;
     const name = formatAddress(this.address);
     return {
       member: memberId(1),
@@ -124,6 +126,14 @@ describe('paxosd backup after an election', () => {
     leader.requests_left = 0;
     leader.check_delay = 4;
     const { code, stderr } = await backUp('--timeout-ms', `${WAIT_TIMEOUT_MS}`);
+    expect(code, stderr).to.equal(0);
+  });
+
+  it('accepts the lower check numbers of a leader that restarts meanwhile', async () => {
+    leader.requests_left = 0;
+    leader.check_delay = 1;
+    leader.earlier_checks = [5_000, 5_001];
+    const { code, stderr } = await backUp('--timeout-ms', '20000');
     expect(code, stderr).to.equal(0);
   });
 

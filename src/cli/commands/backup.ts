@@ -180,7 +180,8 @@ async function leadersLog(
       try {
         const newest = await logOf(leader, timeout_ms, credentials);
         const { check } = newest;
-        if (check !== undefined && !first_checks.has(own.leader)) {
+        // A leader that has restarted counts from 1 again.
+        if (check !== undefined && check.requested < (first_checks.get(own.leader) ?? Infinity)) {
           first_checks.set(own.leader, check.requested);
           // The result needs another poll, even if finding the leader has used up the timeout.
           end_ms = performance.now() + timeout_ms;
