@@ -200,10 +200,15 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
       for (const one of event.events) handle(agent, out, one);
       return;
     case 'loaded':
-      agent.loaded = event.stored;
-      handle(agent, out, event.retry);
-      agent.loaded = undefined;
+      return onLoaded(agent, out, event);
   }
+}
+
+/** Handles an event again, now with the entries that it needed from the journal. */
+function onLoaded(agent: AgentState, out: Outbox, event: Extract<Event, { type: 'loaded' }>): void {
+  agent.loaded = event.stored;
+  handle(agent, out, event.retry);
+  agent.loaded = undefined;
 }
 
 function onFetched(agent: AgentState, out: Outbox, event: Event & { type: 'fetched' }): void {
