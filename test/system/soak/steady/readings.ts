@@ -6,6 +6,9 @@ import { firstGroup } from '../../../support/patterns.js';
 import { runToEnd } from '../../../support/process.js';
 import type { Measurement } from './levels.js';
 
+/** The script that verifies a backup. It exits when it has finished, which is not a restart. */
+const VERIFIER = 'replay-main.js';
+
 /** Measures the directories of one machine, its node and all descendants of the node. */
 export class MachineReader {
   #previous_pids: readonly number[] = [];
@@ -34,7 +37,7 @@ export class MachineReader {
   #readProcess(pid: number): Measurement[] {
     const files = openFilesOf(pid);
     const name = nameOf(pid);
-    if (files === undefined || name === undefined) return [];
+    if (files === undefined || name === undefined || name === VERIFIER) return [];
     const subject = `${this.name}, ${name} (${pid})`;
     return [
       { subject, resource: 'memory_mib', value: rss_bytes(pid) / 2 ** 20 },

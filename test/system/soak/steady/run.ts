@@ -93,7 +93,7 @@ class SteadyRun {
     private readonly interruption: AbortSignal,
   ) {}
 
-  get #is_running(): boolean {
+  #isRunning(): boolean {
     return !this.interruption.aborted && performance.now() < this.#began_ms + this.options.minutes * 60_000;
   }
 
@@ -110,7 +110,7 @@ class SteadyRun {
   }
 
   async #load(writer: Writer): Promise<void> {
-    while (this.#is_running) {
+    while (this.#isRunning()) {
       const interval = pause((1_000 * CLIENTS) / this.options.rate);
       try {
         await writer.write();
@@ -131,11 +131,11 @@ class SteadyRun {
       ({ node, directories }, i) => new MachineReader(`node ${i}`, node.process.pid, directories),
     );
     const readings: Reading[] = [];
-    while (this.#is_running) {
+    while (this.#isRunning()) {
       const writes_before = this.#writes;
       await pause(READING_INTERVAL_MS);
       // A cluster that does not serve would level off too.
-      if (this.#is_running && this.#writes === writes_before) {
+      if (this.#isRunning() && this.#writes === writes_before) {
         this.report.violation(`no write was acknowledged for ${READING_INTERVAL_MS} ms`);
       }
       for (const { node } of machines) {
