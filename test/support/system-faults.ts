@@ -100,17 +100,22 @@ export class SystemFaults {
   /**
    * Runs `trial` for each kind of fault, once and lasting, at the first call, the second and so on, until a trial
    * ends before its fault. `trial` prepares its state, calls `arm`, runs the code under test, calls `disarm`, and
-   * checks the result. A `stride` above 1 skips calls. Returns the number of trials with a fault.
+   * checks the result. A `stride` above 1 skips calls, and `offset` selects which. Returns the number of trials
+   * with a fault.
    */
   async sweep(
     trial: (fault: Fault) => Promise<void>,
-    { kinds = FAULT_KINDS, stride = 1 }: { kinds?: readonly FaultKind[]; stride?: number } = {},
+    {
+      kinds = FAULT_KINDS,
+      stride = 1,
+      offset = 0,
+    }: { kinds?: readonly FaultKind[]; stride?: number; offset?: number } = {},
   ): Promise<number> {
     const variants = kinds.flatMap((kind) => [false, true].map((is_lasting) => ({ kind, is_lasting })));
     let trials = 0;
     for (const [index, variant] of variants.entries()) {
       // Each variant starts at another call, so that together they cover more calls.
-      for (let skipped = index % stride; ; skipped += stride) {
+      for (let skipped = (offset + index) % stride; ; skipped += stride) {
         await this.#runTrial(trial, { ...variant, skipped });
         if (this.first_failure === undefined) break;
         trials++;
