@@ -90,6 +90,11 @@ export function rss_bytes(pid: number): number {
   return kibField_bytes(`/proc/${pid}/status`, /^VmRSS:\s+(\d+) kB/m);
 }
 
+/** Resident memory without the pages of mapped files, which the kernel may reclaim at any time. */
+export function anonymous_rss_bytes(pid: number): number {
+  return kibField_bytes(`/proc/${pid}/status`, /^RssAnon:\s+(\d+) kB/m);
+}
+
 /** The highest resident memory of a process so far, or 0 if it has exited. */
 export function peak_rss_bytes(pid: number): number {
   return kibField_bytes(`/proc/${pid}/status`, /^VmHWM:\s+(\d+) kB/m);

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import { descendants, rss_bytes } from '../../../../bench/proc.js';
+import { anonymous_rss_bytes, descendants } from '../../../../bench/proc.js';
 import { openFilesOf, processInfo } from '../../../../src/process/processes.js';
 import { firstGroup } from '../../../support/patterns.js';
 import { runToEnd } from '../../../support/process.js';
@@ -40,7 +40,7 @@ export class MachineReader {
     if (files === undefined || name === undefined || name === VERIFIER) return [];
     const subject = `${this.name}, ${name} (${pid})`;
     return [
-      { subject, resource: 'memory_mib', value: rss_bytes(pid) / 2 ** 20 },
+      { subject, resource: 'memory_mib', value: anonymous_rss_bytes(pid) / 2 ** 20 },
       { subject, resource: 'descriptors', value: files.length },
     ];
   }
