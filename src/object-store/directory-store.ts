@@ -81,10 +81,10 @@ export class DirectoryStore implements ObjectStore {
   }
 
   list(prefix: string, options: RequestOptions = {}): Promise<Listing> {
-    return this.#run('list', prefix, options, async () => {
+    return this.#run('list', prefix, options, async (onProgress) => {
       const objects: StoredObject[] = [];
       await stat(this.url);
-      await this.#walk('', prefix, objects);
+      await this.#walk('', prefix, objects, onProgress);
       await this.#repeatFlushes();
       return { objects: objects.sort((a, b) => (a.key < b.key ? -1 : 1)), date_ms: Date.now() };
     });
@@ -110,14 +110,20 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
-  async #walk(directory: string, prefix: string, objects: StoredObject[]): Promise<void> {
+  async #walk(
+    directory: string,
+    prefix: string,
+    objects: StoredObject[],
+    onProgress: () => void,
+  ): Promise<void> {
     const entries = await readdir(join(this.url, directory), { withFileTypes: true }).catch(ifMissing);
     for (const entry of entries ?? []) {
+      onProgress();
       const key = directory + entry.name;
       if (entry.isDirectory()) {
         const is_relevant = key.startsWith(prefix) || prefix.startsWith(`${key}/`);
         if (is_relevant && !FILE_SYSTEM_ENTRIES.includes(entry.name)) {
-          await this.#walk(`${key}/`, prefix, objects);
+          await this.#walk(`${key}/`, prefix, objects, onProgress);
         }
         continue;
       }
@@ -130,12 +136,15 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
-  /** Applies the deadline, because a network file system can hang. */
+  /**
+   * Applies the deadline, because a network file system can hang. `onProgress` restarts it, so that a store
+   * of any size can be listed.
+   */
   async #run<T>(
     operation: Operation,
     key: string,
     options: RequestOptions,
-    act: () => Promise<T>,
+    act: (onProgress: () => void) => Promise<T>,
   ): Promise<T> {
     const { signal } = options;
     const failure = (cause: string, code: string, is_transient = false): StoreError =>
@@ -150,7 +159,7 @@ export class DirectoryStore implements ObjectStore {
       );
     });
     try {
-      return await Promise.race([act(), deadline]);
+      return await Promise.race([act(() => timer?.refresh()), deadline]);
     } catch (error) {
       if (error instanceof StoreError) throw error;
       const advice = hasCode(error, 'ENOENT') ? '. Check that its file system is mounted' : '';

@@ -5,9 +5,9 @@ import { DAY_MS } from '../../server/backup/status.js';
 import { logBytes } from './download.js';
 import { DamagedObject } from './envelope.js';
 import { segmentAt, type History } from './history.js';
-import { addKey, verifiedKey } from './layout.js';
+import { addKey, verifiedKey, type Segment } from './layout.js';
 import { mergeSegments } from './merge.js';
-import { expire } from './retention.js';
+import { expire, MERGED_GRACE_MS } from './retention.js';
 import { getSegment, hashAt } from './segment.js';
 import { bytesOfManifest, getManifest, type Manifest } from './snapshot-files.js';
 import type { Uploader } from './uploader.js';
@@ -17,7 +17,7 @@ const HOUR_MS = 3_600_000;
 /** A snapshot is uploaded when the log since the last one exceeds both this and that snapshot's size. */
 const SNAPSHOT_LOG_BYTES = 64 << 20;
 
-/** Limits the periodic listing to a page a minute on average, however large the backup grows. */
+/** Limits the periodic listing of older objects to a page a minute on average, however large the backup grows. */
 const LISTING_MS_PER_OBJECT = 60;
 
 type Task = 'merging' | 'uploading a snapshot' | 'verification' | 'retention';
@@ -29,7 +29,8 @@ export class Maintenance {
   /** Monotonic times before which a task does not run. */
   readonly #paused = new Map<Task, number>();
   #restarted_ms = -Infinity;
-  #urgent_from = 0;
+  /** The first entry of the last application version that `isUrgent` has checked. */
+  #checked_from = 0;
   #manifest: { readonly key: string; readonly contents: Manifest } | undefined;
 
   constructor(
@@ -45,10 +46,12 @@ export class Maintenance {
   /** True once for each new application version whose snapshot is missing, because no restore could start. */
   async isUrgent(): Promise<boolean> {
     const { version_from } = await this.uploader.source.state();
+    // This runs after every upload, and `current` takes time in proportion to the number of segments.
+    if (version_from <= this.#checked_from) return false;
     const last = this.uploader.current?.history.bases.at(-1);
-    if (last === undefined || version_from <= Math.max(last.entry, this.#urgent_from)) return false;
-    this.#urgent_from = version_from;
-    return true;
+    if (last === undefined) return false;
+    this.#checked_from = version_from;
+    return version_from > last.entry;
   }
 
   /** Runs the tasks that are due. Never rejects. */
@@ -61,8 +64,9 @@ export class Maintenance {
   }
 
   async #attempt(task: Task, retry_ms: number, work: (history: History) => Promise<void>): Promise<void> {
+    if (this.now_ms() < (this.#paused.get(task) ?? -Infinity)) return;
     const { history } = this.uploader.current ?? {};
-    if (history === undefined || this.now_ms() < (this.#paused.get(task) ?? -Infinity)) return;
+    if (history === undefined) return;
     try {
       await work(history);
       this.#errors.delete(task);
@@ -136,8 +140,11 @@ export class Maintenance {
     const { time_ms, retain_ms } = await source.state();
     const now_ms = Math.min(time_ms, date_ms ?? -Infinity);
     if (current !== undefined) await expire(archive, { ...current, catalog, now_ms, retain_ms });
+    // The next run deletes the recently merged segments. If they delayed it, still more would accumulate.
+    const isOld = (segment: Segment): boolean => segment.time_ms < now_ms - MERGED_GRACE_MS;
     const objects = timelines.reduce(
-      (sum, { segments, chunks, attachments }) => sum + segments.length + chunks.length + attachments.length,
+      (sum, { segments, chunks, attachments }) =>
+        sum + segments.filter(isOld).length + chunks.length + attachments.length,
       0,
     );
     // An operator who resolves a conflict should not wait an hour for the problem to end.

@@ -7,7 +7,7 @@ import { getManifest } from './snapshot-files.js';
 import { areRelated, isComplete, recordShorterCopies } from './succession.js';
 
 /** Merged segments stay this long, so that a running restore rarely has to list again. */
-const MERGED_GRACE_MS = 3_600_000;
+export const MERGED_GRACE_MS = 3_600_000;
 const DELETE_WINDOW = 8;
 
 export interface RetentionOptions {
