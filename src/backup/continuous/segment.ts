@@ -97,7 +97,9 @@ export async function putSegment(
 
 /** Downloads a segment and verifies it against its name. */
 export async function getSegment(archive: Archive, segment: Segment): Promise<SegmentContents> {
-  const [before = '', ...lines] = (await archive.get(segment.key)).toString().split('\n');
+  const [first_line = '', ...lines] = (await archive.get(segment.key)).toString().split('\n');
+  // The hash outlives the lines, so it is copied: V8 retains a whole text while a substring of it is in use.
+  const before = Buffer.from(first_line).toString();
   const description = lines.pop();
   const after = chain(before, lines);
   const is_intact =

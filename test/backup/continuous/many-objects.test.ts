@@ -2,13 +2,24 @@ import { expect } from 'chai';
 import fs from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { mock } from 'node:test';
+import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 
+import { MERGE_PERIOD_MS, mergeSegments } from '../../../src/backup/continuous/merge.js';
 import { describeError } from '../../../src/common/errors.js';
 import { DirectoryStore } from '../../../src/object-store/directory-store.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
 import { FakeNode, MemoryStore } from './fake-node.js';
 
 const MINUTE_MS = 60_000;
+
+/** The size of the reachable objects of more than about 128 KiB, which other tests' small garbage cannot affect. */
+function largeObjectBytes(): number {
+  setFlagsFromString('--expose-gc');
+  runInNewContext('gc()');
+  const spaces = getHeapSpaceStatistics().filter(({ space_name }) => space_name.includes('large_object'));
+  return spaces.reduce((sum, space) => sum + space.space_used_size, 0);
+}
 
 // With --backup-sync, every write can add a segment, which stays for an hour after it has been merged.
 describe('continuous backup: a store with many objects', () => {
@@ -53,6 +64,23 @@ describe('continuous backup: a store with many objects', () => {
     await node.maintain(61 * MINUTE_MS);
     expect(store.keys('/log/')).to.have.length(1);
     expect((await node.restore()).values.join('')).to.equal('abc');
+  });
+
+  it('does not retain the contents of the segments that it has merged', async () => {
+    const MERGES = 16;
+    const value = 'x'.repeat(500_000);
+    const store = new MemoryStore();
+    const node = new FakeNode(store, directory());
+    for (let merge = 0; merge < MERGES; merge++) {
+      await node.upload(value);
+      await node.upload('y');
+      store.time_ms += MERGE_PERIOD_MS;
+    }
+
+    const bytes_before = largeObjectBytes();
+    await mergeSegments(node.archive, node, node.uploader.current!.history);
+    expect(largeObjectBytes() - bytes_before).to.be.below((MERGES * value.length) / 2);
+    expect(node.uploader.current!.history.path).to.have.length(MERGES);
   });
 
   describe('in a directory', () => {
