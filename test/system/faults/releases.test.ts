@@ -357,7 +357,8 @@ async function upgradeUnderLoad(
 describeWithReleases(
   'faults: a rolling upgrade from 0.4.0 with --keep DIR (needs the Git history)',
   function () {
-    this.timeout(FAULTS_TIMEOUT_MS);
+    // Each restart replays the log, which grows under the load. Each of these steps has its own timeout.
+    this.timeout(3 * FAULTS_TIMEOUT_MS);
     needsPython();
     const cluster = useClusters();
 

@@ -3,6 +3,7 @@
  * chooses its source. The trial adds the faults of its condition there, and applies the oracle.
  */
 import { expect } from 'chai';
+import { rmSync } from 'node:fs';
 import { lockPath } from '../../../../src/journal/segment.js';
 import { describeTree, type Description } from '../../../keep/directory/support.js';
 import { underLoad, type FilesMachine } from '../../../support/files-service.js';
@@ -56,6 +57,15 @@ const INTERRUPTIONS = [1, 6];
 
 /** A remedy can lead to another refusal, as when an election follows a restart. */
 const MAX_REFUSALS = 4;
+
+/** The remedy if a killed command has left its staging directory. */
+const REMOVE_STAGING: Remedy = {
+  printed: /(\S+) is not empty\. It belongs to an earlier or running attempt/,
+  follow: ([, path]) => {
+    rmSync(path!, { recursive: true });
+    return Promise.resolve(undefined);
+  },
+};
 
 export class Trial {
   /** Whether this is the second run of the condition `repeated`. */
@@ -132,22 +142,25 @@ export class Trial {
     const { sources = [], remedies = [] } = options;
     const before = sources.map(describeSource);
     let words = first;
+    let { writes_in } = options;
     for (let refusals = 0; ; refusals++) {
-      const { code, stdout, stderr } = await this.#execute(words, options);
+      const { code, stdout, stderr } = await this.#execute(words, writes_in);
       expect(sources.map(describeSource), 'the sources').to.deep.equal(before);
       if (code === 0) return stdout;
-      const remedy = remedies.find(({ printed }) => printed.test(stderr));
+      const remedy = [...remedies, REMOVE_STAGING].find(({ printed }) => printed.test(stderr));
       if (remedy === undefined || refusals === MAX_REFUSALS) {
         throw new Error(`no remedy has helped "${words.join(' ')}", which exited with ${code}: ${stderr}`);
       }
       this.noteRefusal(stderr, remedy.is_step);
+      // Another interruption would only cause the same refusal.
+      if (remedy === REMOVE_STAGING) writes_in = undefined;
       words = (await remedy.follow(remedy.printed.exec(stderr)!)) ?? words;
     }
   }
 
   async #execute(
     words: readonly string[],
-    { writes_in }: CommandOptions,
+    writes_in: string | undefined,
   ): Promise<{ code: number | null; stdout: string; stderr: string }> {
     const is_interrupted = this.condition === 'killed' && writes_in !== undefined;
     for (const count of is_interrupted ? INTERRUPTIONS : []) {
