@@ -88,6 +88,13 @@ export class ProgramReporter {
     );
   }
 
+  /** Omits the program's command: a greeting truncates long texts, and the program's output comes last. */
+  get #exit_cause(): string | undefined {
+    const { run } = this.#options;
+    const { problem } = this.#components.stats;
+    return problem?.startsWith(`${run} `) === true ? `it${problem.slice(run.length)}` : problem;
+  }
+
   get #retry_command(): string {
     const { state, cluster } = this.#view();
     const address = cluster?.peers.address;
@@ -143,9 +150,9 @@ export class ProgramReporter {
   /** Sends this node's state to the other members, if it has changed. */
   publish(): void {
     const { state, cluster, epoch } = this.#view();
-    const { stats, data, program, proxy, failures } = this.#components;
+    const { data, program, proxy, failures } = this.#components;
     this.#updateServing();
-    if (hasFailed(state) && !this.#is_serving) failures.onRepeatedExits(stats.problem);
+    if (hasFailed(state) && !this.#is_serving) failures.onRepeatedExits(this.#exit_cause);
     cluster?.peers.publish({
       session: clientId(state.session),
       runs: servedEpoch(state, this.#is_serving, cluster.peers.has_quorum),
