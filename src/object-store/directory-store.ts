@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { link, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 
 import { describeError, errorCode, hasCode } from '../common/errors.js';
 import { readWholeFile } from '../common/file-io.js';
@@ -24,6 +24,8 @@ const TEMPORARY = '.upload-';
 const ABANDONED_MS = 24 * 3_600_000;
 /** An operation is not retried, because a file system that hangs would block another thread each time. */
 const TIMEOUT_MS = 60_000;
+/** The files that a listing examines at a time. More are no faster, and would delay uploads. */
+const STAT_BATCH = 16;
 
 /** Creates the directory of a store durably. Returns whether it was missing. */
 export async function createStoreDirectory(path: string): Promise<boolean> {
@@ -117,28 +119,36 @@ export class DirectoryStore implements ObjectStore {
     onProgress: () => void,
   ): Promise<void> {
     const entries = await readdir(join(this.url, directory), { withFileTypes: true }).catch(ifMissing);
+    const files: string[] = [];
     for (const entry of entries ?? []) {
-      onProgress();
       const key = directory + entry.name;
-      if (entry.isDirectory()) {
-        const is_relevant = key.startsWith(prefix) || prefix.startsWith(`${key}/`);
-        if (is_relevant && !FILE_SYSTEM_ENTRIES.includes(entry.name)) {
-          await this.#walk(`${key}/`, prefix, objects, onProgress);
-        }
+      if (!entry.isDirectory()) {
+        if (key.startsWith(prefix)) files.push(key);
         continue;
       }
-      const stats = key.startsWith(prefix) ? await stat(join(this.url, key)).catch(ifMissing) : undefined;
-      if (stats === undefined) continue;
-      if (!entry.name.startsWith(TEMPORARY)) objects.push({ key, bytes: stats.size });
-      else if (Date.now() - stats.mtimeMs > ABANDONED_MS) {
-        await rm(join(this.url, key)).catch(() => undefined);
+      const is_relevant = key.startsWith(prefix) || prefix.startsWith(`${key}/`);
+      if (is_relevant && !FILE_SYSTEM_ENTRIES.includes(entry.name)) {
+        await this.#walk(`${key}/`, prefix, objects, onProgress);
       }
+    }
+    for (let first = 0; first < files.length; first += STAT_BATCH) {
+      onProgress();
+      await Promise.all(files.slice(first, first + STAT_BATCH).map((key) => this.#listFile(key, objects)));
     }
   }
 
+  /** Adds a file to `objects`, unless it is temporary or has been deleted. */
+  async #listFile(key: string, objects: StoredObject[]): Promise<void> {
+    const path = join(this.url, key);
+    const stats = await stat(path).catch(ifMissing);
+    if (stats === undefined) return;
+    if (!basename(key).startsWith(TEMPORARY)) objects.push({ key, bytes: stats.size });
+    else if (Date.now() - stats.mtimeMs > ABANDONED_MS) await rm(path).catch(() => undefined);
+  }
+
   /**
-   * Applies the deadline, because a network file system can hang. `onProgress` restarts it, so that a store
-   * of any size can be listed.
+   * Applies the deadline, because a network file system can hang. `onProgress` restarts it, so that a large
+   * store can be listed.
    */
   async #run<T>(
     operation: Operation,

@@ -276,7 +276,7 @@ export class Uploader {
     const [first] = attachments;
     if (first === undefined) return;
     const stored = new Set(
-      timeline.attachments.flatMap(({ key, entry }) => (entry < first.entry ? [] : key)),
+      timeline.attachments.filter(({ entry }) => entry >= first.entry).map(({ key }) => key),
     );
     const put = async (attachment: LoggedAttachment): Promise<void> => {
       const key = attachmentKey(timeline.id, attachment);

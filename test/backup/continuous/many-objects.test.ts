@@ -84,10 +84,12 @@ describe('continuous backup: a store with many objects', () => {
   });
 
   describe('in a directory', () => {
-    /** Lists five objects, on a file system on which each `stat` takes `stat_ms` of virtual time. */
+    const KEYS = Array.from({ length: 50 }, (_, index) => `${100 + index}`);
+
+    /** Lists `KEYS`, on a file system on which each `stat` takes `stat_ms` of virtual time. */
     async function listSlowly(stat_ms: number): Promise<string> {
       const store = new DirectoryStore(directory());
-      for (const key of 'abcde') await store.put(key, Buffer.alloc(1));
+      for (const key of KEYS) await store.put(key, Buffer.alloc(1));
 
       let elapsed_ms = 0;
       let timer = { expire: (): void => undefined, delay_ms: Infinity };
@@ -106,7 +108,7 @@ describe('continuous backup: a store with many objects', () => {
     }
 
     it('completes a listing that takes longer than the timeout', async () => {
-      expect(await listSlowly(MINUTE_MS / 3)).to.equal('abcde');
+      expect(await listSlowly(2_000)).to.equal(KEYS.join(''));
     });
 
     it('fails a listing that makes no progress', async () => {

@@ -139,7 +139,8 @@ export class Trial {
 
   /** Runs a command until it succeeds, following the advice of each refusal. Returns its output. */
   async command(first: readonly string[], options: CommandOptions = {}): Promise<string> {
-    const { sources = [], remedies = [] } = options;
+    const { sources = [] } = options;
+    const remedies = [...(options.remedies ?? []), ...(this.condition === 'killed' ? [REMOVE_STAGING] : [])];
     const before = sources.map(describeSource);
     let words = first;
     let { writes_in } = options;
@@ -147,7 +148,7 @@ export class Trial {
       const { code, stdout, stderr } = await this.#execute(words, writes_in);
       expect(sources.map(describeSource), 'the sources').to.deep.equal(before);
       if (code === 0) return stdout;
-      const remedy = [...remedies, REMOVE_STAGING].find(({ printed }) => printed.test(stderr));
+      const remedy = remedies.find(({ printed }) => printed.test(stderr));
       if (remedy === undefined || refusals === MAX_REFUSALS) {
         throw new Error(`no remedy has helped "${words.join(' ')}", which exited with ${code}: ${stderr}`);
       }

@@ -18,7 +18,7 @@ const maintenance = commandsIn('operate.md', '## Maintaining a machine');
 export async function switchOver(trial: Trial, target: FilesMachine): Promise<void> {
   const { site } = trial;
   const values = { '2': await site.memberId(target), [CONFIG]: site.config(target) };
-  const unready = { ...trial.retry, printed: /member \d+ (is|does|has|cannot) / };
+  const unready = { ...trial.retry, printed: /member \d+ (is|does|has) |the replica process is / };
   await trial.command(maintenance('paxosd move-program', values), { remedies: [trial.retry, unready] });
 }
 
