@@ -138,16 +138,17 @@ export class NodeSnapshots {
   ) {
     this.attachments = new AttachmentStore(host);
     this.#holds = new LogHolds(host.now_ms, host.hold_ms);
+    const first = (): Entry => this.#deps?.state.learner.first ?? entryOf(0);
     this.#repair = new SnapshotRepair({
       ...host,
       snapshots,
       fetch: this.#objectFetch(),
       copy: (least) => this.copy(least),
-      first: () => this.#deps?.state.learner.first ?? entryOf(0),
+      first,
       reload: () => this.#deps?.app.discardState?.(),
     });
     const onChosen = (entry: Entry): void => this.#scheduler?.holdForLoad(entry);
-    this.states = new SnapshotSelector(snapshots, host.log, onChosen, this.#repair);
+    this.states = new SnapshotSelector(snapshots, host.log, onChosen, this.#repair, first);
     this.transfer = new SnapshotTransfer(snapshots, host.log, this.#objectFetch());
   }
 

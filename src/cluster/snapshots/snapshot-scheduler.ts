@@ -294,9 +294,22 @@ export class SnapshotScheduler {
   }
 
   #planFollowUp(): void {
-    const is_wanted = this.#compactor.covered_bytes > FOLLOW_UP.min_growth * this.#threshold_bytes;
+    const is_log_long = this.#compactor.covered_bytes > FOLLOW_UP.min_growth * this.#threshold_bytes;
+    const is_wanted = is_log_long || this.#is_newest_obsolete;
     const due_ms = this.#options.now_ms() + FOLLOW_UP.after_ms;
     this.#follow_up_ms = is_wanted ? Math.min(this.#follow_up_ms, due_ms) : Infinity;
+  }
+
+  /**
+   * Whether the previous application version saved the newest snapshot after the state from which the active
+   * one started, as a leader does that stops during a cutover. A new member installs that snapshot, but its
+   * application may not load it, and so needs a later one.
+   */
+  get #is_newest_obsolete(): boolean {
+    const { state, snapshots } = this.#options;
+    const { from = Infinity, at = 0 } = state.learner.active_version ?? {};
+    const newest = snapshots.newest?.entry ?? 0;
+    return from < newest && newest <= at;
   }
 
   /** Retains a snapshot while the application loads it, and then the entries that it has not replayed. */
@@ -422,7 +435,7 @@ export class SnapshotScheduler {
     const { state, snapshots, attachments } = this.#options;
     if (snapshots.has_objects || (attachments?.bytesSince(0) ?? 0) > 0) return true;
     const answers = state.proposer.term !== undefined && state.learner.membership.members.length > 1;
-    return !answers || this.#growth >= LEADER_GROWTH || this.#is_urgent;
+    return !answers || this.#growth >= LEADER_GROWTH || this.#is_urgent || this.#is_newest_obsolete;
   }
 
   async #work(configuration: Configuration): Promise<void> {

@@ -17,6 +17,8 @@ export class SnapshotSelector {
     /** Called with the entry of the selected snapshot. The application needs the log from there next. */
     private readonly onChosen: (entry: Entry) => void,
     private readonly repair?: Pick<SnapshotRepair, 'beforeLoad' | 'suspect' | 'damaged'>,
+    /** The start of the log. The application could not continue from an earlier snapshot. */
+    private readonly first: () => number = () => 0,
   ) {}
 
   /**
@@ -31,7 +33,9 @@ export class SnapshotSelector {
     await this.repair?.beforeLoad();
     const stored = await this.snapshots.newestLoadable(
       ({ app_file, entry }) =>
-        isRight(entry) && (!may_fall_back || (this.#failures.get(app_file) ?? 0) < MAX_FAILURES),
+        entry >= this.first() &&
+        isRight(entry) &&
+        (!may_fall_back || (this.#failures.get(app_file) ?? 0) < MAX_FAILURES),
     );
     // If all have failed, retry them all, because the program may have been replaced.
     if (stored === undefined) this.#failures.clear();

@@ -141,6 +141,33 @@ describe('a node\'s snapshots (spec.md, "Snapshots")', () => {
     expect(node.first).to.be.above(outgoing.entry);
   });
 
+  it('gives the application no snapshot from before the start of the log', async () => {
+    const node = await (await follower()).attach();
+    await node.grow(2 * DUE);
+    const isOlder = (at: Entry): boolean => at < 2 * DUE;
+    node.state.learner.first = entry(DUE);
+    expect((await node.snapshots.states.choose(isOlder))?.entry).to.equal(DUE);
+    node.state.learner.first = entry(2 * DUE);
+    expect(await node.snapshots.states.choose(isOlder)).to.equal(undefined);
+  });
+
+  for (const [title, from, newest] of [
+    ['supersedes a snapshot that the previous version saved after the cutover state', DUE - 1, DUE + 1],
+    ['saves no further snapshot after an ordinary cutover', DUE, DUE],
+  ] as const) {
+    it(title, async () => {
+      const clock = { ms: 0 };
+      const node = await (await follower(clock)).attach();
+      await node.grow(DUE + 1);
+      node.state.learner.active_version = { version: 'new', from: entry(from), at: entry(DUE) };
+      await node.snapshots.maintain();
+      clock.ms += 60_000;
+      await node.snapshots.maintain();
+      await node.snapshots.stop();
+      expect(node.snapshots.newest).to.equal(newest);
+    });
+  }
+
   it('keeps the log after a snapshot until its upload ends', async () => {
     const node = await (await follower()).attach();
     await node.grow(DUE);
