@@ -3,6 +3,7 @@ import { readdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { pathExists } from '../common/file-io.js';
 import { removePartialOutput } from '../common/partial-output.js';
+import type { ActiveVersion } from '../core/types/app-version.js';
 import { configurationOf, FIRST_FORMAT, formatFor } from '../core/types/configuration.js';
 import type { Decree } from '../core/types/decree.js';
 import { entry as entryOf, type AgentIndex, type Entry, type Round } from '../core/types/ids.js';
@@ -49,8 +50,8 @@ export class NewDirectory {
   #journal: Journal | undefined;
   #failure: Error | undefined;
   #next = entryOf(0);
-  /** Where the last application version in the appended entries starts; 0 if it needs no snapshot. */
-  version_from = entryOf(0);
+  /** The last application version that the appended entries activate. */
+  active_version: ActiveVersion | undefined;
   /** The directory format that the log has reached, which decides whether values name attachments. */
   #format = FIRST_FORMAT;
   readonly #attachments = new Set<string>();
@@ -115,6 +116,10 @@ export class NewDirectory {
     });
   }
 
+  get first(): Entry {
+    return this.#log.first;
+  }
+
   get next(): Entry {
     return this.#next;
   }
@@ -149,7 +154,7 @@ export class NewDirectory {
   async startAfterSnapshot(first: Entry, format: number): Promise<void> {
     await this.#log.compact(first, format);
     this.#next = first;
-    this.version_from = entryOf(0);
+    this.active_version = undefined;
     this.#format = Math.max(this.#format, format);
     this.#attachments.clear();
     await rm(attachmentsPath(this.part), { recursive: true, force: true });
@@ -181,7 +186,8 @@ export class NewDirectory {
     this.#format = Math.max(this.#format, formatFor(decree));
     this.#log.append({ verdict: 'learnt', entry, peer: this.source, decree });
     this.#next = entryOf(entry + 1);
-    this.version_from = configurationOf(decree)?.app?.from ?? this.version_from;
+    const change = configurationOf(decree)?.app;
+    if (change !== undefined) this.active_version = { ...change, at: entry };
     if (this.#next % COMMIT_INTERVAL_ENTRIES === 0) {
       this.#log.append({ verdict: 'committed', committed: this.#next });
     }

@@ -1,6 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join, resolve as absolutePath } from 'node:path';
 import { wasExecuted } from '../core/safety/learner.js';
+import { isObsolete } from '../core/types/app-version.js';
 import { NO_REQUEST } from '../core/types/decree.js';
 import { clientId, entry as entryOf, type Entry } from '../core/types/ids.js';
 import { MessageType } from '../core/types/message.js';
@@ -94,7 +95,8 @@ export async function stateIn({
   const { first, active_version } = state.learner;
   const least = Math.max(first, active_version?.from ?? 0);
   if (least === 0) return undefined;
-  const name = snapshots.find((one) => entryOfName(one) >= least) ?? snapshots.at(-1);
+  const isUsable = (entry: Entry): boolean => entry >= least && !isObsolete(active_version, entry);
+  const name = snapshots.find((one) => isUsable(entryOfName(one))) ?? snapshots.at(-1);
   if (name === undefined) return undefined;
   const contents = await readNodePart(disk, nodePath(directory, name));
   if (typeof contents === 'string') throw new Error(`the snapshot ${name} is damaged: ${contents}`);

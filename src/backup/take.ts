@@ -1,5 +1,6 @@
 import { describeError, hasCode } from '../common/errors.js';
 import { formatAddress, nameOf, type Address } from '../core/types/address.js';
+import { isObsolete } from '../core/types/app-version.js';
 import { formatAfterSnapshot } from '../core/types/configuration.js';
 import type { Decree } from '../core/types/decree.js';
 import {
@@ -19,7 +20,7 @@ import { objectsFromPeer } from '../net/log/fetch-objects.js';
 import { listOf } from '../cluster/common/member-lists.js';
 import { writeKeyMarker } from '../cluster/common/security.js';
 import { copySnapshot, type CopyOptions } from '../cluster/snapshots/snapshot-copy.js';
-import { SnapshotTransfer } from '../cluster/snapshots/snapshot-transfer.js';
+import { SnapshotTransfer, type TransferOptions } from '../cluster/snapshots/snapshot-transfer.js';
 import { verifyAttachment } from '../snapshots/attachments.js';
 import { entriesOfSnapshots } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
@@ -123,12 +124,18 @@ async function fill(made: NewDirectory, source: Source, progress: ProgressSink):
  * Resolves to the entry of the added snapshot, or to 0 if none is needed or available.
  */
 async function addVersionSnapshot(made: NewDirectory, source: Source): Promise<Entry> {
-  const least = made.version_from;
-  if (least === 0) return least;
+  const { active_version, first } = made;
+  if (active_version?.from === undefined || active_version.from === first) return entryOf(0);
+  // The application could not continue from a snapshot before the start of the copied log.
+  const least = active_version.from < first ? entryOf(active_version.at + 1) : active_version.from;
+  const beforeAdopting = (entry: Entry): Promise<void> =>
+    isObsolete(active_version, entry)
+      ? Promise.reject(new Error(`the snapshot of entry ${entry} belongs to the previous version`))
+      : Promise.resolve();
   const { credentials } = source;
   const { signal } = new AbortController();
   for (const peer of peersOf(source)) {
-    const transfer = newTransfer(made, source);
+    const transfer = newTransfer(made, source, { beforeAdopting });
     try {
       await copySnapshot({ ...peer, credentials, least, transfer, signal });
       return entryOf(Math.max(...(await entriesOfSnapshots(disk, made.part))));
@@ -149,9 +156,10 @@ function isLocalFailure(error: unknown): boolean {
   return hasCode(error, 'unreadable') || 'syscall' in error || isLocalFailure(error.cause);
 }
 
-function newTransfer(made: NewDirectory, source: Source): SnapshotTransfer {
+function newTransfer(made: NewDirectory, source: Source, options: TransferOptions = {}): SnapshotTransfer {
   const { credentials } = source;
   return new SnapshotTransfer(made.snapshots, ignore, {
+    ...options,
     sources: (snapshot) => peersOf(source).map((peer) => objectsFromPeer({ ...peer, credentials }, snapshot)),
   });
 }

@@ -289,6 +289,7 @@ export class Node implements StatusSource {
       fileBytes: () => this.replication.file_bytes,
       log_bytes: options.snapshot_log_bytes ?? SNAPSHOT_LOG_BYTES,
       allKnow: (format) => this.#peers.whyNotAll(format) === undefined,
+      newestOf: (member) => this.#peers.peerState(member).saved,
     });
     const openForPeer = limitSnapshotTransfers((...wanted) => snapshots.openForPeer(...wanted));
     application.attach(

@@ -3,8 +3,10 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { readRecoverySource } from '../../src/backup/recovery-source.js';
+import { readRecoverySource, startWarning } from '../../src/backup/recovery-source.js';
+import { stateIn } from '../../src/backup/rehearsal.js';
 import { takeBackup } from '../../src/backup/take.js';
+import type { Address } from '../../src/core/types/address.js';
 import { ATTACHMENTS_FORMAT, decreeOfConfiguration } from '../../src/core/types/configuration.js';
 import { NO_REQUEST, type Decree } from '../../src/core/types/decree.js';
 import { entry, round, memberId } from '../../src/core/types/ids.js';
@@ -29,23 +31,23 @@ function entries(first: number, end: number): LogResponse[] {
   });
 }
 
-/** The chunks of a snapshot that covers the entries below `AT`. */
-async function snapshotIn(directory: string, format = 2): Promise<LogResponse[]> {
+/** The chunks of a snapshot that covers the entries below `at`. */
+async function snapshotIn(directory: string, format = 2, at = AT): Promise<LogResponse[]> {
   await mkdir(directory);
   const options = { storage: disk, directory, randomSuffix: () => '0badcafe', log: () => undefined };
   const snapshots = await Snapshots.open(options);
   await snapshots.makeDirectory();
-  const draft = snapshots.begin(AT);
+  const draft = snapshots.begin(at);
   await writeFile(draft.app_file, 'state');
   const configuration = { cluster: 'c'.repeat(32), format };
-  await snapshots.finish(draft, { entry: AT, configuration, floor: 0, sessions: [], answers: [] });
-  const opened = (await snapshots.open('any', AT))!;
+  await snapshots.finish(draft, { entry: at, configuration, floor: 0, sessions: [], answers: [] });
+  const opened = (await snapshots.open('any', at))!;
   const parts: LogResponse[] = [];
   for (const file of ['node', 'app'] as const) {
     for (let offset = 0, is_over = false; !is_over;) {
       const bytes = await opened.read(file, offset);
       const part = { snapshot: opened.name, file, offset, value: bytes.toString('base64') };
-      parts.push({ type: MessageType.LogResponse, request: NO_REQUEST, entry: AT, ...part });
+      parts.push({ type: MessageType.LogResponse, request: NO_REQUEST, entry: at, ...part });
       offset += bytes.length;
       is_over = bytes.length === 0;
     }
@@ -103,6 +105,53 @@ describe('taking a backup', () => {
       await rm(directory, { recursive: true });
     }
   });
+
+  for (const is_compacted of [false, true]) {
+    it(`adds a snapshot that the active version can load if ${is_compacted ? 'the log starts at' : 'a member offers'} an obsolete one`, async () => {
+      const directory = await mkdtemp(join(tmpdir(), 'paxosd-take-'));
+      const app = { version: 'v2', from: entry(3) };
+      const upgrade = decreeOfConfiguration({
+        no: is_compacted ? 2 : 1,
+        cluster: 'c'.repeat(32),
+        format: 3,
+        app,
+      });
+      const activation = { ...entries(AT, AT + 1)[0]!, request: upgrade, value: upgrade.value };
+      // The members' newest snapshots: an obsolete one, that of the cutover, and one of the new version.
+      const newest = [AT, app.from, entry(AT + 1)];
+      const offers = await Promise.all(newest.map((at) => snapshotIn(join(directory, String(at)), 2, at)));
+      const logs = [[...(is_compacted ? offers[0]! : entries(0, AT)), activation]];
+      const agents: Address[] = [];
+      const servers = offers.map((offer, member) =>
+        createServer((socket: Socket) => {
+          socket.on('error', () => undefined);
+          socket.once('data', (chunk) => {
+            const { entry: least = 0 } = JSON.parse(chunk.toString()) as { entry?: number };
+            const messages = logs.shift() ?? (newest[member]! >= least ? offer : []);
+            socket.end(messages.map((message) => `${encodeMessage(message, agents[member])}\n`).join(''));
+          });
+        }),
+      );
+      try {
+        for (const server of servers) {
+          await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+          agents.push({ address: '127.0.0.1', port: String((server.address() as AddressInfo).port) });
+        }
+        const about = { agents, membership: firstMembers(agents), cluster: undefined, round: round(1) };
+        const member = { node: agents[0]!, address: agents[0]!, member: memberId(1) };
+        const copy = join(directory, 'copy');
+        await takeBackup({ ...about, ...member, committed: entry(AT + 1), is_all: true }, copy);
+        const backup = await readRecoverySource(copy);
+        await backup.close();
+        expect(backup.state.learner.active_version).to.include(app);
+        expect(startWarning(backup)).to.equal(undefined);
+        expect((await stateIn(backup))?.entry).to.equal(is_compacted ? AT + 1 : app.from);
+      } finally {
+        for (const server of servers) server.close();
+        await rm(directory, { recursive: true });
+      }
+    });
+  }
 
   it('fetches each attachment, and continues from a snapshot if one is gone', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'paxosd-take-'));

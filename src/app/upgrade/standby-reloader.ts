@@ -23,6 +23,8 @@ export interface ReloadInputs {
   /** Whether the application cannot start from any local snapshot. */
   readonly lacks_state: boolean;
   readonly kept: readonly Entry[];
+  /** The start of the local log. The application could not continue from an earlier snapshot. */
+  readonly first: Entry;
   readonly active_version: ActiveVersion | undefined;
   /** Whether the local version is the active one. */
   readonly is_active: boolean;
@@ -34,9 +36,10 @@ export interface ReloadInputs {
  * node lacks.
  */
 export function wantedStates(situation: ReloadInputs): SnapshotFilter {
-  const { is_fresh, next, run, lacks_state, kept, active_version, is_active, skips } = situation;
+  const { is_fresh, next, run, lacks_state, kept, first, active_version, is_active, skips } = situation;
   if (is_fresh) return next === undefined ? undefined : (saved) => saved >= next;
   const isRight = (saved: Entry): boolean =>
+    saved >= first &&
     respectsSkips(skips, saved) &&
     (!is_active || active_version === undefined || mayBegin(active_version, saved));
   if (run === undefined) return lacks_state ? (saved) => isRight(saved) && !kept.includes(saved) : undefined;

@@ -338,9 +338,10 @@ export class Versions {
     const { run } = application.standby;
     if (active_version === undefined || !runsActiveVersion(state)) return undefined;
     const isUsable = (saved: Entry): boolean => mayBegin(active_version, saved);
+    const has_usable = snapshots.kept.some((saved) => saved >= state.learner.first && isUsable(saved));
     const is_missing =
       run === undefined
-        ? application.lacks_state && active_version.from !== undefined && !snapshots.kept.some(isUsable)
+        ? application.lacks_state && active_version.from !== undefined && !has_usable
         : !isUsable(run.state);
     if (!is_missing) return undefined;
     if (!this.#reloader.is_due) {
@@ -576,7 +577,7 @@ export class Versions {
   get #wanted(): SnapshotFilter {
     const { state, application, snapshots } = this.#options;
     const { is_fresh, lacks_state, standby } = application;
-    const { active_version, skips } = state.learner;
+    const { active_version, skips, first } = state.learner;
     // Restarting would not help a standby that cannot load snapshots.
     if (this.#run?.loads === false && !runsActiveVersion(state)) return undefined;
     return wantedStates({
@@ -588,6 +589,7 @@ export class Versions {
       active_version,
       is_active: runsActiveVersion(state),
       kept: snapshots.kept,
+      first,
     });
   }
 }

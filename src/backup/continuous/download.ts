@@ -1,4 +1,5 @@
 import { rm } from 'node:fs/promises';
+import { isObsolete } from '../../core/types/app-version.js';
 import { formatAfterSnapshot } from '../../core/types/configuration.js';
 import { round as roundOf } from '../../core/types/ids.js';
 import { indexOf, readMembership } from '../../core/types/membership.js';
@@ -39,11 +40,27 @@ export function segmentBytes({ path }: History, first: number, end: number): num
   return path.reduce((sum, one) => sum + (one.end > first && one.first < end ? one.bytes : 0), 0);
 }
 
+/** The downloaded log shows that the application can start only from an earlier base. */
+class EarlierBaseNeeded extends Error {
+  constructor(readonly bases: readonly Base[]) {
+    super('the active application version cannot load the downloaded snapshot');
+  }
+}
+
 /**
  * Builds a directory like that of `paxosd backup`, but only partly flushed. On failure it leaves no files
  * behind.
  */
 export async function download(archive: Archive, directory: string, options: DownloadOptions): Promise<void> {
+  try {
+    await build(archive, directory, options);
+  } catch (error) {
+    if (!(error instanceof EarlierBaseNeeded)) throw error;
+    await build(archive, directory, { ...options, bases: error.bases });
+  }
+}
+
+async function build(archive: Archive, directory: string, options: DownloadOptions): Promise<void> {
   const { history, end, onProgress = () => undefined } = options;
   const info = await clusterAt(archive, history, end);
   const membership = readMembership(info.membership);
@@ -86,6 +103,11 @@ export async function download(archive: Archive, directory: string, options: Dow
       }
       await made.drained();
       report(batch.segment.bytes);
+    }
+    if (options.bases === undefined && isObsolete(made.active_version, loaded.base.entry)) {
+      const cutover = history.bases.find(({ entry }) => entry === made.active_version?.from);
+      // If that one is damaged, the obsolete base still has every write, and the restore prints a remedy.
+      if (cutover !== undefined) throw new EarlierBaseNeeded([cutover, loaded.base]);
     }
     // Session ids derive from rounds, so the restored cluster must start above every round that issued one.
     await made.finish(roundOf(Math.max(info.round, Math.floor(session / CLIENT_IDS_PER_ROUND))));

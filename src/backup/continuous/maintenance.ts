@@ -1,6 +1,8 @@
 import { join } from 'node:path';
 import { describeError } from '../../common/errors.js';
-import { VERIFICATION_DIRECTORY } from '../../server/backup/protocol.js';
+import { isObsolete, mayBegin, type ActiveVersion } from '../../core/types/app-version.js';
+import { entry as entryOf } from '../../core/types/ids.js';
+import { VERIFICATION_DIRECTORY, type LocalSnapshot } from '../../server/backup/protocol.js';
 import { DAY_MS } from '../../server/backup/status.js';
 import { logBytes } from './download.js';
 import { DamagedObject } from './envelope.js';
@@ -29,8 +31,8 @@ export class Maintenance {
   /** Monotonic times before which a task does not run. */
   readonly #paused = new Map<Task, number>();
   #restarted_ms = -Infinity;
-  /** The first entry of the last application version that `isUrgent` has checked. */
-  #checked_from = 0;
+  /** The entry that activated the last application version that `isUrgent` has checked. */
+  #checked_at = 0;
   #manifest: { readonly key: string; readonly contents: Manifest } | undefined;
 
   constructor(
@@ -45,13 +47,13 @@ export class Maintenance {
 
   /** True once for each new application version whose snapshot is missing, because no restore could start. */
   async isUrgent(): Promise<boolean> {
-    const { version_from } = await this.uploader.source.state();
+    const { active_version } = await this.uploader.source.state();
     // This runs after every upload, and `current` takes time in proportion to the number of segments.
-    if (version_from <= this.#checked_from) return false;
+    if (active_version === undefined || active_version.at <= this.#checked_at) return false;
     const last = this.uploader.current?.history.bases.at(-1);
     if (last === undefined) return false;
-    this.#checked_from = version_from;
-    return version_from > last.entry;
+    this.#checked_at = active_version.at;
+    return !mayBegin(active_version, entryOf(last.entry));
   }
 
   /** Runs the tasks that are due. Never rejects. */
@@ -89,13 +91,14 @@ export class Maintenance {
       this.#manifest = { key, contents: await getManifest(archive, key) };
     }
     const previous = key === undefined ? undefined : this.#manifest?.contents;
-    const { time_ms, version_from } = await source.state();
+    const { time_ms, active_version } = await source.state();
     const is_old = Math.abs(time_ms - last.time_ms) >= DAY_MS;
     const is_long =
       logBytes(history, last.entry, history.end) >
       Math.max(SNAPSHOT_LOG_BYTES, previous ? bytesOfManifest(previous) : 0);
-    if (!is_old && !is_long && version_from <= last.entry) return;
-    const snapshot = await source.snapshot(Math.max(last.entry, version_from - 1), is_old);
+    const is_usable = active_version === undefined || mayBegin(active_version, entryOf(last.entry));
+    if (!is_old && !is_long && is_usable) return;
+    const snapshot = await this.#usableSnapshot(active_version, last.entry, is_old);
     if (snapshot === undefined) return;
     try {
       await this.uploader.upload();
@@ -107,6 +110,22 @@ export class Maintenance {
     } finally {
       await source.release(snapshot.entry);
     }
+  }
+
+  /** Like `UploadSource.snapshot`, but returns only one from which the active version can start. */
+  async #usableSnapshot(
+    active_version: ActiveVersion | undefined,
+    after: number,
+    may_save: boolean,
+  ): Promise<LocalSnapshot | undefined> {
+    const { source } = this.uploader;
+    const { from = 0, at = 0 } = active_version ?? {};
+    if (!isObsolete(active_version, after)) {
+      const newest = await source.snapshot(Math.max(after, from - 1), may_save);
+      if (newest === undefined || !isObsolete(active_version, newest.entry)) return newest;
+      await source.release(newest.entry);
+    }
+    return source.snapshot(at, true);
   }
 
   async #verify(history: History): Promise<void> {

@@ -18,6 +18,7 @@
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { AgentState } from '../../core/state/state.js';
+import { isObsolete } from '../../core/types/app-version.js';
 import type { Event } from '../../core/types/event.js';
 import type { Entry } from '../../core/types/ids.js';
 import { unjournaledValues } from '../../driver/attachment-gate.js';
@@ -169,12 +170,17 @@ export class LogCompactor {
     return Math.max(older, suffices ? checked.snapshot.entry : 0, state.learner.first) as Entry;
   }
 
-  /** The entries of the holds and of the backup, except those that are already compacted. */
+  /** The entries that the holds, the backup and the application need, unless they are already compacted. */
   #neededEntries(): Entry[] {
-    const { state, holds, needed } = this.#options;
+    const { state, snapshots, holds, needed } = this.#options;
     const entries = holds.entries();
     const for_backup = needed?.();
     if (for_backup !== undefined) entries.push(for_backup);
+    const { active_version } = state.learner;
+    // Until there is a later snapshot, the application can restart only from that of its cutover.
+    if (active_version?.from !== undefined && isObsolete(active_version, snapshots.newest?.entry ?? 0)) {
+      entries.push(active_version.from);
+    }
     return entries.filter((entry) => entry >= state.learner.first);
   }
 

@@ -107,6 +107,8 @@ export interface SnapshotDeps {
   readonly needed?: () => Entry | undefined;
   /** Whether the running releases of all other members support this data directory format. */
   readonly allKnow: (format: number) => boolean;
+  /** The entry of the newest snapshot that another member has reported. */
+  readonly newestOf?: (member: AgentIndex) => Entry | undefined;
   /** The simulator replaces these. */
   readonly connect?: (peer: AttachmentPeer) => AttachmentConnection;
   readonly after?: After;

@@ -18,8 +18,10 @@
  */
 import { snapshotOf } from '../../core/safety/installation.js';
 import type { AgentState } from '../../core/state/state.js';
+import { isObsolete } from '../../core/types/app-version.js';
 import { FORMAT, type Configuration } from '../../core/types/configuration.js';
-import type { Entry, Position } from '../../core/types/ids.js';
+import type { AgentIndex, Entry, Position } from '../../core/types/ids.js';
+import { indexOf } from '../../core/types/membership.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
 import { describeError } from '../../common/errors.js';
 import type { LaggingDownload } from '../../driver/ports.js';
@@ -121,6 +123,8 @@ export interface SnapshotSchedulerOptions extends LogCompactorOptions {
   readonly log_bytes: number;
   /** Whether the running releases of all other members support this data directory format. */
   readonly allKnow: (format: number) => boolean;
+  /** The entry of the newest snapshot that another member has reported. */
+  readonly newestOf?: (member: AgentIndex) => Entry | undefined;
   /** Fetches a snapshot of entry `least` or later from a peer. Rejects if none has one. */
   readonly copy: (least: Entry) => Promise<void>;
   /** Resolves when the journal is durable up to `position`. */
@@ -273,12 +277,12 @@ export class SnapshotScheduler {
     usage: SpaceUsage,
     saves: boolean,
   ): Promise<void> {
-    const { state, snapshots, copy, now_ms } = this.#options;
+    const { snapshots, copy, now_ms } = this.#options;
     const before = snapshots.newest;
     const probed = work === 'probe' ? before : undefined;
     try {
       if (saves) await this.#save(configuration, { probed });
-      else await copy(((before?.entry ?? state.learner.first) + 1) as Entry);
+      else await copy(this.#least_useful);
       const { newest } = snapshots;
       if (newest !== undefined) this.#reclaimer.onSnapshot(work, usage, newest, now_ms());
       this.#delay = this.#randomDelay();
@@ -294,22 +298,33 @@ export class SnapshotScheduler {
   }
 
   #planFollowUp(): void {
-    const is_log_long = this.#compactor.covered_bytes > FOLLOW_UP.min_growth * this.#threshold_bytes;
-    const is_wanted = is_log_long || this.#is_newest_obsolete;
+    const is_wanted = this.#compactor.covered_bytes > FOLLOW_UP.min_growth * this.#threshold_bytes;
     const due_ms = this.#options.now_ms() + FOLLOW_UP.after_ms;
     this.#follow_up_ms = is_wanted ? Math.min(this.#follow_up_ms, due_ms) : Infinity;
   }
 
   /**
-   * Whether the previous application version saved the newest snapshot after the state from which the active
-   * one started, as a leader does that stops during a cutover. A new member installs that snapshot, but its
-   * application may not load it, and so needs a later one.
+   * Whether this node needs a snapshot of the active application version, because the newest snapshot of some
+   * member `isObsolete`. Members offer only their newest, so a new member or a backup would receive that one.
    */
-  get #is_newest_obsolete(): boolean {
-    const { state, snapshots } = this.#options;
-    const { from = Infinity, at = 0 } = state.learner.active_version ?? {};
+  get #must_supersede(): boolean {
+    const { state, snapshots, newestOf } = this.#options;
+    const { active_version, membership } = state.learner;
     const newest = snapshots.newest?.entry ?? 0;
-    return from < newest && newest <= at;
+    if (active_version?.from === undefined || newest > active_version.at) return false;
+    const others = membership.members.map(indexOf).filter((member) => member !== state.config.self);
+    const offered = [newest, ...others.map((member) => newestOf?.(member) ?? 0)];
+    return offered.some((entry) => isObsolete(active_version, entry));
+  }
+
+  /** The earliest entry of a snapshot that is worth fetching. */
+  get #least_useful(): Entry {
+    const { state, snapshots } = this.#options;
+    const { active_version, first } = state.learner;
+    const next = (snapshots.newest?.entry ?? first) + 1;
+    if (active_version?.from === undefined) return next as Entry;
+    const may_be_obsolete = active_version.from < active_version.at && next <= active_version.at;
+    return (may_be_obsolete ? active_version.at + 1 : next) as Entry;
   }
 
   /** Retains a snapshot while the application loads it, and then the entries that it has not replayed. */
@@ -347,7 +362,7 @@ export class SnapshotScheduler {
     // The node could not restart, because every snapshot of its compacted entries was found damaged.
     const is_uncovered = (snapshots.complete.at(-1)?.entry ?? 0) < journal.first;
     if (is_uncovered && this.can_save) return now_ms() >= this.#urgent_retry_ms.save;
-    if (this.#is_follow_up_due) return true;
+    if (this.#is_follow_up_due || (this.#must_supersede && this.#may_retry)) return true;
     const since = snapshots.newest?.entry ?? state.learner.first;
     if (state.learner.committed > since) return this.#growth >= this.#due_growth || this.#is_urgent;
     // Compaction needs two snapshots. A full disk prevents commits, so the second may have the same entry.
@@ -394,11 +409,16 @@ export class SnapshotScheduler {
 
   /** Whether a snapshot is due early, because the log or a transfer needs the space that it would free. */
   get #is_urgent(): boolean {
-    const { snapshots, transfer, now_ms } = this.#options;
+    const { snapshots, transfer } = this.#options;
     const is_needed = transfer?.lacks_space === true && this.can_save;
     if (!is_needed && !this.#isTooLarge(this.#compactor.covered_bytes + this.#new_bytes)) return false;
     const fits = this.#compactor.free_bytes > (snapshots.newest?.app_bytes ?? 0);
-    return fits && now_ms() >= this.#urgent_retry_ms[this.can_save ? 'save' : 'fetch'];
+    return fits && this.#may_retry;
+  }
+
+  /** Whether the last failure is long enough ago for an early snapshot. */
+  get #may_retry(): boolean {
+    return this.#options.now_ms() >= this.#urgent_retry_ms[this.can_save ? 'save' : 'fetch'];
   }
 
   /**
@@ -435,17 +455,17 @@ export class SnapshotScheduler {
     const { state, snapshots, attachments } = this.#options;
     if (snapshots.has_objects || (attachments?.bytesSince(0) ?? 0) > 0) return true;
     const answers = state.proposer.term !== undefined && state.learner.membership.members.length > 1;
-    return !answers || this.#growth >= LEADER_GROWTH || this.#is_urgent || this.#is_newest_obsolete;
+    return !answers || this.#growth >= LEADER_GROWTH || this.#is_urgent || this.#must_supersede;
   }
 
   async #work(configuration: Configuration): Promise<void> {
-    const { state, snapshots, copy, now_ms } = this.#options;
+    const { snapshots, copy, now_ms } = this.#options;
     const saves = this.can_save && this.#may_interrupt;
     const before = snapshots.newest;
     this.#follow_up_ms = Infinity;
     try {
       if (saves) await this.#save(configuration);
-      else await copy(((snapshots.newest?.entry ?? state.learner.first) + 1) as Entry);
+      else await copy(this.#least_useful);
       this.#delay = this.#randomDelay();
       await this.compact();
     } catch (error) {

@@ -1,4 +1,4 @@
-import type { Entry } from './ids.js';
+import { entry as entryOf, type Entry } from './ids.js';
 
 /**
  * The part of a configuration entry that activates an application version (spec.md, "Application versions").
@@ -37,10 +37,18 @@ export function mayBegin({ from, at }: ActiveVersion, state: Entry): boolean {
   return from === undefined || state === from || state > at;
 }
 
+/**
+ * Whether the previous version saved this snapshot after the state from which the active one started, as a
+ * leader does that stops during a cutover. It may be the newest, but the active version must not load it.
+ */
+export function isObsolete(active_version: ActiveVersion | undefined, state: number): boolean {
+  return active_version?.from !== undefined && active_version.from < state && state <= active_version.at;
+}
+
 /** Explains that no available snapshot satisfies `mayBegin`. */
-export function missingSnapshotText({ version, from }: ActiveVersion): string {
+export function missingSnapshotText({ version, from = entryOf(0), at }: ActiveVersion): string {
   return (
-    `version ${version} of the application became active at entry ${from ?? 0} and needs a snapshot from then or later, ` +
+    `version ${version} of the application needs a snapshot of entry ${from}, or one after its activation at entry ${at}, ` +
     'but none is available. Use a member or a backup that has one. To replay the earlier entries with this version ' +
     'instead, start it with a new --app-version and follow the advice in /readyz'
   );

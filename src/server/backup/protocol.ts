@@ -1,4 +1,5 @@
 /** The interface between a node and its uploader process (docs/design/replication.md). */
+import type { ActiveVersion } from '../../core/types/app-version.js';
 import type { RequestCounts } from '../../object-store/object-store.js';
 import type { Predecessor } from '../../journal/identity.js';
 import type { BackupOptions } from '../../cluster/common/backup-options.js';
@@ -35,8 +36,8 @@ export interface LogState extends BackupNote {
   readonly committed: number;
   /** The cluster's clock. */
   readonly time_ms: number;
-  /** The entry from which the active application version must start. Earlier snapshots do not suit it. */
-  readonly version_from: number;
+  /** Determines the snapshots from which a restored application can start. */
+  readonly active_version: ActiveVersion | undefined;
   /** The longest retention period of the members. */
   readonly retain_ms: number;
 }

@@ -48,7 +48,7 @@ export function uploadSource(
         first: learner.first,
         committed: learner.committed,
         time_ms: node.time_ms(),
-        version_from: learner.active_version?.from ?? 0,
+        active_version: learner.active_version,
         ...known(),
       }),
     cluster: () =>

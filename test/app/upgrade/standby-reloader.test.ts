@@ -30,7 +30,14 @@ describe('reloading a standby application', () => {
 
 describe('the snapshots that an application should restart from', () => {
   const active = { version: 'new', from: entry(2608), at: entry(2609) };
-  const defaults = { is_fresh: false, next: undefined, run: undefined, lacks_state: false, skips: [] };
+  const defaults = {
+    is_fresh: false,
+    next: undefined,
+    run: undefined,
+    lacks_state: false,
+    skips: [],
+    first: entry(0),
+  };
   const wanted = (changes: Partial<Parameters<typeof wantedStates>[0]>): number[] | undefined => {
     const kept = [entry(1576), entry(2028)];
     const isWanted = wantedStates({ ...defaults, kept, active_version: active, is_active: true, ...changes });
@@ -43,6 +50,10 @@ describe('the snapshots that an application should restart from', () => {
 
   it('are those from the activation onwards if the active version has no usable local snapshot', () => {
     expect(wanted({ lacks_state: true })).to.deep.equal([2608, 2700]);
+  });
+
+  it('exclude those from before the start of the log', () => {
+    expect(wanted({ lacks_state: true, first: entry(2609) })).to.deep.equal([2700]);
   });
 
   it('are any that are later than the loaded one for a standby version', () => {

@@ -22,6 +22,7 @@ import {
   type Operation,
 } from '../../../src/object-store/object-store.js';
 import { checksumOfBlocks } from '../../../src/common/block-checksum.js';
+import type { ActiveVersion } from '../../../src/core/types/app-version.js';
 import { ATTACHMENTS_FORMAT, decreeOfConfiguration } from '../../../src/core/types/configuration.js';
 import { decreeOf, type Decree } from '../../../src/core/types/decree.js';
 import { clientId, entry as entryOf, requestNumber } from '../../../src/core/types/ids.js';
@@ -99,7 +100,7 @@ export class FakeNode implements UploadSource {
   /** The number of entries at the end of the log that are accepted but not chosen. */
   unchosen = 0;
   first = 0;
-  version_from = 0;
+  active_version: ActiveVersion | undefined;
   /** Set if the cluster was restored. */
   name: string | undefined;
   before: Predecessor[] = [];
@@ -179,6 +180,13 @@ export class FakeNode implements UploadSource {
       this.log.push(timestampEntry(this.store.time_ms + this.skew_ms), decreeOf(request, value));
     }
     return this.store.time_ms;
+  }
+
+  /** Logs a new application version, which starts from the snapshot of entry `from`. */
+  activate(from: number): void {
+    const app = { version: `v${this.log.length}`, from: entryOf(from) };
+    this.active_version = { ...app, at: entryOf(this.log.length) };
+    this.log.push(decreeOfConfiguration({ no: MEMBERSHIP.no + 1, cluster: 'c'.repeat(32), format: 3, app }));
   }
 
   /** Stores an attachment, after raising the log's format if necessary. Returns a value that names it. */
@@ -269,13 +277,13 @@ export class FakeNode implements UploadSource {
   }
 
   readonly state: UploadSource['state'] = () => {
-    const { first, version_from, timeline, head, was_interrupted, is_stored, retain_ms } = this;
+    const { first, active_version, timeline, head, was_interrupted, is_stored, retain_ms } = this;
     const [committed, time_ms] = [this.log.length - this.unchosen, this.store.time_ms + this.skew_ms];
     return Promise.resolve({
       first,
       committed,
       time_ms,
-      version_from,
+      active_version,
       timeline,
       head,
       is_latest: this.is_latest,

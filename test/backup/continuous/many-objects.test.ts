@@ -30,12 +30,12 @@ describe('continuous backup: a store with many objects', () => {
     syncBuiltinESMExports();
   });
 
-  for (const version_from of [0, 2]) {
-    it(`does not read the earlier segments after each upload, with a version from entry ${version_from}`, async () => {
+  for (const is_upgraded of [false, true]) {
+    it(`does not read the earlier segments after each upload, ${is_upgraded ? 'after' : 'without'} an upgrade`, async () => {
       const node = new FakeNode(new MemoryStore(), directory());
       node.write('a');
-      await node.save();
-      node.version_from = version_from;
+      const { entry } = await node.save();
+      if (is_upgraded) node.activate(entry);
       for (const value of 'bcd') await node.upload(value);
       expect(await node.maintenance.isUrgent()).to.equal(false);
 

@@ -56,7 +56,7 @@ describe('continuous backup: the uploader process', function () {
       node.write('before');
       const { entry } = await node.save();
       node.write('after');
-      node.version_from = entry;
+      node.activate(entry);
       uploader.upload();
       await until(`the snapshot of version ${version}`, /\/snapshots\/\d[^/]*$/, version);
     }

@@ -151,23 +151,6 @@ describe('a node\'s snapshots (spec.md, "Snapshots")', () => {
     expect(await node.snapshots.states.choose(isOlder)).to.equal(undefined);
   });
 
-  for (const [title, from, newest] of [
-    ['supersedes a snapshot that the previous version saved after the cutover state', DUE - 1, DUE + 1],
-    ['saves no further snapshot after an ordinary cutover', DUE, DUE],
-  ] as const) {
-    it(title, async () => {
-      const clock = { ms: 0 };
-      const node = await (await follower(clock)).attach();
-      await node.grow(DUE + 1);
-      node.state.learner.active_version = { version: 'new', from: entry(from), at: entry(DUE) };
-      await node.snapshots.maintain();
-      clock.ms += 60_000;
-      await node.snapshots.maintain();
-      await node.snapshots.stop();
-      expect(node.snapshots.newest).to.equal(newest);
-    });
-  }
-
   it('keeps the log after a snapshot until its upload ends', async () => {
     const node = await (await follower()).attach();
     await node.grow(DUE);

@@ -3,7 +3,7 @@ import { newAgent, step } from '../../../src/core/agent.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import { learnChosen } from '../../../src/core/safety/learner.js';
 import type { Event } from '../../../src/core/types/event.js';
-import { entry, position, type Entry } from '../../../src/core/types/ids.js';
+import { entry, memberId, position, type Entry } from '../../../src/core/types/ids.js';
 import type { PendingAction } from '../../../src/core/types/pending-action.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import { overheadBytes, SnapshotScheduler } from '../../../src/cluster/snapshots/snapshot-scheduler.js';
@@ -37,6 +37,7 @@ class Fixture {
   is_within_transaction = false;
   applied: Entry | undefined;
   backup_needs: Entry | undefined;
+  newest_of_peers: Entry | undefined;
   readonly holds = new LogHolds(() => this.now_ms);
   scheduler!: SnapshotScheduler;
 
@@ -104,6 +105,7 @@ class Fixture {
       log_bytes: LOG_BYTES,
       dispatch: (event) => this.#dispatch(event),
       allKnow: () => this.members_know,
+      newestOf: () => this.newest_of_peers,
       copy: (least) => this.#copy(least),
       durable: () => Promise.resolve(),
       now_ms: () => this.now_ms,
@@ -499,4 +501,65 @@ describe('the overhead of a snapshot with objects', () => {
 
   it('grows with the number of files, up to the saved bytes', () =>
     expect([overhead(1e5, 6 * GB, GB), overhead(1e5, 5 * GB, 7)]).to.deep.equal([409_600_000, 7]));
+});
+
+describe('the snapshot scheduler after an interrupted cutover', () => {
+  /** Entry 3 activates a version that starts at entry 1, so snapshots of the entries 2 and 3 are obsolete. */
+  async function upgraded(saved: readonly number[], voters = 3): Promise<Fixture> {
+    const fixture = (await Fixture.of(voters)).configure();
+    for (let at = 1; at <= 4; at++) {
+      await fixture.grow(1);
+      if (saved.includes(at)) await fixture.scheduler.saveNow();
+    }
+    fixture.state.learner.active_version = { version: 'new', from: entry(1), at: entry(3) };
+    fixture.saves.length = 0;
+    return fixture;
+  }
+
+  it('saves nothing if no member has an obsolete snapshot', async () => {
+    const fixture = await upgraded([1]);
+    fixture.newest_of_peers = entry(1);
+    await fixture.wait(20);
+    expect([fixture.saves, fixture.copies]).to.deep.equal([[], []]);
+  });
+
+  it('supersedes its own obsolete snapshot at once', async () => {
+    const fixture = await upgraded([1, 3]);
+    await fixture.wait(2);
+    expect(fixture.saves).to.deep.equal([4]);
+  });
+
+  it("saves once for another member's obsolete snapshot, even as the leader", async () => {
+    const fixture = await upgraded([1], 1);
+    fixture.lead();
+    const { learner } = fixture.state;
+    const joining = {
+      id: memberId(2),
+      address: { address: '127.0.0.1', port: '7002' },
+      role: 'learner',
+      journal: '',
+    } as const;
+    learner.membership = { ...learner.membership, members: [...learner.membership.members, joining] };
+    fixture.newest_of_peers = entry(2);
+    await fixture.wait(20);
+    expect(fixture.state.proposer.term).not.to.equal(undefined);
+    expect([fixture.saves, fixture.copies]).to.deep.equal([[4], []]);
+  });
+
+  it('requests a snapshot from after the activation every 10 s if it cannot save', async () => {
+    const fixture = await upgraded([2]);
+    fixture.can_save = false;
+    fixture.failure = 'no member has one';
+    await fixture.wait(15);
+    expect(fixture.copies).to.deep.equal([4, 4]);
+  });
+
+  it('retains the snapshot of the cutover until there is a later one that is not obsolete', async () => {
+    const fixture = await upgraded([1, 2, 3]);
+    const retained = (): number[] => fixture.snapshots.complete.map((stored) => stored.entry);
+    await fixture.scheduler.compact();
+    expect(retained()).to.deep.equal([1, 2, 3]);
+    await fixture.tick();
+    expect(retained()).to.deep.equal([3, 4]);
+  });
 });

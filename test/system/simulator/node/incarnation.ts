@@ -212,11 +212,15 @@ export class Incarnation implements Core {
 
   /** Attaches the snapshots before the node takes part. */
   async attach(): Promise<void> {
-    await this.#snapshots?.attach(this.#app, ({ peer }) => ({
-      fetch: (name) =>
-        this.#attachments?.fetch(peer, name) ?? Promise.reject(new Error('the plan has no attachments')),
-      close: () => undefined,
-    }));
+    await this.#snapshots?.attach(
+      this.#app,
+      ({ peer }) => ({
+        fetch: (name) =>
+          this.#attachments?.fetch(peer, name) ?? Promise.reject(new Error('the plan has no attachments')),
+        close: () => undefined,
+      }),
+      (member) => this.members?.peers.peerState(member).saved,
+    );
     this.versioned?.attach();
   }
 

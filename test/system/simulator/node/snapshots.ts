@@ -78,7 +78,11 @@ export class ProcessSnapshots {
   }
 
   /** Also installs a snapshot that the previous incarnation received completely but did not install. */
-  async attach(app: SavingApp, connect: Required<SnapshotDeps>['connect']): Promise<void> {
+  async attach(
+    app: SavingApp,
+    connect: Required<SnapshotDeps>['connect'],
+    newestOf: Required<SnapshotDeps>['newestOf'],
+  ): Promise<void> {
     const { machine, world } = this.process;
     await this.snapshots.attach({
       state: this.core.state,
@@ -87,6 +91,7 @@ export class ProcessSnapshots {
       driver: this.core.driver,
       app,
       connect,
+      newestOf,
       after: (ms, done) => this.process.after(ms, done),
       log_bytes: world.plan.snapshots?.log_bytes ?? Infinity,
       allKnow: () => machine.agents.length === world.agents.length && world.older === undefined,
