@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { itSlow } from '../../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually, paxosd, PROJECT, runToEnd } from '../../support/process.js';
-import { backUp, succeed } from '../../support/restoring.js';
+import { addMember, backUp, succeed } from '../../support/restoring.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
 
 /** Responds with WORD and the number of requests. The second argument lists its features and defects. */
@@ -183,6 +183,57 @@ describe('integration: rollouts that go wrong', function () {
       const [, entry = ''] = /paxosd rewrite (\d+)/.exec(await blocked(node, /paxosd rewrite/)) ?? [];
       await succeed(node, 'rewrite', entry, '--ask', node.name);
       expect(await request(all)).to.equal('place 3');
+    });
+  });
+
+  describe('and leave an obsolete snapshot', () => {
+    /** Shorter than the minute after which a node saves a follow-up snapshot. */
+    const SUPERSEDE_MS = 20_000;
+    const upgraded = (): string => app('seat', 'state,upgraded');
+
+    /** Hides the last snapshot of a single node while the new version is activated from the one before it. */
+    async function interruptCutover(): Promise<{ all: Cluster; node: TestNode }> {
+      const all = await start(1, app('seat', 'state'));
+      const node = all.nodes[0]!;
+      const [snapshots, hidden] = [join(node.directory, 'snapshots'), join(all.directory, 'hidden')];
+      await restart(node, app('seat', 'state'));
+      const earlier = readdirSync(snapshots);
+      expect(await request(all)).to.equal('seat 2');
+      await node.process.end('SIGTERM');
+      cpSync(snapshots, hidden, { recursive: true });
+      for (const name of readdirSync(snapshots)) {
+        if (!earlier.includes(name)) rmSync(join(snapshots, name));
+      }
+      await node.start('--app', upgraded());
+      expect(await request(all)).to.equal('seat 3');
+      // A clean shutdown would save a snapshot of the new version.
+      await node.kill();
+      cpSync(hidden, snapshots, { recursive: true });
+      await node.start('--app', upgraded());
+      expect(await request(all)).to.equal('seat 4');
+      await node.until(
+        'a later snapshot',
+        () => node.process.stderr.includes('snapshot saved'),
+        SUPERSEDE_MS,
+      );
+      return { all, node };
+    }
+
+    itSlow('start the application of a new member', async () => {
+      const { all, node } = await interruptCutover();
+      await ready(await addMember(node, await all.another(), '--app', upgraded()));
+      expect(await request(all)).to.equal('seat 5');
+    });
+
+    itSlow('restore a backup', async () => {
+      const { all, node } = await interruptCutover();
+      const backup = await backUp(all, node);
+      await node.kill();
+      const restored = await all.another();
+      await succeed(restored, 'restore', backup, '--listen', restored.name, '--data-dir', restored.directory);
+      await restored.start('--app', upgraded());
+      await ready(restored);
+      expect(await request(all)).to.equal('seat 5');
     });
   });
 
