@@ -19,7 +19,6 @@ import { Uploader } from './uploader.js';
 const REPORT_MS = 5_000;
 /** The first run is early, so that a new backup is verified soon, but not during the failover itself. */
 const FIRST_MAINTENANCE_MS = 10_000;
-const MAINTENANCE_MS = 60_000;
 const NICENESS = 10;
 
 limitChildMemory();
@@ -77,7 +76,7 @@ async function open(): Promise<Uploader> {
   };
   running = { uploader, maintenance };
   void (async () => {
-    for (let delay_ms = FIRST_MAINTENANCE_MS; ; delay_ms = MAINTENANCE_MS) {
+    for (let delay_ms = FIRST_MAINTENANCE_MS; ; delay_ms = maintenance.interval_ms) {
       await setTimeout(delay_ms, undefined, { signal: wakeup.signal }).catch(() => undefined);
       wakeup = new AbortController();
       await maintenance.run();

@@ -16,6 +16,9 @@ import type { Uploader } from './uploader.js';
 import { verify } from './verify.js';
 
 const HOUR_MS = 3_600_000;
+const INTERVAL_MS = 60_000;
+/** Used while a restored application could not start, because its first snapshot is yet to be saved. */
+const URGENT_INTERVAL_MS = 2_000;
 /** A snapshot is uploaded when the log since the last one exceeds both this and that snapshot's size. */
 const SNAPSHOT_LOG_BYTES = 64 << 20;
 
@@ -33,6 +36,8 @@ export class Maintenance {
   #restarted_ms = -Infinity;
   /** The entry that activated the last application version that `isUrgent` has checked. */
   #checked_at = 0;
+  /** The time until the next `run` is due. */
+  interval_ms = INTERVAL_MS;
   #manifest: { readonly key: string; readonly contents: Manifest } | undefined;
 
   constructor(
@@ -59,6 +64,7 @@ export class Maintenance {
   /** Runs the tasks that are due. Never rejects. */
   async run(): Promise<void> {
     const { archive, source } = this.uploader;
+    this.interval_ms = INTERVAL_MS;
     await this.#attempt('merging', 0, (history) => mergeSegments(archive, source, history));
     await this.#attempt('uploading a snapshot', 0, (history) => this.#snapshot(history));
     await this.#attempt('verification', HOUR_MS, (history) => this.#verify(history));
@@ -125,7 +131,10 @@ export class Maintenance {
       if (newest === undefined || !isObsolete(active_version, newest.entry)) return newest;
       await source.release(newest.entry);
     }
-    return source.snapshot(at, true);
+    const later = await source.snapshot(at, true);
+    if (later !== undefined) return later;
+    this.interval_ms = URGENT_INTERVAL_MS;
+    throw new Error('the new version of the application has not saved a snapshot yet; retrying');
   }
 
   async #verify(history: History): Promise<void> {

@@ -49,6 +49,18 @@ describe('continuous backup: a snapshot that the previous version saved during a
     });
   }
 
+  it('is reported, and retried within seconds, while the application cannot save', async () => {
+    await upgrade('obsolete');
+    node.can_save = false;
+    await node.maintain();
+    expect(node.maintenance.error).to.include('has not saved a snapshot yet');
+    expect(node.maintenance.interval_ms).to.be.below(5_000);
+    node.can_save = true;
+    await node.maintain();
+    expect(node.maintenance).to.include({ error: '', interval_ms: 60_000 });
+    expect(await restoreWarning()).to.equal(undefined);
+  });
+
   it('is not restored if the store has the snapshot of the cutover', async () => {
     await upgrade('cutover', 'obsolete');
     expect(await restoreWarning()).to.equal(undefined);
