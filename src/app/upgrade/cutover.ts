@@ -70,7 +70,6 @@ export const RETRY_MS = 500;
 const LAST_REPORT_MS = 1_000;
 
 const TOO_FEW = 'too few members loaded the snapshot in time';
-const OLD_MEMBER = 'a member runs an older release; upgrade it';
 
 /** Waits for a condition. Rejects with `failure` on timeout. */
 type Wait = (isOver: () => boolean, failure: string) => Promise<void>;
@@ -94,8 +93,8 @@ export interface CutoverOptions {
   readonly handOver: (to: AgentIndex) => void;
   /** Pauses outbound calls until the returned function is called, and reports when none is running. */
   readonly drainCalls?: ((onDrained: () => void) => () => void) | undefined;
-  /** Whether the running releases of all other members support this format. */
-  readonly allKnow: (format: number) => boolean;
+  /** See `whyVersionsUnsupported`. */
+  readonly whyUnsupported: () => string | undefined;
   readonly randomHex: (bytes: number) => string;
   readonly after: After;
   readonly now_ms: () => number;
@@ -239,7 +238,8 @@ export class Cutover {
    * Resolves to an error message, or undefined on success.
    */
   async rewrite(version: string, from: Entry, void_from: Entry): Promise<string | undefined> {
-    if (!this.#options.allKnow(VERSIONS_FORMAT)) return OLD_MEMBER;
+    const refusal = this.#options.whyUnsupported();
+    if (refusal !== undefined) return refusal;
     return this.#log({ version, from, void_from }, this.#deadline(MAX_WAIT_MS)).then(
       () => undefined,
       describeError,
@@ -248,8 +248,9 @@ export class Cutover {
 
   /** Rejects with the reason on failure. */
   async #cutOver(version: string): Promise<void> {
-    const { state, allKnow, log, now_ms } = this.#options;
-    if (!allKnow(VERSIONS_FORMAT)) throw new Error(OLD_MEMBER);
+    const { state, whyUnsupported, log, now_ms } = this.#options;
+    const refusal = whyUnsupported();
+    if (refusal !== undefined) throw new Error(refusal);
     const began_ms = now_ms();
     const from = runsActiveVersion(state)
       ? await this.#switchFromActive(version)

@@ -44,6 +44,7 @@ import { describe, type Divergence } from '../runtime/divergence/standby.js';
 import { failureOf, subjectOf } from '../runtime/app-summary.js';
 import { CrashSnapshot } from './crash-snapshot.js';
 import { Cutover, RETRY_MS } from './cutover.js';
+import { whyVersionsUnsupported } from './format-support.js';
 import {
   firstMismatch,
   MAX_ERROR_LENGTH,
@@ -159,7 +160,7 @@ export class Versions {
         if (!handover.is_in_progress) handover.forceTransfer(to);
       },
       drainCalls: handover.drainCalls?.bind(handover),
-      allKnow: (format) => peers.whyNotAll(format) === undefined,
+      whyUnsupported: () => whyVersionsUnsupported(state, peers),
     });
     this.#reloader = new StandbyReloader({
       now_ms,

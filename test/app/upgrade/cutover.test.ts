@@ -44,7 +44,7 @@ class Harness {
       },
       greetAll: () => undefined,
       handOver: () => undefined,
-      allKnow: () => true,
+      whyUnsupported: () => undefined,
       randomHex: () => '00',
       after: (ms, run) => {
         const timer = { at_ms: this.#now_ms + ms, run };
