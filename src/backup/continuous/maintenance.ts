@@ -132,7 +132,8 @@ export class Maintenance {
       await source.release(newest.entry);
     }
     const later = await source.snapshot(at, true);
-    if (later !== undefined) return later;
+    const is_restorable = active_version === undefined || mayBegin(active_version, entryOf(after));
+    if (later !== undefined || is_restorable) return later;
     this.interval_ms = URGENT_INTERVAL_MS;
     throw new Error('the new version of the application has not saved a snapshot yet; retrying');
   }

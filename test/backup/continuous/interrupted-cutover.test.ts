@@ -61,6 +61,15 @@ describe('continuous backup: a snapshot that the previous version saved during a
     expect(await restoreWarning()).to.equal(undefined);
   });
 
+  it('is neither uploaded nor reported if the store has the snapshot of the cutover', async () => {
+    await upgrade('cutover');
+    const { bases } = node.uploader.current!.history;
+    node.can_save = false;
+    await node.maintain(DAY_MS);
+    expect(node.maintenance.error).to.equal('');
+    expect(node.uploader.current!.history.bases).to.deep.equal(bases);
+  });
+
   it('is not restored if the store has the snapshot of the cutover', async () => {
     await upgrade('cutover', 'obsolete');
     expect(await restoreWarning()).to.equal(undefined);
