@@ -19,7 +19,6 @@ import type { AlarmsStatus } from './time/format.js';
 import { MAX_PENDING_BYTES } from './time/pending-limit.js';
 import { limitedLog, type Log } from '../common/logging.js';
 import { Timekeeper } from './time/timekeeper.js';
-import { whyVersionsUnsupported } from './upgrade/format-support.js';
 
 export interface SchedulerOptions {
   readonly options: AgentOptions;
@@ -50,7 +49,7 @@ export class Scheduler {
 
   constructor(
     { options, state, identity, application, programs, record, earlier, clock, log }: SchedulerOptions,
-    peers: () => Pick<Peers, 'peerState' | 'whyNotAll'>,
+    peers: () => Pick<Peers, 'whyNotAll'>,
     dispatch: (event: Event) => void,
   ) {
     const { now_ms } = clock;
@@ -63,7 +62,7 @@ export class Scheduler {
       log,
       dispatch,
       isWanted: () => application.wants_time,
-      whyNotAll: () => whyVersionsUnsupported(state, peers()),
+      whyNotAll: (format) => peers().whyNotAll(format),
       answered: () => entryOf(Math.max(earlier, record.end)),
     });
     this.due = new AlarmScheduler({

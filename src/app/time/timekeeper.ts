@@ -14,6 +14,7 @@
 import { servesReads } from '../../core/clients/reads.js';
 import type { LeaderState } from '../../core/state/proposer-state.js';
 import type { AgentState } from '../../core/state/state.js';
+import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
 import type { Decree } from '../../core/types/decree.js';
 import type { Event } from '../../core/types/event.js';
 import { agentIndex, entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
@@ -44,8 +45,8 @@ export interface TimekeeperOptions {
   readonly state: AgentState;
   /** Whether the local application requests the cluster time; undefined until one has connected. */
   readonly isWanted: () => boolean | undefined;
-  /** Why not all members support time entries; undefined if they do. */
-  readonly whyNotAll: () => string | undefined;
+  /** Why not all members support a data directory format; undefined if they do. */
+  readonly whyNotAll: (format: number) => string | undefined;
   /** While the log has no time: the entry below which this node may have sent responses. */
   readonly answered: () => Entry;
   readonly dispatch: (event: Event) => void;
@@ -176,7 +177,8 @@ export class Timekeeper implements TimeSource {
     if (this.#owes && this.clock.is_set) this.#catchUp();
     if (this.logged !== undefined || !this.#is_wanted) return;
     const { state, whyNotAll, dispatch } = this.#options;
-    const why = whyNotAll();
+    // An unreachable member is not exempt: without its report, `#callsFrom` could drop a request's calls.
+    const why = whyNotAll(VERSIONS_FORMAT);
     this.#warn(why);
     const { term } = state.proposer;
     if (why !== undefined || term === undefined) return;
@@ -229,7 +231,7 @@ export class Timekeeper implements TimeSource {
    */
   get problem(): string | undefined {
     if (this.logged !== undefined) return undefined;
-    const lacking = this.#options.whyNotAll() ?? 'the first time entry is about to be logged';
+    const lacking = this.#options.whyNotAll(VERSIONS_FORMAT) ?? 'the first time entry is about to be logged';
     return `the cluster time is not available to the application yet: ${lacking}`;
   }
 }

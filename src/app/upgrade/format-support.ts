@@ -3,12 +3,11 @@ import type { AgentState } from '../../core/state/state.js';
 import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
 
 /**
- * Returns why the leader must not log a version change or the first time entry, if a member may not support
- * their format.
+ * Returns why the leader must not log a version change, if a member may not support its format.
  *
- * The log names its first version only when all voters have reported it, which requires that format. From
- * then on, an unreachable member is exempt. Otherwise it would stop the service once the others had restarted
- * with a new version. A reachable member is checked again, because it may have been downgraded.
+ * The log names its first version only when all voters with an application have reported it, which requires
+ * that format. From then on, an unreachable member is exempt. Otherwise it would stop the service once the
+ * others had restarted with a new version. A reachable one is checked again, as it may have been downgraded.
  */
 export function whyVersionsUnsupported(
   { learner }: Pick<AgentState, 'learner'>,

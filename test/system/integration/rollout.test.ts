@@ -22,7 +22,7 @@ function save(path) {
   writeFileSync(path, String(count));
 }
 const state = { save, load: (path) => void (count = Number(readFileSync(path, 'utf8'))) };
-await runApp(handle, { ...(traits.includes('time') && { later() {} }), ...(traits.includes('state') && { state }), ...(traits.includes('reads') && { read: () => String(count) }) });`;
+await runApp(handle, { ...(traits.includes('state') && { state }), ...(traits.includes('reads') && { read: () => String(count) }) });`;
 
 describe('integration: rollouts that go wrong', function () {
   this.timeout(2 * TEST_TIMEOUT_MS);
@@ -91,22 +91,17 @@ describe('integration: rollouts that go wrong', function () {
     expect((await poison).value).to.equal('place 3');
   });
 
-  for (const [declare, title, traits] of [
-    [it, 'activate a new version while a member is down', 'state'],
-    [itSlow, 'activate the first version that uses the time while a member is down', 'state,time'],
-  ] as const) {
-    declare(title, async () => {
-      const all = await start(3, app('seat', 'state'));
-      const { leader, followers } = await all.roles();
-      await followers[0]!.kill();
-      expect(await request(all)).to.equal('seat 2');
-      // After their restarts, neither node has received a greeting from that member.
-      for (const node of [followers[1]!, leader]) await restart(node, app('place', traits));
-      expect(await request(all)).to.equal('place 3');
-      await followers[0]!.start('--app', app('place', traits));
-      await ready(followers[0]!);
-    });
-  }
+  it('activate a new version while a member is down', async () => {
+    const all = await start(3, app('seat', 'state'));
+    const { leader, followers } = await all.roles();
+    await followers[0]!.kill();
+    expect(await request(all)).to.equal('seat 2');
+    // After their restarts, neither node has received a greeting from that member.
+    for (const node of [followers[1]!, leader]) await restart(node, app('place', 'state'));
+    expect(await request(all)).to.equal('place 3');
+    await followers[0]!.start('--app', app('place', 'state'));
+    await ready(followers[0]!);
+  });
 
   describe('and then a restore', () => {
     /** Upgrades a single node, and returns a backup whose log starts at entry 0. */
