@@ -85,7 +85,7 @@ const uptime_kuma: RealProgram<string> = {
     cp -a "$cache"/node/{bin,lib,ssl} opt/node
     unpack_debs . dumb-init nscd sudo
 
-    rm -r lib usr/share opt/node/bin/{corepack,npm,npx} opt/node/lib/node_modules
+    rm -rf lib usr/share opt/node/bin/{corepack,npm,npx} opt/node/lib/node_modules
     cd app/node_modules
     rm -r @azure/*/dist/{browser,esm,react-native} @louislam/sqlite3/{build*,deps,src} @types node-gyp
     find . -type f \\( -name '*.map' -o -name '*.md' -o -name '*.ts' -o -name '*.[cm]ts' \\) -delete`,

@@ -160,9 +160,9 @@ make_guest_x64() {
   make_guest "$1" bookworm amd64 btrfs-progs e2fsprogs xfsprogs
 }
 
-# The Node.js of Debian 12 is too old for paxosd.
+# The Node.js of Debian 12 is too old for paxosd. The .deb depends on libatomic1, and the guest has no network.
 make_guest_arm64() {
-  make_guest "$1" trixie arm64 dpkg e2fsprogs gzip nodejs tar
+  make_guest "$1" trixie arm64 dpkg e2fsprogs gzip libatomic1 nodejs tar
 }
 
 make_pocketbase() {
