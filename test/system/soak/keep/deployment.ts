@@ -142,11 +142,7 @@ export class Deployment {
       machine.may_exit = true;
       node.process.signal('SIGTERM');
       const { code } = await node.process.over(`the exit of ${node.address}`, STOP_TIMEOUT_MS);
-      // On busy cores, the last upload can exceed its documented limit. The next leader continues the backup,
-      // which the final restore verifies.
-      if (code === 1 && node.process.log('backup-incomplete').length > 0) {
-        this.report.print(`${node.address} stopped before its last upload had finished`);
-      } else if (code !== 0) this.report.violation(`${node.address} exited with code ${code} after SIGTERM`);
+      if (code !== 0) this.report.violation(`${node.address} exited with code ${code} after SIGTERM`);
       const isReady = async (): Promise<true | undefined> => (await node.passes('/readyz')) || undefined;
       await eventually(`the readiness of ${node.address}`, isReady, RECOVERY_WAIT);
       machine.may_exit = false;
