@@ -199,6 +199,8 @@ describe('integration: rollouts that go wrong', function () {
   });
 
   describe('and leave an obsolete snapshot', () => {
+    /** Shorter than the minute after which a node saves a follow-up snapshot. */
+    const SUPERSEDE_MS = 20_000;
     const upgraded = (): string => app('seat', 'state,upgraded');
 
     /** Hides the last snapshot of a single node while the new version is activated from the one before it. */
@@ -221,7 +223,11 @@ describe('integration: rollouts that go wrong', function () {
       cpSync(hidden, snapshots, { recursive: true });
       await node.start('--app', upgraded());
       expect(await request(all)).to.equal('seat 4');
-      await node.until('a later snapshot', () => node.process.stderr.includes('snapshot saved'));
+      await node.until(
+        'a later snapshot',
+        () => node.process.stderr.includes('snapshot saved'),
+        SUPERSEDE_MS,
+      );
       return { all, node };
     }
 
