@@ -42,7 +42,10 @@ export function segmentBytes({ path }: History, first: number, end: number): num
 
 /** The downloaded log shows that the application can start only from an earlier base. */
 class EarlierBaseNeeded extends Error {
-  constructor(readonly bases: readonly Base[]) {
+  constructor(
+    readonly cutover: Base,
+    readonly obsolete: Base,
+  ) {
     super('the active application version cannot load the downloaded snapshot');
   }
 }
@@ -56,7 +59,25 @@ export async function download(archive: Archive, directory: string, options: Dow
     await build(archive, directory, options);
   } catch (error) {
     if (!(error instanceof EarlierBaseNeeded)) throw error;
-    await build(archive, directory, { ...options, bases: error.bases });
+    await buildFromCutover(archive, directory, options, error);
+  }
+}
+
+/**
+ * Starts from the snapshot of the cutover. If that or the following log is damaged, the obsolete snapshot
+ * still has every write, and the restore prints how to start the application from it.
+ */
+async function buildFromCutover(
+  archive: Archive,
+  directory: string,
+  options: DownloadOptions,
+  { cutover, obsolete }: EarlierBaseNeeded,
+): Promise<void> {
+  try {
+    await build(archive, directory, { ...options, bases: [cutover] });
+  } catch (error) {
+    if (!(error instanceof DamagedObject)) throw error;
+    await build(archive, directory, { ...options, bases: [obsolete] });
   }
 }
 
@@ -106,8 +127,7 @@ async function build(archive: Archive, directory: string, options: DownloadOptio
     }
     if (options.bases === undefined && isObsolete(made.active_version, loaded.base.entry)) {
       const cutover = history.bases.find(({ entry }) => entry === made.active_version?.from);
-      // If that one is damaged, the obsolete base still has every write, and the restore prints a remedy.
-      if (cutover !== undefined) throw new EarlierBaseNeeded([cutover, loaded.base]);
+      if (cutover !== undefined) throw new EarlierBaseNeeded(cutover, loaded.base);
     }
     // Session ids derive from rounds, so the restored cluster must start above every round that issued one.
     await made.finish(roundOf(Math.max(info.round, Math.floor(session / CLIENT_IDS_PER_ROUND))));

@@ -75,6 +75,14 @@ describe('continuous backup: a snapshot that the previous version saved during a
     expect(await restoreWarning()).to.equal(undefined);
   });
 
+  it('is restored with a warning if the log between the two snapshots is damaged', async () => {
+    await upgrade('cutover', 'obsolete');
+    const { bases, path } = node.uploader.current!.history;
+    const between = path.find(({ end }) => end === bases.at(-1)!.entry)!;
+    node.store.objects.set(between.key, Buffer.from('damaged'));
+    expect(await restoreWarning()).to.include('needs a snapshot');
+  });
+
   it('is restored with a warning if the snapshot of the cutover is damaged', async () => {
     await upgrade('cutover', 'obsolete');
     node.store.objects.set(node.uploader.current!.history.bases.at(-2)!.key!, Buffer.from('damaged'));
