@@ -50,6 +50,9 @@ const CALLS: Record<FaultKind, ReadonlySet<string>> = {
 /** The position of the length among the arguments of `read` and `writeBuffer`. */
 const LENGTH = 3;
 
+const F_SETLEASE = 1_024;
+const F_UNLCK = 2;
+
 /** The original function, because the capture test wraps those of `node:fs`. */
 const { readlinkSync } = fs;
 
@@ -158,6 +161,9 @@ export class SystemFaults {
     const path = this.exempt(() => pathOf(args[0]));
     // Reading an inotify queue involves no disk and no allocation.
     if (path === 'anon_inode:inotify' && (name === 'read' || name === 'ioctl')) return undefined;
+    // Nor does ending a lease, so a broken disk or a lack of memory cannot keep one in place.
+    if (fault.is_lasting && name === 'fcntl' && args[1] === F_SETLEASE && args[2] === F_UNLCK)
+      return undefined;
     if (fault.kind === 'short' && !path.startsWith('/')) return undefined;
     if (fault.only?.(name, path) === false) return undefined;
     const number = this.#calls++;
