@@ -26,7 +26,7 @@ export interface DownloadOptions {
   /** The bases to try, best first. Default: all up to `end`, newest first. */
   readonly bases?: readonly Base[];
   readonly onProgress?: (done_bytes: number, total_bytes: number) => void;
-  /** Called when a snapshot is unusable and an earlier one is tried. */
+  /** Called when an object is unusable and another snapshot is tried. */
   readonly onSkipped?: (error: DamagedObject) => void;
 }
 
@@ -77,6 +77,7 @@ async function buildFromCutover(
     await build(archive, directory, { ...options, bases: [cutover] });
   } catch (error) {
     if (!(error instanceof DamagedObject)) throw error;
+    options.onSkipped?.(error);
     await build(archive, directory, { ...options, bases: [obsolete] });
   }
 }

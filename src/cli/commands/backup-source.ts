@@ -154,7 +154,7 @@ async function fetchInto(
     history,
     end,
     onProgress: progress.of('downloading the backup'),
-    onSkipped: ({ message }) => report(`Warning: ${message}. Replaying from an earlier state instead.`),
+    onSkipped: ({ message }) => report(`Warning: ${message}. Replaying from another state instead.`),
   });
   return point;
 }

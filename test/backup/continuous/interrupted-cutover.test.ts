@@ -10,8 +10,11 @@ import { FakeNode, MemoryStore } from './fake-node.js';
 describe('continuous backup: a snapshot that the previous version saved during a cutover', () => {
   const directory = useTempDirectory();
   let node: FakeNode;
+  /** The messages about the damaged objects that a restore has skipped. */
+  let skipped: string[];
 
   beforeEach(async () => {
+    skipped = [];
     node = new FakeNode(new MemoryStore(), directory());
     await node.upload('a');
   });
@@ -33,7 +36,8 @@ describe('continuous backup: a snapshot that the previous version saved during a
     expect((await node.restore()).values).to.deep.equal(['a', 'b', 'c', 'd']);
     const { archive } = node;
     const copy = join(directory(), 'copy');
-    await download(archive, copy, await chooseRestorePoint(archive, await readCatalog(archive), {}));
+    const point = await chooseRestorePoint(archive, await readCatalog(archive), {});
+    await download(archive, copy, { ...point, onSkipped: ({ message }) => skipped.push(message) });
     const source = await readRecoverySource(copy);
     await source.close();
     return startWarning(source);
@@ -81,11 +85,14 @@ describe('continuous backup: a snapshot that the previous version saved during a
     const between = path.find(({ end }) => end === bases.at(-1)!.entry)!;
     node.store.objects.set(between.key, Buffer.from('damaged'));
     expect(await restoreWarning()).to.include('needs a snapshot');
+    expect(skipped.join()).to.include(between.key);
   });
 
   it('is restored with a warning if the snapshot of the cutover is damaged', async () => {
     await upgrade('cutover', 'obsolete');
-    node.store.objects.set(node.uploader.current!.history.bases.at(-2)!.key!, Buffer.from('damaged'));
+    const key = node.uploader.current!.history.bases.at(-2)!.key!;
+    node.store.objects.set(key, Buffer.from('damaged'));
     expect(await restoreWarning()).to.include('needs a snapshot');
+    expect(skipped.join()).to.include(key);
   });
 });
