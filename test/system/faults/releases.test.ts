@@ -272,6 +272,59 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
   });
 });
 
+describeWithReleases('faults: a member that is lost in an upgrade from 0.4.0 with --keep FILE', function () {
+  this.timeout(FAULTS_TIMEOUT_MS);
+  needsPython();
+  const cluster = useClusters();
+
+  const formatOf = (node: TestNode): number =>
+    JSON.parse(readFileSync(join(node.directory, 'identity.json'), 'utf8')).version;
+
+  /** Starts three nodes, writes a note, and upgrades a replica. */
+  async function beginUpgrade() {
+    const all = await cluster({ nodes: 0, flags: STABLE_PRIMARY_FLAGS });
+    await initialized(all, '0.4.0');
+    const machines = await NotesMachine.on(all);
+    await Promise.all(machines.map((machine) => machine.node.start(...machine.flags())));
+    const [primary, first, second] = await byRole(machines);
+    await primary.write('before');
+    await upgrade(first.node, ...first.flags());
+    await primaryAmong(all.nodes, first.node);
+    return { all, primary, first, second };
+  }
+
+  /** After their restarts, neither survivor has received a greeting from the lost member. */
+  async function lose(lost: NotesMachine, survivors: readonly NotesMachine[]): Promise<void> {
+    await lost.node.kill();
+    for (const machine of survivors) await upgrade(machine.node, ...machine.flags());
+  }
+
+  itSlow('does not stop the service once the first upgraded node has been the leader', async () => {
+    const { all, primary, first, second } = await beginUpgrade();
+    await succeed(first.node, 'transfer-leader', first.node.name, '--ask', first.node.name);
+    await eventually('format 4', async () => all.nodes.every((node) => formatOf(node) === 4) || undefined);
+    await primary.write('between');
+    expect(await primaryAmong(all.nodes, first.node)).to.equal(primary.node);
+    await lose(primary, [first, second]);
+    await primaryAmong(all.running, first.node);
+    await first.write('after');
+    expect(await second.read()).to.deep.equal(['before', 'between', 'after']);
+  });
+
+  itSlow('stops the service until it is removed, if that step was omitted', async () => {
+    const { all, primary, first, second } = await beginUpgrade();
+    await first.node.kill();
+    await lose(primary, [second, first]);
+    await eventually('the reason', async () => {
+      const { stdout } = await all.command('status', first.node.http_port);
+      return stdout.includes('has not confirmed') || undefined;
+    });
+    await succeed(first.node, 'remove', primary.node.name, '--ask', first.node.name);
+    await primaryAmong(all.running, first.node);
+    expect(await first.read()).to.deep.equal(['before']);
+  });
+});
+
 interface UpgradeOptions {
   readonly release?: Release;
   /** The `--keep` arguments, relative to the program's directory. */
