@@ -19,6 +19,7 @@ import type { AlarmsStatus } from './time/format.js';
 import { MAX_PENDING_BYTES } from './time/pending-limit.js';
 import { limitedLog, type Log } from '../common/logging.js';
 import { Timekeeper } from './time/timekeeper.js';
+import { whyVersionsUnsupported } from './upgrade/format-support.js';
 
 export interface SchedulerOptions {
   readonly options: AgentOptions;
@@ -49,7 +50,7 @@ export class Scheduler {
 
   constructor(
     { options, state, identity, application, programs, record, earlier, clock, log }: SchedulerOptions,
-    peers: () => Pick<Peers, 'whyNotAll'>,
+    peers: () => Pick<Peers, 'peerState' | 'whyNotAll'>,
     dispatch: (event: Event) => void,
   ) {
     const { now_ms } = clock;
@@ -63,6 +64,7 @@ export class Scheduler {
       dispatch,
       isWanted: () => application.wants_time,
       whyNotAll: (format) => peers().whyNotAll(format),
+      whyUnsupported: () => whyVersionsUnsupported(state, peers()),
       answered: () => entryOf(Math.max(earlier, record.end)),
     });
     this.due = new AlarmScheduler({

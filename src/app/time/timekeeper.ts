@@ -47,6 +47,8 @@ export interface TimekeeperOptions {
   readonly isWanted: () => boolean | undefined;
   /** Why not all members support a data directory format; undefined if they do. */
   readonly whyNotAll: (format: number) => string | undefined;
+  /** See `whyVersionsUnsupported`, which can exempt unreachable members. */
+  readonly whyUnsupported: () => string | undefined;
   /** While the log has no time: the entry below which this node may have sent responses. */
   readonly answered: () => Entry;
   readonly dispatch: (event: Event) => void;
@@ -176,15 +178,38 @@ export class Timekeeper implements TimeSource {
   poll(): void {
     if (this.#owes && this.clock.is_set) this.#catchUp();
     if (this.logged !== undefined || !this.#is_wanted) return;
-    const { state, whyNotAll, dispatch } = this.#options;
-    // An unreachable member is not exempt: without its report, `#callsFrom` could drop a request's calls.
-    const why = whyNotAll(VERSIONS_FORMAT);
+    const { state, dispatch } = this.#options;
+    const why = this.#whyWaiting();
     this.#warn(why);
     const { term } = state.proposer;
     if (why !== undefined || term === undefined) return;
     const calls_from = this.#callsFrom(term);
     const decree = this.#timeEntry(RETRY_MS, calls_from > 0 ? { calls_from } : {});
     if (decree !== undefined) dispatch({ type: 'system-entry', decree });
+  }
+
+  /** Why the first time entry must wait for a member; undefined if it need not. */
+  #whyWaiting(): string | undefined {
+    const { state, whyNotAll, whyUnsupported } = this.#options;
+    const { term } = state.proposer;
+    const needs_all = term === undefined || this.#mayHaveUnansweredRequest(term);
+    return needs_all ? whyNotAll(VERSIONS_FORMAT) : whyUnsupported();
+  }
+
+  /**
+   * Whether the term may have inherited a request to which no member has reported a response. Only then does
+   * the report of an unreachable member matter: without it, `#callsFrom` would drop that request's calls.
+   */
+  #mayHaveUnansweredRequest({ gap, inherited }: LeaderState): boolean {
+    const { state, answered } = this.#options;
+    const { first, skipped } = state.learner;
+    // An application without the time has executed the compacted entries, so they have no calls.
+    const from = Math.max(first, answered(), ...this.#answered.values());
+    for (let entry = from; entry < gap + inherited.length; entry++) {
+      // An entry that is not committed yet is not in `skipped`, so it counts as a request.
+      if (!skipped.has(entryOf(entry))) return true;
+    }
+    return false;
   }
 
   /**
@@ -231,7 +256,7 @@ export class Timekeeper implements TimeSource {
    */
   get problem(): string | undefined {
     if (this.logged !== undefined) return undefined;
-    const lacking = this.#options.whyNotAll(VERSIONS_FORMAT) ?? 'the first time entry is about to be logged';
+    const lacking = this.#whyWaiting() ?? 'the first time entry is about to be logged';
     return `the cluster time is not available to the application yet: ${lacking}`;
   }
 }

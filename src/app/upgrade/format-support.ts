@@ -3,7 +3,8 @@ import type { AgentState } from '../../core/state/state.js';
 import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
 
 /**
- * Returns why the leader must not log a version change, if a member may not support its format.
+ * Returns why the leader must not log a version change or the first time entry, if a member may not support
+ * their format.
  *
  * The log names its first version only when all voters with an application have reported it, which requires
  * that format. From then on, an unreachable member is exempt. Otherwise it would stop the service once the

@@ -15,6 +15,7 @@ class Fixture {
   readonly state: AgentState;
   is_wanted: boolean | undefined = true;
   lacking: string | undefined;
+  unreachable: string | undefined;
   answered = 0;
   /** The last system entry submitted. */
   last: Decree | undefined;
@@ -29,7 +30,8 @@ class Fixture {
     this.timekeeper = new Timekeeper({
       state: this.state,
       isWanted: () => this.is_wanted,
-      whyNotAll: () => this.lacking,
+      whyNotAll: () => this.lacking ?? this.unreachable,
+      whyUnsupported: () => this.lacking,
       answered: () => entry(this.answered),
       dispatch: (event) => {
         if (event.type !== 'system-entry') return;
@@ -91,6 +93,47 @@ describe('logging the time (spec.md, "Time")', () => {
       callsFrom(9, { answered: entry(5) }),
       'a member has not reported, so all inherited entries count',
     ).to.equal(9);
+  });
+
+  describe('while a member is unreachable', () => {
+    /** A leader that has committed requests at entries 0 and 1, and whose term started at `began`. */
+    function inherit(began: number): Fixture {
+      const one = new Fixture(new OneAgent().lead().log('x', 1).log('y', 2));
+      one.state.proposer.term = { ...one.state.proposer.term!, gap: entry(began) };
+      one.unreachable = 'member 3 is unreachable';
+      return one;
+    }
+
+    function logsTime(one: Fixture, answered_by_peer: number): boolean {
+      one.timekeeper.onGreeting(agentIndex(1), { time_ms: 1_000_000, answered: entry(answered_by_peer) });
+      return one.submitted.length > 0;
+    }
+
+    it('waits until each inherited request has a reported response', () => {
+      const one = inherit(2);
+      expect(logsTime(one, 1)).to.equal(false);
+      expect(one.timekeeper.problem).to.include(one.unreachable);
+      expect(logsTime(one, 2)).to.equal(true);
+      expect(systemEntryOf(one.last!)).to.include({ calls_from: 2 });
+    });
+
+    it("counts the leader's own responses", () => {
+      const one = inherit(2);
+      one.answered = 2;
+      expect(logsTime(one, 0)).to.equal(true);
+    });
+
+    it('needs no response for an entry that is compacted or is not executed', () => {
+      const one = inherit(2);
+      one.state.learner.first = entry(1);
+      expect(logsTime(one, 0)).to.equal(false);
+      one.state.learner.skipped.add(entry(1));
+      expect(logsTime(one, 0)).to.equal(true);
+    });
+
+    it('waits for an inherited entry that is not committed yet', () => {
+      expect(logsTime(inherit(3), 2)).to.equal(false);
+    });
   });
 
   it('reports its responded entries in the greeting only until a time is logged', () => {

@@ -22,7 +22,7 @@ function save(path) {
   writeFileSync(path, String(count));
 }
 const state = { save, load: (path) => void (count = Number(readFileSync(path, 'utf8'))) };
-await runApp(handle, { ...(traits.includes('state') && { state }), ...(traits.includes('reads') && { read: () => String(count) }) });`;
+await runApp(handle, { ...(traits.includes('time') && { later() {} }), ...(traits.includes('state') && { state }), ...(traits.includes('reads') && { read: () => String(count) }) });`;
 
 describe('integration: rollouts that go wrong', function () {
   this.timeout(2 * TEST_TIMEOUT_MS);
@@ -91,15 +91,33 @@ describe('integration: rollouts that go wrong', function () {
     expect((await poison).value).to.equal('place 3');
   });
 
-  it('activate a new version while a member is down', async () => {
+  for (const [declare, title, traits] of [
+    [it, 'activate a new version while a member is down', 'state'],
+    [itSlow, 'activate the first version that uses the time while a member is down', 'state,time'],
+  ] as const) {
+    declare(title, async () => {
+      const all = await start(3, app('seat', 'state'));
+      const { leader, followers } = await all.roles();
+      await followers[0]!.kill();
+      expect(await request(all)).to.equal('seat 2');
+      // After their restarts, neither node has received a greeting from that member.
+      for (const node of [followers[1]!, leader]) await restart(node, app('place', traits));
+      expect(await request(all)).to.equal('place 3');
+      await followers[0]!.start('--app', app('place', traits));
+      await ready(followers[0]!);
+    });
+  }
+
+  it('activate the first version that uses the time after all surviving nodes restart at once', async () => {
     const all = await start(3, app('seat', 'state'));
     const { leader, followers } = await all.roles();
     await followers[0]!.kill();
     expect(await request(all)).to.equal('seat 2');
-    // After their restarts, neither node has received a greeting from that member.
-    for (const node of [followers[1]!, leader]) await restart(node, app('place', 'state'));
+    const survivors = [followers[1]!, leader];
+    for (const node of survivors) await node.process.end('SIGTERM');
+    await Promise.all(survivors.map((node) => node.start('--app', app('place', 'state,time'))));
     expect(await request(all)).to.equal('place 3');
-    await followers[0]!.start('--app', app('place', 'state'));
+    await followers[0]!.start('--app', app('place', 'state,time'));
     await ready(followers[0]!);
   });
 

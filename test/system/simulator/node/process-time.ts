@@ -32,6 +32,7 @@ export class ProcessTime {
       state: core.state,
       isWanted: () => true,
       whyNotAll: () => undefined,
+      whyUnsupported: () => undefined,
       answered: () => entryOf(0),
       dispatch: (event) => core.driver.dispatch(event),
       now_ms: ports.clock.now_ms,
