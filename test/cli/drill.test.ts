@@ -31,7 +31,7 @@ class Deployment implements Cluster, Probe {
     const ids = [1, 2, 3];
     const members = ids.map((id) => ({
       ...{ id, address: `10.0.0.${id}:7001`, role: 'voter', presence: 'here', state: 'follows' },
-      ...{ release: '1.0.0', runs_program: id === this.primary || undefined, ...this.members[id] },
+      ...{ release: '0.8.0', runs_program: id === this.primary || undefined, ...this.members[id] },
     }));
     const report = { ready: true, kept: { file: '/data' }, proxy_address: '0.0.0.0:8090' };
     return {

@@ -107,7 +107,7 @@ export interface LogDescription {
   /**
    * The number of the leadership check that this request causes on a leader, and that of the last one
    * that a majority has confirmed. Once `confirmed` reaches the `requested` of a response, `committed` covers
-   * every write that was acknowledged before that request. Absent before release 1.0.0.
+   * every write that was acknowledged before that request. Absent before release 0.8.0.
    */
   readonly check?: { readonly requested: number; readonly confirmed: number };
   /** The highest round that the node has seen. */

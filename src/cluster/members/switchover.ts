@@ -26,7 +26,7 @@ export type CrashOutcome =
   | { readonly ok: true; readonly answer: CrashResult }
   | (SwitchoverOutcome & { readonly ok: false });
 
-const FIRST_CRASH_RELEASE = '1.0.0';
+const FIRST_CRASH_RELEASE = '0.8.0';
 
 /**
  * Returns why no program may be crashed on request, or undefined. A drill makes each member the primary, and an

@@ -227,7 +227,7 @@ describe('a crash-program request', () => {
   }
 
   it('is executed by the primary, with the authority of move-program', async () => {
-    const around = withReleases('1.0.0', '1.10.0', '10.0.0');
+    const around = withReleases('0.8.0', '0.10.0', '1.0.0');
     expect(await responseTo({ around }, 'crash-program 2')).to.include({
       value: '{"member":2,"outage_ms":7}',
     });
@@ -239,7 +239,7 @@ describe('a crash-program request', () => {
 
   it('is refused while any member runs an earlier release', async () => {
     for (const release of ['0.7.0', null]) {
-      expect(await responseTo({ around: withReleases('1.0.0', '1.0.0', release) }, 'crash-program 2'))
+      expect(await responseTo({ around: withReleases('0.8.0', '0.8.0', release) }, 'crash-program 2'))
         .to.have.property('error')
         .that.matches(/^change-refused: member 3 runs .* finish the upgrade/);
     }
