@@ -7,18 +7,24 @@ const TICKS_PER_S = Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf
 
 const US_PER_S = 1_000_000;
 
-/** Cumulative CPU time of a process and optionally of its reaped children, or 0 if it has exited. */
-export function cpu_us(pid: number, with_children = false): number {
+/** Cumulative CPU time of a process and of its reaped children, or 0 if it has exited. */
+function cpuTimes(pid: number): { readonly own_us: number; readonly reaped_us: number } {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'latin1');
     // The parenthesized name may contain any character. User and system time are the 12th and 13th fields
     // after it, followed by those of the children.
     const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
-    const ticks = fields.slice(11, with_children ? 15 : 13).reduce((sum, field) => sum + Number(field), 0);
-    return (ticks * US_PER_S) / TICKS_PER_S;
+    const field_us = (index: number): number => (Number(fields[index]) * US_PER_S) / TICKS_PER_S;
+    return { own_us: field_us(11) + field_us(12), reaped_us: field_us(13) + field_us(14) };
   } catch {
-    return 0;
+    return { own_us: 0, reaped_us: 0 };
   }
+}
+
+/** Cumulative CPU time of a process and optionally of its reaped children, or 0 if it has exited. */
+export function cpu_us(pid: number, with_children = false): number {
+  const { own_us, reaped_us } = cpuTimes(pid);
+  return with_children ? own_us + reaped_us : own_us;
 }
 
 /** The cumulative time for which the machine's processors were idle while a process waited for a disk. */
@@ -37,6 +43,12 @@ export function descendants(roots: readonly number[]): number[] {
 /** Cumulative CPU time of these processes and their present and past descendants. */
 export function treeCpu_us(roots: readonly number[]): number {
   return descendants(roots).reduce((sum, pid) => sum + cpu_us(pid, true), 0);
+}
+
+/** Cumulative CPU time of the present and past descendants of a process, without its own. */
+export function descendantsCpu_us(root: number): number {
+  const running = descendants([root]).filter((pid) => pid !== root);
+  return running.reduce((sum, pid) => sum + cpu_us(pid, true), cpuTimes(root).reaped_us);
 }
 
 /** The average activity of some processes over a period. */

@@ -14,7 +14,7 @@ import type { BenchCluster } from '../cluster.js';
 import type { Context, Measure } from '../context.js';
 import { LOOPBACK, PAXOSD } from '../paths.js';
 import { freePorts } from '../ports.js';
-import { cpu_us, treeCpu_us } from '../proc.js';
+import { descendantsCpu_us } from '../proc.js';
 import type { Table } from '../report.js';
 import { figure, quantile } from '../stats.js';
 import { until } from '../wait.js';
@@ -210,7 +210,7 @@ async function measureRequests(
 }
 
 async function repeat(request: () => Promise<unknown>, for_ms: number): Promise<Cost> {
-  const used_ms = (): number => (treeCpu_us([process.pid]) - cpu_us(process.pid)) / 1000;
+  const used_ms = (): number => descendantsCpu_us(process.pid) / 1000;
   const before_ms = used_ms();
   const until_ms = performance.now() + for_ms;
   const times_ms: number[] = [];
