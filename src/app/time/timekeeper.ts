@@ -7,7 +7,7 @@
  *
  * Invariants:
  *
- * - The first time entry is logged only when all members support it.
+ * - The first time entry is logged only when all members support it, as their greetings or the log show.
  * - That entry records below which entry clients may already have received responses (`calls_from`). A replay
  *   makes no calls for those entries, because their original responses requested none.
  */
@@ -174,7 +174,7 @@ export class Timekeeper implements TimeSource {
     return decreeOfSystemEntry({ time_ms: this.time_ms, ...more });
   }
 
-  /** Call periodically. The leader starts logging the time once all members support it. */
+  /** Call periodically. The leader starts logging the time once it need not wait for a member. */
   poll(): void {
     if (this.#owes && this.clock.is_set) this.#catchUp();
     if (this.logged !== undefined || !this.#is_wanted) return;
@@ -192,8 +192,12 @@ export class Timekeeper implements TimeSource {
   #whyWaiting(): string | undefined {
     const { state, whyNotAll, whyUnsupported } = this.#options;
     const { term } = state.proposer;
-    const needs_all = term === undefined || this.#mayHaveUnansweredRequest(term);
-    return needs_all ? whyNotAll(VERSIONS_FORMAT) : whyUnsupported();
+    const unsupported = whyUnsupported();
+    if (unsupported !== undefined) return unsupported;
+    if (term !== undefined && !this.#mayHaveUnansweredRequest(term)) return undefined;
+    const unreachable = whyNotAll(VERSIONS_FORMAT);
+    if (unreachable === undefined) return undefined;
+    return `${unreachable}. If it is lost, restart one node with the previous version of the application`;
   }
 
   /**

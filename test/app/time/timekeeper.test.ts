@@ -112,7 +112,7 @@ describe('logging the time (spec.md, "Time")', () => {
     it('waits until each inherited request has a reported response', () => {
       const one = inherit(2);
       expect(logsTime(one, 1)).to.equal(false);
-      expect(one.timekeeper.problem).to.include(one.unreachable);
+      expect(one.timekeeper.problem).to.include(one.unreachable).and.include('the previous version');
       expect(logsTime(one, 2)).to.equal(true);
       expect(systemEntryOf(one.last!)).to.include({ calls_from: 2 });
     });
