@@ -197,7 +197,7 @@ export class Timekeeper implements TimeSource {
     if (term !== undefined && !this.#mayHaveUnansweredRequest(term)) return undefined;
     const unreachable = whyNotAll(VERSIONS_FORMAT);
     if (unreachable === undefined) return undefined;
-    return `${unreachable}. If it is lost, restart one node with the previous version of the application`;
+    return `${unreachable}. If that member is lost, restart one node with the previous version of the application`;
   }
 
   /**

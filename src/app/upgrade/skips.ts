@@ -94,7 +94,10 @@ export class Skips {
       const { is_present, saved = 0 } = peers.peerState(index);
       const is_past = saved > entry || (is_present ? await hasProcessed(index, entry) : undefined);
       if (is_past === undefined) {
-        return `member ${member.id} may have executed entry ${entry}: start it, or remove it`;
+        return (
+          `member ${member.id} may have executed entry ${entry}: start it, or fix the application. ` +
+          'If you remove that member and then skip the entry, a request that it has acknowledged can be lost'
+        );
       }
       return is_past
         ? `the application on member ${member.id} has already processed entry ${entry}; ` +

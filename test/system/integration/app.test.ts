@@ -179,7 +179,7 @@ describe('integration: applications that fail', function () {
       await skip(entry - 1, /^paxosd: change-refused: the application crashes at entry \d+, not at/);
       const { follower: away } = await all.roles();
       await away.process.end('SIGKILL');
-      await skip(entry, /member \d may have executed entry \d+: start it, or remove it/);
+      await skip(entry, /member \d may have executed entry \d+: start it, or fix the application/);
       await away.start();
       await skip(entry, /^entry \d+ is skipped: its client receives an error, and later entries/);
 
