@@ -162,8 +162,7 @@ export class SystemFaults {
     // Reading an inotify queue involves no disk and no allocation.
     if (path === 'anon_inode:inotify' && (name === 'read' || name === 'ioctl')) return undefined;
     // Nor does ending a lease, so a broken disk or a lack of memory cannot keep one in place.
-    if (fault.is_lasting && name === 'fcntl' && args[1] === F_SETLEASE && args[2] === F_UNLCK)
-      return undefined;
+    if (fault.is_lasting && endsLease(name, args)) return undefined;
     if (fault.kind === 'short' && !path.startsWith('/')) return undefined;
     if (fault.only?.(name, path) === false) return undefined;
     const number = this.#calls++;
@@ -182,6 +181,10 @@ export function useSystemFaults(libc?: object): () => SystemFaults {
     faults = undefined;
   });
   return () => (faults ??= new SystemFaults(libc));
+}
+
+function endsLease(name: string, [, command, type]: unknown[]): boolean {
+  return name === 'fcntl' && command === F_SETLEASE && type === F_UNLCK;
 }
 
 function pathOf(target: unknown): string {

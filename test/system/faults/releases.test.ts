@@ -278,7 +278,7 @@ describeWithReleases('faults: a member that is lost in an upgrade from 0.4.0 wit
   const cluster = useClusters();
 
   const formatOf = (node: TestNode): number =>
-    JSON.parse(readFileSync(join(node.directory, 'identity.json'), 'utf8')).version;
+    (JSON.parse(readFileSync(join(node.directory, 'identity.json'), 'utf8')) as { version: number }).version;
 
   /** Starts three nodes, writes a note, and upgrades a replica. */
   async function beginUpgrade() {
@@ -302,7 +302,9 @@ describeWithReleases('faults: a member that is lost in an upgrade from 0.4.0 wit
   itSlow('does not stop the service once the first upgraded node has been the leader', async () => {
     const { all, primary, first, second } = await beginUpgrade();
     await succeed(first.node, 'transfer-leader', first.node.name, '--ask', first.node.name);
-    await eventually('format 4', async () => all.nodes.every((node) => formatOf(node) === 4) || undefined);
+    await eventually('format 4', () =>
+      Promise.resolve(all.nodes.every((node) => formatOf(node) === 4) || undefined),
+    );
     await primary.write('between');
     expect(await primaryAmong(all.nodes, first.node)).to.equal(primary.node);
     await lose(primary, [first, second]);
