@@ -54,7 +54,7 @@ export class Operator {
         if (typeof outcome === 'object' && 'entry' in outcome) this.acted_ms = world.schedule.now_ms;
         // After healing, a member that is down never returns.
         const refusal = typeof outcome === 'string' ? outcome : '';
-        const [, unreachable] = /^member (\d+) may have .* or remove it$/.exec(refusal) ?? [];
+        const [, unreachable] = /^member (\d+) may have executed entry /.exec(refusal) ?? [];
         if (world.calm && unreachable !== undefined) members?.remove(Number(unreachable));
       }),
     );
