@@ -67,17 +67,19 @@ describe('integration: backups', function () {
     const answered = [first.value];
     for (let i = 1; i < 50; i++) answered.push((await client.request(`before ${i}`)).value);
     const over = new AbortController();
+    // A session remembers only its last 256 requests, so the load must not share that of `first`.
+    const writer = all.client();
     const load = (async () => {
-      for (let i = 0; !over.signal.aborted; i++) await client.request(`during ${i}`);
+      for (let i = 0; !over.signal.aborted; i++) await writer.request(`during ${i}`);
     })();
     const copy = join(all.directory, 'copy');
     expect(await runCommand(all, 'backup', copy, '--ask', follower.name)).to.match(
-      / contains all entries below \d+, from /,
+      / contains all entries below [\d,]+, from /,
     );
     over.abort();
     await load;
     expect(await runCommand(all, 'backup', '--check', copy)).to.match(
-      /^The backup is restorable, with all entries below \d+, of a cluster of 3\n$/,
+      /^The backup is restorable, with all entries below [\d,]+, of a cluster of 3\n$/,
     );
     expect(await readdir(all.directory)).to.not.include('copy.part');
 
