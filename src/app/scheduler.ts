@@ -51,6 +51,7 @@ export class Scheduler {
   constructor(
     { options, state, identity, application, programs, record, earlier, clock, log }: SchedulerOptions,
     peers: () => Pick<Peers, 'peerState' | 'whyNotAll'>,
+    unansweredFrom: () => Entry | undefined,
     dispatch: (event: Event) => void,
   ) {
     const { now_ms } = clock;
@@ -66,6 +67,7 @@ export class Scheduler {
       whyNotAll: (format) => peers().whyNotAll(format),
       whyUnsupported: () => whyVersionsUnsupported(state, peers()),
       answered: () => entryOf(Math.max(earlier, record.end)),
+      unansweredFrom,
     });
     this.due = new AlarmScheduler({
       app: application,

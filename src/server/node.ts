@@ -155,6 +155,7 @@ export class Node implements StatusSource {
     this.#scheduler = new Scheduler(
       recovered,
       () => this.#peers,
+      () => this.#versions.unanswered_from,
       (event) => this.#driver.dispatch(event),
     );
     this.#backup = this.#newBackup();

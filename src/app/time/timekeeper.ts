@@ -51,6 +51,8 @@ export interface TimekeeperOptions {
   readonly whyUnsupported: () => string | undefined;
   /** While the log has no time: the entry below which this node may have sent responses. */
   readonly answered: () => Entry;
+  /** The entry from which no present or removed voter has sent a response; undefined if unknown. */
+  readonly unansweredFrom: () => Entry | undefined;
   readonly dispatch: (event: Event) => void;
   readonly now_ms: () => number;
   readonly wall_ms: () => number;
@@ -185,7 +187,9 @@ export class Timekeeper implements TimeSource {
     if (why !== undefined || term === undefined) return;
     const calls_from = this.#callsFrom(term);
     const decree = this.#timeEntry(RETRY_MS, calls_from > 0 ? { calls_from } : {});
-    if (decree !== undefined) dispatch({ type: 'system-entry', decree });
+    if (decree === undefined) return;
+    this.#reportOmittedCalls(calls_from);
+    dispatch({ type: 'system-entry', decree });
   }
 
   /** Why the first time entry must wait for a member; undefined if it need not. */
@@ -194,46 +198,65 @@ export class Timekeeper implements TimeSource {
     const { term } = state.proposer;
     const unsupported = whyUnsupported();
     if (unsupported !== undefined) return unsupported;
-    if (term !== undefined && !this.#mayHaveUnansweredRequest(term)) return undefined;
+    // A missing report matters only if `#callsFrom` would omit the calls of a request because of it.
+    if (term !== undefined && this.#firstUnansweredRequest(inheritedEnd(term)) === undefined) {
+      return undefined;
+    }
     const unreachable = whyNotAll(VERSIONS_FORMAT);
-    if (unreachable === undefined) return undefined;
-    return `${unreachable}. If that member is lost, restart one node with the previous version of the application`;
+    if (unreachable !== undefined) {
+      return `${unreachable}. If that member is lost, restart one node with the previous version of the application`;
+    }
+    if (term === undefined || this.#answeredElsewhere() < Infinity) return undefined;
+    return 'the voters have not yet reported to which requests they have responded';
   }
 
-  /**
-   * Whether the term may have inherited a request to which no member has reported a response. Only then does
-   * the report of an unreachable member matter: without it, `#callsFrom` would drop that request's calls.
-   */
-  #mayHaveUnansweredRequest({ gap, inherited }: LeaderState): boolean {
+  /** Returns the first entry below `end` that may be a request to which no member has reported a response. */
+  #firstUnansweredRequest(end: number): number | undefined {
     const { state, answered } = this.#options;
     const { first, skipped } = state.learner;
     // An application without the time has executed the compacted entries, so they have no calls.
     const from = Math.max(first, answered(), ...this.#answered.values());
-    for (let entry = from; entry < gap + inherited.length; entry++) {
+    for (let entry = from; entry < end; entry++) {
       // An entry that is not committed yet is not in `skipped`, so it counts as a request.
-      if (!skipped.has(entryOf(entry))) return true;
+      if (!skipped.has(entryOf(entry))) return entry;
     }
-    return false;
+    return undefined;
   }
 
   /**
    * Returns the entry below which clients may have received responses. Later entries wait for an application
    * that receives the time.
    */
-  #callsFrom({ gap, inherited }: LeaderState): number {
-    const { state, answered } = this.#options;
-    const { membership } = state.learner;
+  #callsFrom(term: LeaderState): number {
+    // Responses from other nodes are limited to the entries that this term inherited.
+    return Math.max(this.#options.answered(), Math.min(this.#answeredElsewhere(), inheritedEnd(term)));
+  }
+
+  /** Returns the entry below which other members, past or present, may have responded; Infinity if unknown. */
+  #answeredElsewhere(): number {
+    const { state, unansweredFrom } = this.#options;
+    // A removed member can no longer report. A new version responds to the entries from `unansweredFrom` on
+    // without any comparison, so a higher bound would let it acknowledge a request and omit its calls.
+    const unreported = unansweredFrom() ?? Infinity;
     // Member IDs start at 1 and are never reused.
-    const members_ever = membership.next - 1;
+    const members_ever = state.learner.membership.next - 1;
     let elsewhere = 0;
-    // A removed member can no longer report, so it counts as unbounded.
     for (let member = 0; member < members_ever; member++) {
       if (member !== state.config.self) {
-        elsewhere = Math.max(elsewhere, this.#answered.get(agentIndex(member)) ?? Infinity);
+        elsewhere = Math.max(elsewhere, this.#answered.get(agentIndex(member)) ?? unreported);
       }
     }
-    // Responses from other nodes are limited to the entries that this term inherited.
-    return Math.max(answered(), Math.min(elsewhere, gap + inherited.length));
+    return elsewhere;
+  }
+
+  /** Warns if `calls_from` covers requests only because a removed member may have responded to them. */
+  #reportOmittedCalls(calls_from: number): void {
+    const first = this.#firstUnansweredRequest(calls_from);
+    if (first === undefined) return;
+    const text =
+      `no calls are made for the requests at entries ${first} to ${calls_from - 1}, because a removed member ` +
+      'may have executed them with an earlier version of the application; check whether they need any';
+    this.#options.log('warn', 'calls-omitted', text);
   }
 
   /** Queues a time entry ahead of the waiting requests, for the first leader to log. */
@@ -263,4 +286,9 @@ export class Timekeeper implements TimeSource {
     const lacking = this.#whyWaiting() ?? 'the first time entry is about to be logged';
     return `the cluster time is not available to the application yet: ${lacking}`;
   }
+}
+
+/** The entry after the last one that a term inherited. */
+function inheritedEnd({ gap, inherited }: LeaderState): number {
+  return gap + inherited.length;
 }

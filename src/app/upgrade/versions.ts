@@ -394,7 +394,7 @@ export class Versions {
   #poll(): void {
     const { application, peers } = this.#options;
     if (application.is_standby) {
-      application.standby.compare(this.#unanswered_from);
+      application.standby.compare(this.unanswered_from);
       void this.#explain();
     }
     const is_ready = application.is_standby && this.#is_ready;
@@ -551,7 +551,7 @@ export class Versions {
   }
 
   /** The entry from which no client has received a response; undefined if unknown. */
-  get #unanswered_from(): Entry | undefined {
+  get unanswered_from(): Entry | undefined {
     const { state, peers, unanswered_index } = this.#options;
     const { membership, active_version } = state.learner;
     return unansweredFrom(

@@ -17,6 +17,7 @@ class Fixture {
   lacking: string | undefined;
   unreachable: string | undefined;
   answered = 0;
+  unanswered_from: number | undefined;
   /** The last system entry submitted. */
   last: Decree | undefined;
   now_ms = 0;
@@ -33,6 +34,7 @@ class Fixture {
       whyNotAll: () => this.lacking ?? this.unreachable,
       whyUnsupported: () => this.lacking,
       answered: () => entry(this.answered),
+      unansweredFrom: () => (this.unanswered_from === undefined ? undefined : entry(this.unanswered_from)),
       dispatch: (event) => {
         if (event.type !== 'system-entry') return;
         this.last = event.decree;
@@ -89,10 +91,33 @@ describe('logging the time (spec.md, "Time")', () => {
       'capped at the entries inherited from earlier terms',
     ).to.equal(4);
     expect(callsFrom(9, {}, {}), 'no member has responded to any entry').to.equal(undefined);
-    expect(
-      callsFrom(9, { answered: entry(5) }),
-      'a member has not reported, so all inherited entries count',
-    ).to.equal(9);
+  });
+
+  describe('without a report from a removed member', () => {
+    /** A leader that has inherited requests at entries 0 to 2. Only the first has a reported response. */
+    function inherit(unanswered_from: number | undefined): Fixture {
+      const one = new Fixture(new OneAgent().lead().log('x', 1).log('y', 2).log('z', 3));
+      one.state.proposer.term = { ...one.state.proposer.term!, gap: entry(3) };
+      one.unanswered_from = unanswered_from;
+      one.timekeeper.onGreeting(agentIndex(1), { time_ms: 1_000_000, answered: entry(1) });
+      return one;
+    }
+
+    it('waits for the unanswered index of the voters, and allows calls from there on', () => {
+      const one = inherit(undefined);
+      expect(one.submitted).to.be.empty;
+      expect(one.timekeeper.problem).to.include('the voters have not yet reported');
+      one.unanswered_from = 1;
+      one.timekeeper.poll();
+      expect(systemEntryOf(one.last!)).to.include({ calls_from: 1 });
+      expect(one.logged).to.be.empty;
+    });
+
+    it('names the inherited requests to which that member may have responded', () => {
+      const one = inherit(9);
+      expect(systemEntryOf(one.last!)).to.include({ calls_from: 3 });
+      expect(one.logged.join()).to.match(/^calls-omitted: .* entries 1 to 2,/);
+    });
   });
 
   describe('while a member is unreachable', () => {

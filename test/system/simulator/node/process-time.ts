@@ -34,6 +34,7 @@ export class ProcessTime {
       whyNotAll: () => undefined,
       whyUnsupported: () => undefined,
       answered: () => entryOf(0),
+      unansweredFrom: () => entryOf(0),
       dispatch: (event) => core.driver.dispatch(event),
       now_ms: ports.clock.now_ms,
       wall_ms: () => world.time_ms + (world.clocks.get(machine.index) ?? 0),
