@@ -33,6 +33,7 @@ import { encodeChangeset } from '../legacy/encoder.js';
 import { crashInCommit, useSqlite } from '../support.js';
 import { databaseOf, promote, query, withDatabases } from './support.js';
 import { MAX_SET_ASIDE } from '../../../src/keep/common/reserved-names.js';
+import { lacksUserSwitch, skipIf } from '../../support/skipping.js';
 
 const PAGE_BYTES = 4_096;
 
@@ -487,7 +488,8 @@ describe('keep, the databases of --keep FILE', function () {
     expect(await values(pair, target)).to.deep.equal(['a', 'b']);
   });
 
-  it('extracts a database into a directory that is writable but not readable', async () => {
+  it('extracts a database into a directory that is writable but not readable', async function () {
+    skipIf(this, lacksUserSwitch());
     const { pair } = await started();
     const drop = join(pair.top, 'drop');
     mkdirSync(drop);

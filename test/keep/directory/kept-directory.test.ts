@@ -12,6 +12,7 @@ import { PROJECT } from '../../support/process.js';
 import { useSystemFaults } from '../../support/system-faults.js';
 import { usePair, type Machine } from './support.js';
 import { readDirectoryMarker } from '../../../src/keep/fs/directory-marker.js';
+import { lacksUserSwitch, skipIf } from '../../support/skipping.js';
 
 const UNPRIVILEGED_UID = 65_534;
 
@@ -43,7 +44,8 @@ describe('keep, directory: the node', () => {
   const newPair = usePair();
   const useFaults = useSystemFaults();
 
-  it('does not report a directory that it cannot read as empty', async () => {
+  it('does not report a directory that it cannot read as empty', async function () {
+    skipIf(this, lacksUserSwitch());
     const pair = newPair();
     const { primary } = pair;
     const node = nodeOf(primary);
@@ -132,7 +134,8 @@ describe('keep, directory: the node', () => {
       fs.closeSync(lock);
     });
 
-    it('is unknown to a user who cannot search the state directory', async () => {
+    it('is unknown to a user who cannot search the state directory', async function () {
+      skipIf(this, lacksUserSwitch());
       const { top, typeOf, state } = await following();
       fs.chmodSync(top, 0o755);
       fs.chmodSync(state, 0);
@@ -174,7 +177,8 @@ describe('keep, directory: the node', () => {
     });
   }
 
-  it('refuses a directory that it cannot write, although it can write the parent', () => {
+  it('refuses a directory that it cannot write, although it can write the parent', function () {
+    skipIf(this, lacksUserSwitch());
     const pair = newPair();
     const { primary } = pair;
     for (const path of [pair.top, primary.state, join(primary.path, '..')]) fs.chmodSync(path, 0o777);

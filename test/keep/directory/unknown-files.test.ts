@@ -5,7 +5,7 @@ import { PIECE_BYTES } from '../../../src/keep/store/contents.js';
 import { runSliced } from '../../../src/keep/common/work.js';
 import { contentOf, identifyContent } from '../../../src/keep/fs/compare.js';
 import { runToEnd } from '../../support/process.js';
-import { lacksRoot, skipIf } from '../../support/skipping.js';
+import { lacksRoot, lacksUserSwitch, skipIf } from '../../support/skipping.js';
 import { usePair } from './support.js';
 
 describe('keep, directory: a local file with an unknown history', () => {
@@ -31,7 +31,7 @@ describe('keep, directory: a local file with an unknown history', () => {
   });
 
   it('counts as evicted from the cache if it is read-only and belongs to another user', async function () {
-    skipIf(this, lacksRoot());
+    skipIf(this, lacksRoot() ?? lacksUserSwitch());
     const { path: cwd } = newPair().replica;
     fs.writeFileSync(join(cwd, 'file'), 'configuration');
     fs.chmodSync(join(cwd, 'file'), 0o644);

@@ -4,7 +4,14 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { MAX_FILE_BYTES, MAX_NAME_BYTES } from '../../../src/keep/store/records.js';
 import { describeTree, usePair, type Machine, type Pair } from './support.js';
-import { itUnless, lacks, lacksRoot, skipIf } from '../../support/skipping.js';
+import {
+  describeUnless,
+  itUnless,
+  lacks,
+  lacksRoot,
+  lacksUserSwitch,
+  skipIf,
+} from '../../support/skipping.js';
 
 const UNPRIVILEGED_UID = 65_534;
 const IS_ROOT = process.getuid?.() === 0;
@@ -46,7 +53,7 @@ function warningsOf({ logged }: Machine): string[] {
   return logged.filter((line) => line.startsWith('keep-unmovable'));
 }
 
-describe('keep, directory: entries that a replica cannot move', () => {
+describeUnless(lacksUserSwitch())('keep, directory: entries that a replica cannot move', () => {
   const tops: string[] = [];
   afterEach(() => {
     if (IS_ROOT) process.seteuid?.(0);

@@ -8,7 +8,7 @@ import { openOwnerCheckedListener } from '../../../../src/app/runtime/runner/own
 import { ownerIn, ownerOf, userNumber } from '../../../../src/process/owner.js';
 import { Inbox } from '../../../net/support.js';
 import { buildMutant, expectInTable, type SourcePatch } from '../../../support/build-mutant.js';
-import { itUnless, lacksRoot } from '../../../support/skipping.js';
+import { itUnless, lacksRoot, lacksUserSwitch } from '../../../support/skipping.js';
 
 const noop = (): void => undefined;
 
@@ -61,7 +61,7 @@ describe('an application that runs as another user', () => {
     [undefined, []],
   ] as const) {
     const title = app_user === undefined ? 'is rejected without --app-user' : 'is accepted with --app-user';
-    itUnless(lacksRoot())(title, async () => {
+    itUnless(lacksRoot() ?? lacksUserSwitch())(title, async () => {
       const events: string[] = [];
       const closed = new Inbox<unknown>('closed connections');
       const listener = await openOwnerCheckedListener(app_user)(
