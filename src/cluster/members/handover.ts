@@ -13,6 +13,7 @@
  * - After `beforeStop`, this node reports itself as ineligible, so that no peer selects it as a successor.
  */
 import { formatAddress } from '../../core/types/address.js';
+import { isActiveVersion } from '../../core/types/app-version.js';
 import type { Event } from '../../core/types/event.js';
 import { idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import { addressAt } from '../../core/types/membership.js';
@@ -198,9 +199,15 @@ export class Handover {
   }
 
   #whyNot(peer: AgentIndex): string | undefined {
-    const address = addressAt(this.#options.state.learner.membership, peer);
+    const { membership, active_version } = this.#options.state.learner;
+    const address = addressAt(membership, peer);
     const name = address === undefined ? '' : formatAddress(address);
-    return whyNoSuccessor(idOfAgent(peer), name, this.#options.peers.peerState(peer));
+    const reported = this.#options.peers.peerState(peer);
+    const why = whyNoSuccessor(idOfAgent(peer), name, reported);
+    if (why !== undefined || isActiveVersion(active_version, reported.version)) return why;
+    // A node that has just started, or that lags, may not know yet that its version is a standby. A leader
+    // that transferred to it would stop its application without the snapshot that the new version needs.
+    return `member ${idOfAgent(peer)} cannot lead now: it does not run the active version of the application`;
   }
 
   /** Returns the eligible, caught-up voter that sent a message most recently and so is most likely alive. */

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { agentIndex } from '../../../src/core/types/ids.js';
+import { agentIndex, entry } from '../../../src/core/types/ids.js';
 import { Handover } from '../../../src/cluster/members/handover.js';
 import { OneAgent } from '../../support/one-agent.js';
 import { readCondition } from '../../../src/cluster/common/peer-condition.js';
@@ -55,6 +55,42 @@ describe('a leader whose application cannot respond', () => {
 });
 
 describe('a planned leadership transfer', () => {
+  it('selects no successor that runs another application version, even if it reports being eligible', async () => {
+    async function successorAmong(...versions: (string | undefined)[]): Promise<number | undefined> {
+      let successor: number | undefined;
+      const { state } = new OneAgent(0, 3).lead();
+      state.learner.active_version = { version: 'old', at: entry(0) };
+      const eligible = {
+        refusal: undefined,
+        ineligible: undefined,
+        is_present: true,
+        behind: 0,
+        release: '0.7.0',
+      };
+      const handover: Handover = new Handover({
+        state,
+        peers: {
+          peerState: (peer) => ({ ...eligible, idle_ms: peer, version: versions[peer - 1] }),
+          greetAll: () => undefined,
+        },
+        driver: {
+          dispatch: (event) => {
+            if (event.type === 'hand-over') successor = event.successor;
+            handover.stop();
+          },
+        },
+        after: () => () => undefined,
+        conditions: () => [],
+        now_ms: () => 0,
+      });
+      await handover.beforeStop();
+      return successor;
+    }
+    expect(await successorAmong('new', 'old')).to.equal(2);
+    expect(await successorAmong('new', 'new')).to.equal(undefined);
+    expect(await successorAmong(undefined, 'old'), 'an unknown version counts as active').to.equal(1);
+  });
+
   it('waits for the running calls, and resumes calls if it fails', async () => {
     const events: string[] = [];
     let onDrained = (): void => undefined;
