@@ -79,7 +79,7 @@ export const LOG_CODES = {
   'call-output': 'A line from the standard error of a call command.',
   'call-unnamed': 'The application requested a call that has no `--call` target.',
   'calls-omitted':
-    'No calls are made for requests that a removed member may have executed before the first use of `later`.',
+    'No calls are made for requests to which an earlier version may have responded before the first use of `later`.',
   certificate: 'The `--tls-cert` certificate was reloaded, is about to expire or is invalid.',
   'client-*': "A client's input was rejected, with the error code as the suffix.",
   committed: 'The commit index advanced.',

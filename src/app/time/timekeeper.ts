@@ -77,6 +77,8 @@ export class Timekeeper implements TimeSource {
   /** Why the time cannot be logged, and since when. */
   #lacking: { readonly why: string; readonly since_ms: number; readonly is_logged: boolean } | undefined;
   #is_excess_logged = false;
+  /** The last `calls-omitted` warning, which a retry of the first time entry does not repeat. */
+  #logged_omission: string | undefined;
 
   constructor(options: TimekeeperOptions) {
     const { state, now_ms, wall_ms } = options;
@@ -249,13 +251,15 @@ export class Timekeeper implements TimeSource {
     return elsewhere;
   }
 
-  /** Warns if `calls_from` covers requests only because a removed member may have responded to them. */
+  /** Warns if `calls_from` covers requests to which no member has reported a response. */
   #reportOmittedCalls(calls_from: number): void {
     const first = this.#firstUnansweredRequest(calls_from);
     if (first === undefined) return;
     const text =
-      `no calls are made for the requests at entries ${first} to ${calls_from - 1}, because a removed member ` +
-      'may have executed them with an earlier version of the application; check whether they need any';
+      `no calls are made for the requests at entries ${first} to ${calls_from - 1}, because it cannot be ruled ` +
+      'out that an earlier version of the application responded to them; see them with "paxosd journal"';
+    if (text === this.#logged_omission) return;
+    this.#logged_omission = text;
     this.#options.log('warn', 'calls-omitted', text);
   }
 

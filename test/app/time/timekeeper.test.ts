@@ -116,6 +116,9 @@ describe('logging the time (spec.md, "Time")', () => {
     it('names the inherited requests to which that member may have responded', () => {
       const one = inherit(9);
       expect(systemEntryOf(one.last!)).to.include({ calls_from: 3 });
+      one.now_ms += 1_000;
+      one.timekeeper.poll();
+      expect([one.submitted.length, one.logged.length], 'a retry logs no second warning').to.eql([2, 1]);
       expect(one.logged.join()).to.match(/^calls-omitted: .* entries 1 to 2,/);
     });
   });
