@@ -79,6 +79,17 @@ describe('integration: rollouts that go wrong', function () {
     expect((await poison).value).to.equal('place 2');
   });
 
+  itSlow('continue from before a crashing entry if only the leader runs the application', async () => {
+    const all = await cluster({ nodes: 3, app: app('seat', 'state,crashes') });
+    await request(all);
+    await (await all.leader()).until('a version', ({ deciding }) => Boolean(deciding));
+    const poison = all.client().request('poison', { timeout_ms: TEST_TIMEOUT_MS });
+    await eventually('the advice to restart', () => all.output.includes('"code":"app-failing"') || undefined);
+    await Promise.all(all.nodes.map((node) => node.process.end('SIGTERM')));
+    await Promise.all(all.nodes.map((node) => node.start('--app', app('place', 'state'))));
+    expect((await poison).value).to.equal('place 2');
+  });
+
   itSlow('continue from before a crashing entry also after a voter has been removed', async () => {
     const all = await start(2, app('seat', 'state,crashes'));
     const { leader, followers } = await all.roles();

@@ -367,12 +367,13 @@ export class AppProcess {
       return;
     }
     this.#suspects = end.suspects ?? this.#suspects;
-    this.#countCrash(end);
     const delay_ms = this.#nextDelay(end);
+    // Set before any report, whose handler may call `stop` and must then find the timer to cancel.
+    this.#restartTimer = setTimeout(() => this.#restart(), delay_ms);
+    this.#countCrash(end);
     const where = end.entry === undefined ? '' : ` while processing entry ${end.entry}`;
     const text = `the application ${end.reason}${where}; restarting it in ${delay_ms} ms`;
     this.#report({ kind: 'exited', text, ...(end.entry === undefined ? {} : { entry: end.entry }) });
-    this.#restartTimer = setTimeout(() => this.#restart(), delay_ms);
   }
 
   #restart(): void {

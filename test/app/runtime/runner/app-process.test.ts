@@ -34,6 +34,8 @@ class Harness {
   readonly app: AppProcess;
   /** The state that is offered to an application that can load one. */
   state: LoadFile | undefined;
+  /** Called synchronously, as a leader that steps down because of a problem is. */
+  onProblem: ((problem: AppProblem) => void) | undefined;
   #waiting: { predicate: () => boolean; resolve: () => void }[] = [];
 
   constructor(command: string, timing: Partial<AppProcessTiming> = {}, fails = 0) {
@@ -51,7 +53,10 @@ class Harness {
         onAnswerTooLarge: (entry) => this.#record(`${entry} too large`),
         onReadAnswered: (ticket, response) =>
           this.#record(`read ${ticket} = ${textOf(response ?? 'too large')}`),
-        onProblem: (problem) => this.#note(() => this.problems.push(problem)),
+        onProblem: (problem) => {
+          this.onProblem?.(problem);
+          this.#note(() => this.problems.push(problem));
+        },
         onClientMessage: (connection, message) => {
           this.#record(`message of type ${message.type}`);
           const request = { id: clientId(65537), no: requestNumber(1), noset: false };
@@ -240,6 +245,24 @@ describe('the application process (spec.md, "Applications")', () => {
     await harness.until(() => harness.app.status.failing_entry !== undefined);
     expect(harness.app.status.failing_entry).to.equal(2);
   });
+
+  for (const kind of ['exited', 'failing']) {
+    for (const action of ['stop', 'restart'] as const) {
+      it(`starts no further process if the handler of "${kind}" calls ${action}()`, async () => {
+        const harness = play('crash', ['poison'], { restart_max_ms: 1 }, join(programs.directory, 'no-cure'));
+        let restarts: number | undefined;
+        harness.onProblem = (problem) => {
+          if (problem.kind !== kind || restarts !== undefined) return;
+          ({ restarts } = harness.app.status);
+          void harness.app[action]();
+        };
+        await harness.until(() => restarts !== undefined);
+        // Timers of equal delay fire in order, so a restart timer would precede this one.
+        await new Promise((resolve) => setTimeout(resolve, 1));
+        expect(harness.app.status.restarts).to.equal(restarts);
+      });
+    }
+  }
 
   it('does not count a requested restart as a failure', async () => {
     const harness = play('hello', ['a']);
