@@ -84,8 +84,11 @@ describe('integration: rollouts that go wrong', function () {
     await request(all);
     await (await all.leader()).until('a version', ({ deciding }) => Boolean(deciding));
     const poison = all.client().request('poison', { timeout_ms: TEST_TIMEOUT_MS });
-    await eventually('the advice to restart', () => all.output.includes('"code":"app-failing"') || undefined);
-    await Promise.all(all.nodes.map((node) => node.process.end('SIGTERM')));
+    const saver = await eventually('the crash snapshot', () =>
+      all.nodes.find(({ output }) => output.includes('snapshot saved')),
+    );
+    await saver.process.end('SIGTERM');
+    await Promise.all(all.running.map((node) => node.process.end('SIGTERM')));
     await Promise.all(all.nodes.map((node) => node.start('--app', app('place', 'state'))));
     expect((await poison).value).to.equal('place 2');
   });

@@ -402,7 +402,8 @@ export class AppProcess {
     this.#crashEntry = entry;
     if (this.#crashes < CRASH_LOOP_THRESHOLD) return;
     const {
-      crash_advice = `Restart all nodes with a version that handles that request, or skip the entry: paxosd skip ${entry}`,
+      crash_advice = 'Wait for the snapshot before that entry, if the application takes snapshots. ' +
+        `Then restart all nodes with a version that handles that request, or skip the entry: paxosd skip ${entry}`,
     } = this.#options;
     const advice =
       this.#options.isStandby?.() === true
