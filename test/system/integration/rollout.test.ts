@@ -87,6 +87,12 @@ describe('integration: rollouts that go wrong', function () {
     const saver = await eventually('the crash snapshot', () =>
       all.nodes.find(({ output }) => output.includes('snapshot saved')),
     );
+    for (const { name, output } of all.nodes) {
+      const events = output.match(/(?<="code":")(leading|abdicated|app-started)(?=")/g) ?? [];
+      expect(events.join(), `${name} starts no application as a follower`).not.to.include(
+        'abdicated,app-started',
+      );
+    }
     await saver.process.end('SIGTERM');
     await Promise.all(all.running.map((node) => node.process.end('SIGTERM')));
     await Promise.all(all.nodes.map((node) => node.start('--app', app('place', 'state'))));
