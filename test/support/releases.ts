@@ -20,6 +20,7 @@ export const RELEASES = {
   '0.5.0': '82bc6c04',
   '0.6.0': '8ba8635e',
   '0.7.0': '638eb4e5',
+  '0.8.0': '90f353b7',
 } as const;
 
 export type Release = keyof typeof RELEASES;

@@ -185,7 +185,7 @@ describeRows(
   MINIO === undefined ? 'needs minio' : undefined,
 );
 
-for (const release of ['0.5.0', '0.6.0', '0.7.0'] as const) {
+for (const release of ['0.5.0', '0.6.0', '0.7.0', '0.8.0'] as const) {
   describe(`integration: data written by release ${release} (test/journal/released/README.md)`, function () {
     this.timeout(TEST_TIMEOUT_MS);
     needsPython();
@@ -215,7 +215,7 @@ for (const release of ['0.5.0', '0.6.0', '0.7.0'] as const) {
       declare(`opens a directory ${has_files ? 'with' : 'without'} its working files (${kind})`, async () => {
         const all = await cluster({ nodes: 0 });
         const node = await unpack(all, `${release}-${kind}.tar.gz`);
-        expect(await readIdentity(node.directory)).to.include({ format: release === '0.7.0' ? 6 : 5 });
+        expect(await readIdentity(node.directory)).to.include({ format: release >= '0.7.0' ? 6 : 5 });
         const [machine] = await FilesMachine.on(all);
         for (const suffix of has_files ? ['', '.paxosd'] : []) {
           await rename(join(all.directory, `files${suffix}`), machine.path + suffix);
