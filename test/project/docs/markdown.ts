@@ -70,12 +70,20 @@ export function tableRows(text: string): string[][] {
   const lines = text.split('\n');
   return lines
     .filter((line, i) => line.startsWith('|') && !isRule(line) && !isRule(lines[i + 1] ?? ''))
-    .map((line) =>
-      line
-        .split(/(?<!\\)\|/)
-        .slice(1, -1)
-        .map((cell) => cell.trim()),
-    );
+    .map(cellsOf);
+}
+
+/** The cells of every table in a text, row by row, beginning with the header. */
+export function tables(text: string): string[][][] {
+  const blocks = withoutCodeBlocks(text).match(/(?:^ *\|.*\n)+/gm) ?? [];
+  return blocks.map((block) => block.trimEnd().split('\n').map(cellsOf));
+}
+
+function cellsOf(row: string): string[] {
+  return row
+    .split(/(?<!\\)\|/)
+    .slice(1, -1)
+    .map((cell) => cell.trim());
 }
 
 function isRule(line: string): boolean {
