@@ -3,6 +3,7 @@ import type { AgentState } from '../core/state/state.js';
 import type { Event } from '../core/types/event.js';
 import { entry as entryOf, type Entry } from '../core/types/ids.js';
 import { entryOfKey } from '../core/types/pending-action.js';
+import type { After } from '../driver/ports.js';
 import type { Clock } from '../driver/clock.js';
 import type { Identity } from '../journal/identity.js';
 import type { ResponseDigests } from '../journal/response-digests.js';
@@ -11,8 +12,8 @@ import type { CallTarget } from './calls/target.js';
 import type { AgentOptions } from '../cluster/common/options.js';
 import { AlarmScheduler } from './time/alarm-scheduler.js';
 import { callKey } from './calls/call-key.js';
-import { Calls } from './calls/calls.js';
-import { afterTimeout, randomHex } from '../cluster/common/platform.js';
+import { Calls, type CallsOptions } from './calls/calls.js';
+import { afterTimeout, randomHex as systemRandomHex } from '../cluster/common/platform.js';
 import { ClusterName } from '../cluster/members/cluster-name.js';
 import type { Peers } from '../cluster/members/peers.js';
 import type { AlarmsStatus } from './time/format.js';
@@ -22,9 +23,9 @@ import { Timekeeper } from './time/timekeeper.js';
 import { whyVersionsUnsupported } from './upgrade/format-support.js';
 
 export interface SchedulerOptions {
-  readonly options: AgentOptions;
+  readonly options: Pick<AgentOptions, 'max_pending_bytes'>;
   readonly state: AgentState;
-  readonly identity: Identity;
+  readonly identity: Pick<Identity, 'before'>;
   readonly application: Application;
   /** The programs that the application may call, by name. */
   readonly programs: ReadonlyMap<string, CallTarget>;
@@ -35,6 +36,15 @@ export interface SchedulerOptions {
   readonly clock: Clock;
   readonly log: Log;
 }
+
+/** The system services that time, alarms and calls need. */
+export interface SchedulerHost extends Pick<CallsOptions, 'run'> {
+  readonly after: After;
+  readonly wall_ms: () => number;
+  readonly randomHex: (bytes: number) => string;
+}
+
+const SYSTEM: SchedulerHost = { after: afterTimeout, wall_ms: Date.now, randomHex: systemRandomHex };
 
 /**
  * Provides the cluster time, alarms and outbound calls to an application that requests them (spec.md, "Time"
@@ -53,6 +63,7 @@ export class Scheduler {
     peers: () => Pick<Peers, 'peerState' | 'whyNotAll'>,
     unansweredFrom: () => Entry | undefined,
     dispatch: (event: Event) => void,
+    { after, wall_ms, randomHex, run }: SchedulerHost = SYSTEM,
   ) {
     const { now_ms } = clock;
     this.#max_pending_bytes = options.max_pending_bytes ?? MAX_PENDING_BYTES;
@@ -60,7 +71,7 @@ export class Scheduler {
     this.time = new Timekeeper({
       state,
       now_ms,
-      wall_ms: Date.now,
+      wall_ms,
       log,
       dispatch,
       isWanted: () => application.wants_time,
@@ -72,7 +83,7 @@ export class Scheduler {
     this.due = new AlarmScheduler({
       app: application,
       now_ms,
-      after: afterTimeout,
+      after,
       dispatch,
       term: () => state.proposer.term,
       time_ms: () => this.time.time_ms,
@@ -81,7 +92,8 @@ export class Scheduler {
     this.calls = new Calls({
       programs,
       now_ms,
-      after: afterTimeout,
+      after,
+      ...(run && { run }),
       log,
       round: () => ownRound(state),
       open: () => {

@@ -173,7 +173,7 @@ export class Agent extends EventEmitter<AgentEvents> {
   }
 
   async #leave(): Promise<void> {
-    await this.#node?.leave(() => this.#hasEnded());
+    await this.#node?.leave('stop', () => this.#hasEnded());
     await this.#end();
   }
 

@@ -58,6 +58,7 @@ import { Skips } from '../app/upgrade/skips.js';
 import { Versions } from '../app/upgrade/versions.js';
 import { NodeBackup } from './backup/node-backup.js';
 import { successorSearchOf } from './backup/successor-process.js';
+import { leave, type StopRequest } from './leave.js';
 import { newClientPort } from './client-port.js';
 import { logSource } from '../app/log-source.js';
 import { clientServers, configuredAddress, peerAddress } from '../cluster/common/listening.js';
@@ -330,21 +331,12 @@ export class Node implements StatusSource {
     this.#backup.flushBefore(snapshots.newest);
   }
 
-  /**
-   * Transfers leadership if this node leads. `hasEnded` reports whether the node has failed in the meantime.
-   */
-  async leave(hasEnded: () => boolean): Promise<void> {
+  /** See `leave`. `hasEnded` reports whether the node has failed in the meantime. */
+  leave(request: StopRequest, hasEnded: () => boolean): Promise<void> {
     const { state, application } = this.#recovered;
-    this.#backup.beforeStop();
-    const led = state.proposer.term !== undefined;
-    await this.#tiebreaker?.beginStop();
-    await this.#members.handover.beforeStop();
-    if (!hasEnded()) await this.#backup.awaitTimeline();
-    if (!hasEnded()) await this.#versions.beforeStop(this.#tiebreaker?.has_partner);
-    if (!hasEnded()) await this.#tiebreaker?.awaitDemotion();
-    // Keep the listener open while the application exits, so that late clients are redirected to the new
-    // leader.
-    if (led && !hasEnded()) await application.end();
+    const { handover } = this.#members;
+    const parts = { versions: this.#versions, backup: this.#backup, tiebreaker: this.#tiebreaker };
+    return leave({ state, application, handover, hasEnded, ...parts }, request);
   }
 
   /** Cancels all waits for membership changes. */

@@ -61,7 +61,7 @@ import {
 import { ApplyBatcher, REPLICA_BATCH_INTERVALS } from './apply-batcher.js';
 import { ReadCache } from './read-cache.js';
 import { SharedFileGuard, type SharedFileGuardOptions } from './shared-files.js';
-import { SnapshotCheck, type SnapshotFault } from './snapshot-check.js';
+import type { CheckedApp, SnapshotChecker, SnapshotFault } from './snapshot-check.js';
 import { Latch } from '../../cluster/common/latch.js';
 import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
 import type { Condition } from '../../cluster/common/condition.js';
@@ -94,6 +94,8 @@ export interface ApplicationOptions extends AppProgramOptions {
   readonly exchange?: Pick<AppExchange, 'receive' | 'removeCopy' | 'close'> | undefined;
   /** Set if the application may share files with that of another node, which runs only while it leads. */
   readonly findSharedFile?: SharedFileGuardOptions['find'] | undefined;
+  /** Creates the check for unfinished snapshots. Without it, every snapshot is accepted. */
+  readonly newSnapshotCheck?: ((app: CheckedApp) => SnapshotChecker) | undefined;
   /** Replacements for the process runner and the timers, for the simulator. */
   readonly run?: (options: AppProcessOptions) => AppRunner;
   readonly after?: After;
@@ -165,7 +167,7 @@ export class Application {
   /** The application receives no entry from this one on; see `stopBefore`. */
   #limit: Entry | undefined;
   readonly #batcher: ApplyBatcher;
-  readonly #snapshot_check: SnapshotCheck | undefined;
+  readonly #snapshot_check: SnapshotChecker | undefined;
   readonly #failures = new AppFailures();
   /** The primary of a managed program repeats one read, its epoch check, for nearly every response. */
   readonly #reads = new ReadCache();
@@ -186,9 +188,7 @@ export class Application {
       if (this.#updateVersion()) this.#run();
     });
     this.#version = options.version;
-    // The replica process is paxosd's own, and a simulated application has neither a process nor files.
-    const is_checked = !this.is_replica && options.run === undefined;
-    this.#snapshot_check = is_checked ? new SnapshotCheck(this, options.log) : undefined;
+    this.#snapshot_check = options.newSnapshotCheck?.(this);
     this.shared_files =
       options.findSharedFile &&
       new SharedFileGuard({

@@ -7,6 +7,7 @@ import type { Log } from '../../common/logging.js';
 import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
 import { AppExchange } from './runner/app-exchange.js';
 import { Application } from './application.js';
+import { SnapshotCheck } from './snapshot-check.js';
 import { findSharedFile } from './shared-files.js';
 import {
   appPlace,
@@ -37,6 +38,8 @@ export async function openApplication(
   // The data directory is older than any state that the log has produced. The time is 0 if it is not recorded.
   const findShared = async (pid: number): Promise<string | undefined> =>
     findSharedFile(pid, (await stat(data_dir)).birthtimeMs);
+  // Only the members of a cluster with a managed program write to the log themselves.
+  const is_replica = options.members_write === true;
   const application = new Application({
     command,
     version: version === undefined ? undefined : parseAppVersion(version),
@@ -49,8 +52,9 @@ export async function openApplication(
     exchange,
     sent_responses: record,
     note,
-    // Only the members of a cluster with a managed program write to the log themselves.
-    is_replica: options.members_write === true,
+    is_replica,
+    // The replica process is paxosd's own, and closes its snapshots.
+    newSnapshotCheck: is_replica ? undefined : (app) => new SnapshotCheck(app, log),
     log,
   });
   await application.check();

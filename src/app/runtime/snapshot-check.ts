@@ -120,6 +120,11 @@ interface CompletedFile extends SavedFile {
   readonly open_file: BigIntStats | undefined;
 }
 
+export type SnapshotChecker = Pick<
+  SnapshotCheck,
+  'fault' | 'save' | 'onSaved' | 'onLoadFailed' | 'onAttached'
+>;
+
 export class SnapshotCheck {
   #known: Findings | undefined;
 

@@ -1,28 +1,50 @@
+import { FINAL_SNAPSHOT_MS } from '../../../src/app/upgrade/final-snapshot.js';
 import type { Node } from './node/node.js';
+import { mustHold } from './report/failure.js';
+import type { Exit } from './world/plan.js';
 
-/** A process that has not stopped after this long is killed. */
-const TIMEOUT_MS = 10_000;
+/** A process that has not stopped after this long is killed, as by `paxosd cluster`. */
+const TIMEOUT_MS = FINAL_SNAPSHOT_MS + 10_000;
 
-/** Restarts a node with another application version. `stop` shuts it down gracefully, as on SIGTERM. */
-export function changeVersion(
-  node: Node,
-  version: number,
-  how: 'stop' | 'kill' | 'power',
-  down_ms: number,
-): void {
-  const { incarnation, world } = node;
+/** A successor starts its application within this time after its predecessor has stopped. */
+const SUCCESSION_MS = 1_000;
+
+/** Replaces the application's files on a machine. */
+export function install(node: Node, version: number): void {
+  const { world } = node;
+  const { count, last_ms } = world.stops;
+  const since_ms = world.schedule.now_ms - last_ms;
+  // Nothing can stop an operator from replacing the files of a successor that has just been checked.
+  const is_racing = since_ms > 0 && (count > 0 || since_ms < SUCCESSION_MS);
+  const is_idle = node.state?.config.app_follows === false && node.incarnation?.app === undefined;
+  if (is_racing && is_idle && version !== node.app_version) world.disturb();
   node.app_version = version;
-  const restart = (): void => {
-    if (node.incarnation === incarnation && incarnation !== undefined) {
-      node.crashFor(how === 'power', down_ms);
-    }
+}
+
+/** Restarts a node with another application version. */
+export function changeVersion(node: Node, version: number, how: Exit, down_ms: number): void {
+  const { incarnation, world } = node;
+  install(node, version);
+  node.given_version = undefined;
+  if (incarnation === undefined) return;
+  if (how === 'kill' || how === 'power') return node.crashFor(how === 'power', down_ms);
+  if (incarnation.is_leaving) return;
+  world.schedule.after(TIMEOUT_MS, () => {
+    if (node.incarnation !== incarnation) return;
+    mustHold(world.plan.versions?.heals_all !== true, 'liveness', () => `node ${node.index} does not stop`);
+    node.crashFor(false, down_ms);
+  });
+  const exit = (): void => {
+    world.stops.count--;
+    world.stops.last_ms = world.schedule.now_ms;
+    if (node.incarnation === incarnation) node.exitFor(down_ms);
   };
-  if (incarnation === undefined || how !== 'stop') return restart();
-  world.schedule.after(TIMEOUT_MS, restart);
+  world.stops.count++;
+  world.stops.last_ms = world.schedule.now_ms;
   world.stir();
-  incarnation.leave().then(
-    () => world.enter(restart),
+  incarnation.leave(how).then(
+    () => world.enter(exit),
     // A disk error does not prevent the process from exiting.
-    (error: unknown) => ('code' in (error as Error) ? world.enter(restart) : world.fail(error as Error)),
+    (error: unknown) => ('code' in (error as Error) ? world.enter(exit) : world.fail(error as Error)),
   );
 }

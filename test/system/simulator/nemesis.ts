@@ -3,7 +3,7 @@ import { readIdentity } from '../../../src/journal/identity.js';
 import { majorityOf } from './checkers/votes.js';
 import type { Node } from './node/node.js';
 import { hasChanged } from './node/releases.js';
-import { changeVersion } from './change-version.js';
+import { changeVersion, install } from './change-version.js';
 import { PacketFuzzer } from './packet-fuzzer.js';
 import type { Action, Target, TimedAction } from './world/plan.js';
 import { CALM_HOST, DiskSession } from './world/disk-session.js';
@@ -43,6 +43,8 @@ export class Nemesis {
   #act(action: TimedAction): void {
     if (this.world.calm) return;
     this.world.counters.add(`fault: ${action.kind}`);
+    if (action.kind === 'install') return this.#install(action.version);
+    if (action.kind !== 'version') this.world.disturb('for_ms' in action ? action.for_ms : 0);
     if (action.kind === 'cut') return this.#cut(action);
     if (action.kind === 'restart-all') {
       this.world.trace.note('act', action.kind);
@@ -60,12 +62,17 @@ export class Nemesis {
     this.#actOn(node, action);
   }
 
-  #actOn(node: Node, action: Exclude<Action, { kind: 'cut' | 'restart-all' | 'update' | 'version' }>): void {
+  #actOn(
+    node: Node,
+    action: Exclude<Action, { kind: 'cut' | 'restart-all' | 'update' | 'version' | 'install' }>,
+  ): void {
     const { incarnation } = node;
     switch (action.kind) {
       case 'crash':
         if (incarnation) incarnation.crash_after ??= { ...action };
         return;
+      case 'lose':
+        return node.retire();
       case 'pause':
         return this.#pause(node, action.for_ms);
       case 'disk-hang':
@@ -145,6 +152,12 @@ export class Nemesis {
     };
   }
 
+  #install(version: number): void {
+    if (this.world.checker.model.responses.version === undefined) return;
+    this.world.trace.note('act', 'install', version);
+    for (const node of this.nodes) install(node, version);
+  }
+
   /** Does nothing until the log names a version, because any version would be accepted before that. */
   #changeVersion({ node, version, how, down_ms }: Action & { kind: 'version' }): void {
     const { checker, trace, random } = this.world;
@@ -193,6 +206,7 @@ export class Nemesis {
     const death = { effects: random.below(16), power: random.chance(0.4), down_ms: random.spread(10, 2_000) };
     schedule.after(random.spread(0.1, 300), () => {
       counters.add('fault: death in a takeover');
+      this.world.disturb();
       const { incarnation } = this.nodes[victim] ?? {};
       if (is_app) incarnation?.app?.crash();
       else if (incarnation) incarnation.crash_after ??= death;

@@ -1,8 +1,9 @@
 import { entry as entryOf } from '../../../src/core/types/ids.js';
 import { changeVersion } from './change-version.js';
+import { isPoison } from './checkers/program.js';
 import { mustHold } from './report/failure.js';
 import type { Node } from './node/node.js';
-import { versionName } from './world/plan.js';
+import { FIXED, rulesOf, versionIndex } from './world/plan.js';
 import { Random } from './world/random.js';
 import type { World } from './world/world.js';
 
@@ -14,19 +15,36 @@ const DOWN_MS = 100;
 /** Mean interval between checks for a poison request. */
 const POLL_INTERVAL_MS = 1_000;
 
+/** A fault this long before the last response may still have prevented an orderly stop. */
+const AFTEREFFECT_MS = 2_000;
+
+/** An outage that needs more remedies in a row was given advice that does not work. */
+const MAX_REMEDIES = 2;
+
 /**
- * A simulated operator. It intervenes when all nodes run an application version that diverges from the
- * responses that clients received. The nodes report this, and continue once one of them runs the previous
- * version or the operator voids those responses.
+ * A simulated operator. It acts only in the waits that the fault model exempts, and only as the node's
+ * message advises. Any other outage fails the run.
+ *
+ * - If a request crashes the application, it skips the entry, or else deploys a fixed version.
+ * - If no node has the active version after a fault, or the application cannot save, it applies one of the
+ *   printed remedies.
  */
 export class Operator {
   /** Time of its last intervention. */
   acted_ms = -Infinity;
+  /** Time of the last response to a write. */
+  #served_ms = -Infinity;
+  /** The remedies since then. */
+  #remedies = 0;
   /** A separate random stream, so that it does not affect the others. */
   readonly #random: Random;
 
   constructor(private readonly world: World) {
     this.#random = new Random(world.plan.seed, 'operator');
+    world.checker.onAcknowledged = () => {
+      this.#served_ms = world.schedule.now_ms;
+      this.#remedies = 0;
+    };
   }
 
   /** Periodically skips entries that crash the application. */
@@ -41,96 +59,157 @@ export class Operator {
 
   #skipPoisonEntry(nodes: readonly Node[]): void {
     const { world } = this;
-    const leader = nodes.find(
-      ({ incarnation }) => incarnation?.paused === false && incarnation.state.proposer.term !== undefined,
-    );
-    const entry = leader?.incarnation?.versioned?.failing_entry;
-    if (leader?.incarnation?.versioned === undefined || entry === undefined) return;
-    const { versioned, members } = leader.incarnation;
+    const leader = leaderOf(nodes.filter(({ incarnation }) => incarnation?.paused === false));
+    const { versioned } = leader?.incarnation ?? {};
+    const advised = /paxosd skip (\d+)/.exec(versioned?.condition_inputs.app.condition?.text ?? '')?.[1];
+    if (leader === undefined || versioned === undefined || advised === undefined) return;
     world.stir();
-    void versioned.skips.skip(entry).then((outcome) =>
+    void versioned.skips.skip(entryOf(Number(advised))).then((outcome) =>
       world.enter(() => {
-        world.trace.note('skip', leader.index, entry, JSON.stringify(outcome));
+        world.trace.note('skip', leader.index, advised, JSON.stringify(outcome));
         if (typeof outcome === 'object' && 'entry' in outcome) this.acted_ms = world.schedule.now_ms;
         // After healing, a member that is down never returns.
-        const refusal = typeof outcome === 'string' ? outcome : '';
-        const [, unreachable] = /^member (\d+) may have executed entry /.exec(refusal) ?? [];
-        if (world.calm && unreachable !== undefined) members?.remove(Number(unreachable));
+        const is_lost = nodes.some(({ retired, refused }) => retired || refused);
+        if (typeof outcome === 'string' && world.calm && is_lost) this.#deployFix(nodes, this.#active);
       }),
     );
   }
 
+  /** The other remedy that the message names for a request that crashes the application. */
+  #deployFix(nodes: readonly Node[], version: number): void {
+    const { counters, schedule } = this.world;
+    if (schedule.now_ms - this.acted_ms < TIMEOUT_MS) return;
+    this.acted_ms = schedule.now_ms;
+    counters.add('operator deployed a fixed version');
+    for (const node of nodes) changeVersion(node, FIXED + (version % FIXED), 'stop', DOWN_MS);
+  }
+
+  get #active(): number {
+    return versionIndex(this.world.checker.model.responses.version ?? 'v0');
+  }
+
   /** The leader's outstanding work on versions; undefined if there is none. */
   lacks(nodes: readonly Node[]): string | undefined {
-    const leader = nodes.find(({ incarnation }) => incarnation?.state.proposer.term !== undefined);
+    const leader = leaderOf(nodes);
     const { versions } = leader?.incarnation?.versioned ?? {};
-    const { kind = 'wait' } = versions?.step ?? {};
-    // An empty log stays empty until the first request.
-    const is_over = kind === 'wait' || leader?.incarnation?.state.learner.committed === 0;
     if (versions === undefined) return undefined;
-    return (
-      versions.condition?.text ?? (is_over ? this.#awaited(nodes) : `a version step is pending: ${kind}`)
-    );
+    const stopping = nodes.find(({ incarnation }) => incarnation?.is_leaving === true);
+    if (stopping !== undefined) return `node ${stopping.index} is stopping`;
+    const { kind = 'wait' } = versions.step ?? {};
+    // An empty log stays empty until the first request.
+    const is_over = kind === 'wait' || leader?.state?.learner.committed === 0;
+    if (!is_over) return versions.condition?.text ?? `a version step is pending: ${kind}`;
+    return versions.condition?.text ?? this.#awaited(nodes) ?? this.#omittedCall();
   }
 
   /** A version that can load the previous state must become active once a majority runs it. */
   #awaited(nodes: readonly Node[]): string | undefined {
     const { plan, checker } = this.world;
     const { version } = checker.model.responses;
-    const voters = nodes[0]?.incarnation?.state.learner.membership.voters ?? [];
-    const here = nodes.filter(({ incarnation, self }) => incarnation !== undefined && voters.includes(self));
-    const next = plan.versions?.rules.findIndex(
-      (_rules, i) =>
-        2 * here.filter(({ incarnation }) => incarnation?.versioned?.version === i).length > voters.length,
-    );
-    const is_due = plan.snapshots !== undefined && next !== undefined && next >= 0;
-    if (!is_due || version === undefined || versionName(next) === version) return undefined;
-    return `version ${versionName(next)} has not replaced ${version} yet`;
+    const { length } = leaderOf(nodes)?.state?.learner.membership.voters ?? [];
+    const running = votersAmong(nodes).map(({ incarnation }) => incarnation?.versioned?.version);
+    const next = running.find((one) => 2 * running.filter((other) => other === one).length > length);
+    const is_due = plan.snapshots !== undefined && version !== undefined && next !== undefined;
+    return is_due && next !== version ? `version ${next} has not replaced ${version} yet` : undefined;
+  }
+
+  /** A version without calls leaves the pending ones to a later version. */
+  #omittedCall(): string | undefined {
+    const { plan, checker } = this.world;
+    const entry = rulesOf(plan, this.#active)?.makes_calls === true ? checker.calls.omitted : undefined;
+    return entry === undefined ? undefined : `the call of entry ${entry} has no outcome`;
   }
 
   /** Called when the cluster has not been live for `lacking_ms`. */
   poll(nodes: readonly Node[], lacking_ms: number): void {
-    const { checker, counters, schedule, trace, plan } = this.world;
-    const { version } = checker.model.responses;
-    const leader = nodes.find(({ incarnation }) => incarnation?.state.proposer.term !== undefined);
+    const { schedule, trace } = this.world;
+    const leader = leaderOf(nodes);
     const reason = leader?.incarnation?.versioned?.versions.condition?.text;
     if (lacking_ms < TIMEOUT_MS || leader === undefined || reason === undefined) return;
-    const { voters } = leader.incarnation?.state.learner.membership ?? {};
-    const here = nodes.filter(
-      ({ incarnation, self }) => incarnation !== undefined && voters?.includes(self) === true,
-    );
-    if (
-      here.some(
-        ({ incarnation }) => incarnation?.versioned && versionName(incarnation.versioned.version) === version,
-      )
-    ) {
-      return;
-    }
-    const old = plan.versions?.rules.findIndex((_rules, i) => versionName(i) === version) ?? 0;
-    this.#checkDivergence(leader, old, reason);
+    if (/crashes repeatedly .* Fix it$/.test(reason)) return this.#deployFix(nodes, leader.app_version);
+    if (!reason.includes('no reachable voter runs the active version')) return;
     trace.note('operator', leader.index, reason);
+    this.#checkDivergence(leader, reason);
+    mustHold(this.#isExempt(nodes, reason), 'outage', () => `after orderly stops, ${reason}`);
+    this.#remedies++;
+    mustHold(this.#remedies <= MAX_REMEDIES, 'advice', () => `the remedies do not help: ${reason}`);
     this.acted_ms = schedule.now_ms;
-    const [, wrong] = /paxosd rewrite (\d+)\)?$/.exec(reason) ?? [];
-    // In half of the cases the old version is no longer available.
-    if (wrong !== undefined && Number(wrong) % 2 === 0) {
-      counters.add('operator voided responses');
-      void leader.incarnation?.versioned?.versions.rewrite(entryOf(Number(wrong)));
-      return;
-    }
-    counters.add('operator restored the previous version');
-    changeVersion(here.find((node) => node !== leader) ?? leader, old, 'stop', DOWN_MS);
+    const remedies = this.#remediesIn(reason, leader, votersAmong(nodes));
+    mustHold(remedies.length > 0, 'advice', () => `there is no remedy: ${reason}`);
+    this.#random.pick(remedies)();
   }
 
-  /** A leader whose version has the same rules as version `old` must not report a divergence. */
-  #checkDivergence(leader: Node, old: number, reason: string): void {
-    const { plan } = this.world;
-    const [own, active] = [leader.incarnation?.versioned?.version ?? 0, old].map((each) =>
-      JSON.stringify(plan.versions?.rules[each]),
+  /** Whether the fault model allows paxosd to wait for the operator. */
+  #isExempt(nodes: readonly Node[], reason: string): boolean {
+    const { plan, disturbed_ms } = this.world;
+    if (plan.snapshots === undefined || disturbed_ms > this.#served_ms - AFTEREFFECT_MS) return true;
+    return this.#isPoisoned(reason) && nodes.some(({ retired }) => retired);
+  }
+
+  /** Whether the active version crashes at the entry that the message names. */
+  #isPoisoned(reason: string): boolean {
+    const { plan, checker } = this.world;
+    const { executed, value = '' } = checker.model.outcome(Number(/entry (\d+)/.exec(reason)?.[1])) ?? {};
+    return executed === true && this.#active < FIXED && isPoison(value, plan.versions?.deadly_one_of);
+  }
+
+  /** Returns the printed remedies whose stated conditions hold. */
+  #remediesIn(reason: string, leader: Node, voters: readonly Node[]): (() => void)[] {
+    const { counters } = this.world;
+    const remedies: (() => void)[] = [];
+    const old = /one (?:member|node) with version (v\d+)/.exec(reason)?.[1];
+    if (old !== undefined && this.#isPoisoned(reason)) {
+      mustHold(reason.includes('unless it crashed'), 'advice', () => `that version crashes: ${reason}`);
+    } else if (old !== undefined) {
+      remedies.push(() => {
+        counters.add('operator restored the previous version');
+        changeVersion(voters.find((node) => node !== leader) ?? leader, versionIndex(old), 'stop', DOWN_MS);
+      });
+    }
+    const name = /--app-version (v\d+)/.exec(reason)?.[1];
+    if (name !== undefined && voters.every((node) => this.#behavesAsActive(node))) {
+      remedies.push(() => {
+        counters.add('operator declared the version equal');
+        for (const node of voters) {
+          changeVersion(node, node.app_version, 'stop', DOWN_MS);
+          node.given_version = versionIndex(name);
+        }
+      });
+    }
+    const entry = /paxosd rewrite (\d+)/.exec(reason)?.[1];
+    if (entry !== undefined) {
+      remedies.push(() => {
+        counters.add('operator voided responses');
+        void leader.incarnation?.versioned?.versions.rewrite(entryOf(Number(entry)));
+      });
+    }
+    return remedies;
+  }
+
+  #behavesAsActive({ app_version }: Node): boolean {
+    const [own, active] = [app_version, this.#active].map((one) =>
+      JSON.stringify(rulesOf(this.world.plan, one)),
     );
+    return own === active;
+  }
+
+  /** A leader whose version has the same rules as the active one must not report a divergence. */
+  #checkDivergence(leader: Node, reason: string): void {
+    const is_installed = versionIndex(leader.incarnation?.versioned?.version ?? '') === leader.app_version;
     mustHold(
-      own !== active || !reason.includes('diverges at entry'),
+      !is_installed || !this.#behavesAsActive(leader) || !reason.includes('diverges at entry'),
       'liveness',
       () => `node ${leader.index} reports a false divergence: ${reason}`,
     );
   }
+}
+
+function leaderOf(nodes: readonly Node[]): Node | undefined {
+  return nodes.find(({ state }) => state?.proposer.term !== undefined);
+}
+
+/** The running voters, according to the leader. */
+function votersAmong(nodes: readonly Node[]): Node[] {
+  const voters = leaderOf(nodes)?.state?.learner.membership.voters ?? [];
+  return nodes.filter(({ incarnation, self }) => incarnation !== undefined && voters.includes(self));
 }

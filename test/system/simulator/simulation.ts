@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { indexOf } from '../../../src/core/types/membership.js';
 import type { StepRecorder } from '../../../tools/replay/step-recorder.js';
 import { Nemesis } from './nemesis.js';
@@ -16,7 +17,7 @@ import { Reader } from './clients/reader.js';
 import { Watcher } from './clients/watcher.js';
 import { FIRST_CLIENT_HOST, Network } from './world/network.js';
 import type { Rules } from './checkers/program.js';
-import { versionName, type Plan } from './world/plan.js';
+import { CALM_NETWORK, rulesOf, versionIndex, type Plan } from './world/plan.js';
 import { Random } from './world/random.js';
 import { Schedule } from './world/schedule.js';
 import { addresses, World } from './world/world.js';
@@ -93,10 +94,8 @@ class Simulation {
     const counters = new Counters();
     const trace = new Trace(() => schedule.now_ms, print);
     const machines = addresses(0, plan.nodes + (plan.spares ?? 0));
-    const { rules = [] } = plan.versions ?? {};
-    const rulesOf = (version: string | undefined): Rules | undefined =>
-      rules.find((_rule, i) => versionName(i) === (version ?? versionName(0)));
-    const checker = new Checker(plan.nodes, plan.has_app, counters, trace, machines.length, rulesOf);
+    const rulesOfName = (version = 'v0'): Rules | undefined => rulesOf(plan, versionIndex(version));
+    const checker = new Checker(plan.nodes, plan.has_app, counters, trace, machines.length, rulesOfName);
     const network = new Network(
       schedule,
       new Random(plan.seed, 'network'),
@@ -221,8 +220,12 @@ class Simulation {
   /** Heals a random majority, keeps the rest down, and waits until the cluster has converged and is idle. */
   async #livenessPhase(): Promise<void> {
     const { schedule, network, random, trace } = this.#world;
-    const intact = this.#nodes.filter(({ damaged, refused }) => !damaged && !refused);
-    const living = random.integer(this.#nemesis.leastLiving, intact.length);
+    const heals_all = this.plan.versions?.heals_all === true;
+    const intact = this.#nodes.filter(
+      ({ damaged, refused, retired }) => !damaged && !refused && !(heals_all && retired),
+    );
+    const living = heals_all ? intact.length : random.integer(this.#nemesis.leastLiving, intact.length);
+    if (hasLastingFaults(this.plan)) this.#world.disturb();
     const majority = new Set(random.shuffle(intact).slice(0, living));
     trace.note('heal', [...majority].map(({ index }) => index).join(','));
     this.#world.calm = true;
@@ -427,6 +430,12 @@ class Simulation {
     }
     return undefined;
   }
+}
+
+/** Whether the network or the application can fail at any time until the healing. */
+function hasLastingFaults({ network, snapshots, odd_answers = 0 }: Plan): boolean {
+  const { failures = 0, refusals = 0 } = snapshots ?? {};
+  return !isDeepStrictEqual(network, CALM_NETWORK) || failures + refusals + odd_answers > 0;
 }
 
 function votersOf(node: Node): readonly number[] {

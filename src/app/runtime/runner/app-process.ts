@@ -36,6 +36,7 @@ import type { AppProblem } from '../../../net/log/app-problem.js';
 import type { AppSource, Suspects } from '../../../net/log/app-stream.js';
 import type { PendingActions } from '../../../net/log/pending-actions.js';
 import { limitedLog, type Log } from '../../../common/logging.js';
+import type { After } from '../../../driver/ports.js';
 import type { Value } from '../../../core/types/value.js';
 
 /**
@@ -105,6 +106,25 @@ export interface AppProcessCallbacks extends AppClientCallbacks {
   onProblem(problem: AppProblem): void;
 }
 
+/** One start of the program. */
+export type ProgramRun = Pick<AppRun, 'pid' | 'app' | 'pending_actions' | 'wake' | 'save' | 'read' | 'end'>;
+
+/** The system services that supervision needs. */
+export interface ProcessHost {
+  readonly startRun: (options: AppRunOptions) => ProgramRun;
+  readonly after: After;
+  readonly now_ms: () => number;
+}
+
+const SYSTEM: ProcessHost = {
+  startRun: (options) => new AppRun(options),
+  after: (ms, done) => {
+    const timer = setTimeout(done, ms);
+    return () => clearTimeout(timer);
+  },
+  now_ms: () => performance.now(),
+};
+
 export interface AppProcessOptions {
   readonly command: CommandOptions;
   /** Replaces the default listener. */
@@ -171,9 +191,10 @@ export class AppProcess {
   readonly #options: AppProcessOptions;
   readonly #timing: AppProcessTiming;
   readonly #log: Log;
-  #run: AppRun | undefined;
+  readonly #host: ProcessHost;
+  #run: ProgramRun | undefined;
   #wanted = false;
-  #restartTimer: NodeJS.Timeout | undefined;
+  #cancelRestart: (() => void) | undefined;
   #restarts = 0;
   /** Number of exits since the last healthy run. */
   #failedRuns = 0;
@@ -183,10 +204,11 @@ export class AppProcess {
   #lastEnd = '';
   #stopListeners: (() => void)[] = [];
 
-  constructor(options: AppProcessOptions) {
+  constructor(options: AppProcessOptions, host = SYSTEM) {
+    this.#host = host;
     this.#options = options;
     this.#timing = { ...DEFAULT_APP_TIMING, ...options.timing };
-    this.#log = limitedLog(options.log, () => performance.now());
+    this.#log = limitedLog(options.log, host.now_ms);
   }
 
   get status(): AppStatus {
@@ -229,7 +251,7 @@ export class AppProcess {
   /** Skips the remaining restart delay. */
   skipRestartDelay(): void {
     if (!this.#wanted || this.#run !== undefined) return;
-    clearTimeout(this.#restartTimer);
+    this.#cancelRestart?.();
     this.#failedRuns = 0;
     this.#restart();
   }
@@ -241,7 +263,7 @@ export class AppProcess {
    */
   stop(exit_ms = 0): Promise<void> {
     this.#wanted = false;
-    clearTimeout(this.#restartTimer);
+    this.#cancelRestart?.();
     if (this.#run === undefined) return Promise.resolve();
     const stopped = new Promise<void>((resolve) => this.#stopListeners.push(resolve));
     this.#run.end(exit_ms);
@@ -291,7 +313,7 @@ export class AppProcess {
 
   #begin(): void {
     const { callbacks, chooseState, mustLoad, command, openListener, source, watch, log } = this.#options;
-    this.#run = new AppRun({
+    this.#run = this.#host.startRun({
       command,
       openListener,
       source,
@@ -363,13 +385,13 @@ export class AppProcess {
     this.#lastEnd = end.reason;
     if (end.was_copied) {
       this.#options.log('info', 'app-copied', `the application ${end.reason}; restarting it`);
-      this.#restartTimer = setTimeout(() => this.#begin(), this.#timing.copy_pause_ms);
+      this.#cancelRestart = this.#host.after(this.#timing.copy_pause_ms, () => this.#begin());
       return;
     }
     this.#suspects = end.suspects ?? this.#suspects;
     const delay_ms = this.#nextDelay(end);
     // Set before any report, whose handler may call `stop` and must then find the timer to cancel.
-    this.#restartTimer = setTimeout(() => this.#restart(), delay_ms);
+    this.#cancelRestart = this.#host.after(delay_ms, () => this.#restart());
     this.#countCrash(end);
     const where = end.entry === undefined ? '' : ` while processing entry ${end.entry}`;
     const text = `the application ${end.reason}${where}; restarting it in ${delay_ms} ms`;

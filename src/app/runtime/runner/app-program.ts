@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { checkCommand, type CommandOptions } from '../../../process/app-command.js';
 import { OWN_VERSIONS } from './app-version.js';
-import { VersionWatch } from './version-watch.js';
+import { VersionWatch, type ProgramFiles } from './version-watch.js';
 import type { Log } from '../../../common/logging.js';
 import { OptionError } from '../../../cluster/common/options.js';
 import { packageDirectory } from '../../../cluster/common/version.js';
@@ -19,6 +19,8 @@ export interface AppProgramOptions {
   /** The explicit version (`--app-version`). */
   readonly version?: string | undefined;
   readonly log: Log;
+  /** The files of a program that is not on this machine's disk, as in the simulator. */
+  readonly files?: ProgramFiles | undefined;
   /** Overrides the process ID in tests. */
   readonly pid?: number;
 }
@@ -35,9 +37,9 @@ export class AppProgram {
     private readonly options: AppProgramOptions,
     onVersion: (version: string | undefined) => void,
   ) {
-    const { command, flag, version: given, log } = options;
+    const { command, flag, version: given, files, log } = options;
     this.command = command === undefined ? undefined : commandOf(command, flag);
-    this.versions = new VersionWatch({ given, command: this.command, log, onVersion });
+    this.versions = new VersionWatch({ given, command: this.command, files, log, onVersion });
   }
 
   /**
@@ -45,7 +47,7 @@ export class AppProgram {
    * joins the cluster.
    */
   async check(): Promise<void> {
-    if (this.command !== undefined) {
+    if (this.command !== undefined && this.options.files === undefined) {
       const checked = await checkCommand(this.command);
       if (!checked.ok) throw new OptionError(checked.text);
       const { log, pid = process.pid } = this.options;

@@ -2,6 +2,8 @@ import type { Log } from '../../../common/logging.js';
 import { AppVersions, type AppVersion } from './app-version.js';
 import type { CommandOptions } from '../../../process/app-command.js';
 
+export type ProgramFiles = Pick<AppVersions, 'find'>;
+
 export interface VersionWatchOptions {
   /** The explicit version (`--app-version`). */
   readonly given: string | undefined;
@@ -10,6 +12,8 @@ export interface VersionWatchOptions {
   readonly log: Log;
   /** Called before a different version runs, with undefined if the version cannot be determined. */
   readonly onVersion?: ((version: string | undefined) => void) | undefined;
+  /** Scans the program's files. By default, these are the files of `command`. */
+  readonly files?: ProgramFiles | undefined;
   /** Overrides `SCAN_WAIT_MS` in tests. */
   readonly wait_ms?: number;
 }
@@ -22,7 +26,7 @@ const SCAN_WAIT_MS = 50;
 /** Tracks the application version that runs or would run on this node. */
 export class VersionWatch {
   readonly #options: VersionWatchOptions;
-  readonly #versions: AppVersions | undefined;
+  readonly #versions: ProgramFiles | undefined;
   #version: string | undefined;
   #dependencies: AppVersion['dependencies'];
   #scanning: Promise<void> | undefined;
@@ -38,10 +42,10 @@ export class VersionWatch {
   #is_self_modifying = false;
 
   constructor(options: VersionWatchOptions) {
-    const { given, command } = options;
+    const { given, command, files } = options;
     this.#options = options;
     this.#version = given;
-    if (given === undefined && command !== undefined) this.#versions = new AppVersions(command);
+    if (given === undefined && command !== undefined) this.#versions = files ?? new AppVersions(command);
   }
 
   get version(): string | undefined {

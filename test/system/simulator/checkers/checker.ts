@@ -14,6 +14,7 @@ import type { Counters } from '../report/counters.js';
 import { mustHold } from '../report/failure.js';
 import type { Trace } from '../report/trace.js';
 import { Tables, type JournalStart } from './compaction.js';
+import { ExpectedCalls } from './calls.js';
 import { LogModel } from './model.js';
 import type { Rules } from './program.js';
 import { Times } from './times.js';
@@ -58,6 +59,10 @@ export class Checker {
   #generation = 0;
 
   /** `nodes` of the `machines` are voters initially. */
+  readonly calls = new ExpectedCalls();
+  /** Called when a client is sent the response to a write. */
+  onAcknowledged: () => void = () => undefined;
+
   constructor(
     nodes: number,
     has_app: boolean,
@@ -79,6 +84,7 @@ export class Checker {
     if (round > 0) this.#counters.add('commit at a round above 0');
     if (isNoOp(decree)) this.#counters.add('no-op chosen');
     this.#checkReleases(entry, decree);
+    this.calls.onChosen(decree);
     for (; this.#generation < this.votes.generation; this.#generation++) {
       this.#counters.add('voters have changed');
     }
@@ -445,6 +451,8 @@ export class Checker {
     const response = this.model.responseTo(entry);
     this.#mustBeActiveVersion(node, entry, value);
     this.model.responses.recordResponse(entry, value);
+    this.calls.onAcknowledged(entry);
+    this.onAcknowledged();
     mustHold(
       this.model.entryOf(request.id, request.no) === entry && response === value,
       '8 once',

@@ -6,6 +6,15 @@ export interface Rules {
   readonly salt: number;
   /** One value in this many is treated differently. */
   readonly one_of: number;
+  /** Whether its responses to writes hide its state, so that only reads reveal a difference. */
+  readonly is_opaque?: boolean;
+  /** Whether it requests the time, and a call for some values. */
+  readonly makes_calls?: boolean;
+}
+
+/** Whether a version that makes calls requests one for this value. */
+export function requestsCall(value: string): boolean {
+  return crc32(`call ${value}`) % 3 === 0;
 }
 
 /** Sets an alarm or, without `at_ms`, cancels it. */
@@ -54,11 +63,11 @@ export class Program {
   constructor(public rules: Rules = FIRST_RULES) {}
 
   apply(value: string): string {
-    const { salt, one_of } = this.rules;
+    const { salt, one_of, is_opaque = false } = this.rules;
     this.#count++;
     this.#hash = crc32(value, this.#hash);
     if (salt !== 0 && crc32(value) % one_of === 0) this.#hash = crc32(String(salt), this.#hash);
-    return `${this.#count}:${this.#hash.toString(36)}:${value}`;
+    return is_opaque ? `ok:${value}` : `${this.#count}:${this.#hash.toString(36)}:${value}`;
   }
 
   /** Serves a read. The response shows how many values were applied. */

@@ -12,13 +12,16 @@ import {
   type AppSource,
 } from '../../../../src/net/log/app-stream.js';
 import { LogTime } from '../../../../src/net/log/log-time.js';
-import type { PendingActions } from '../../../../src/net/log/pending-actions.js';
-import { Program, alarmsOf, type Rules } from '../checkers/program.js';
+import { digestOfActions, type PendingActions } from '../../../../src/net/log/pending-actions.js';
+import { Program, alarmsOf, requestsCall, type Rules } from '../checkers/program.js';
 import { mustHold, SimulationFailure } from '../report/failure.js';
 import type { Core, Process } from './process.js';
 import type { Records } from './records.js';
 
 const RESTART_MS = 100;
+
+/** The target of the program's calls. */
+export const CALL_NAME = 'mail';
 
 /** In one of this many clusters the application does not serve reads. */
 const CLUSTERS_WITH_IGNORANT_APP = 5;
@@ -38,7 +41,7 @@ export interface AppHost<State extends LoadFile = LoadFile> {
   readonly mayChooseAgain: (error: unknown) => boolean;
   onAttached(first: Entry, reads: boolean, state: State | undefined): void;
   onDetached(): void;
-  onResponse(entry: Entry, value: string): void;
+  onResponse(entry: Entry, value: string, actions_digest: number): void;
   /** A duplicate response, which must be ignored. */
   onDuplicateResponse(entry: Entry, value: string): void;
   onReadResponse(ticket: ReadTicket, value: string): void;
@@ -46,6 +49,8 @@ export interface AppHost<State extends LoadFile = LoadFile> {
   onLoadFailed(state: LoadFile): void;
   /** It crashed while the response to `entry` was due. */
   onEnded(entry: Entry | undefined): void;
+  /** Set if the host starts the next process. It is called after an exit at which `entry` was due. */
+  readonly onExited?: (entry: Entry | undefined) => void;
 }
 
 /** The allowed verdicts on a duplicate response. Its entry may already be forgotten. */
@@ -126,13 +131,17 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     }
     this.#files = new AppFiles((busy) => this.host.onBusy(busy));
     if (state !== undefined) this.#queue.push(this.#files.load(state));
-    const source = this.core.time?.timekeeper;
+    const source = this.wants_time ? this.core.time?.timekeeper : undefined;
     const time = source && new LogTime(source, state?.time_ms);
     this.#stream = new AppStream(first, this.host.source, MAX_UNANSWERED_ENTRIES, time, state?.open);
     this.#reads = new AppReads(time);
     const reads = this.process.world.plan.seed % CLUSTERS_WITH_IGNORANT_APP !== 0;
     this.host.onAttached(first, reads, state);
     this.feed();
+  }
+
+  get wants_time(): boolean {
+    return this.process.world.plan.time !== undefined || this.host.rules?.makes_calls === true;
   }
 
   #startLater(why: string): void {
@@ -193,17 +202,13 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     if (!this.#killed && this.#stream !== undefined) this.#restart();
   }
 
-  /** Like `restart`, even if it has not attached yet. */
-  renew(): void {
-    if (this.#stream !== undefined) return this.restart();
-    this.#drop();
-    if (!this.#killed) this.#start();
-  }
-
   #restart(): void {
+    const due = this.#stream?.first_unanswered;
     this.#drop();
     this.host.onDetached();
-    this.#start();
+    if (this.host.onExited === undefined) return this.#start();
+    this.#killed = true;
+    this.host.onExited(due);
   }
 
   hang(for_ms: number): void {
@@ -262,7 +267,9 @@ export class AppProcess<State extends LoadFile = LoadFile> {
       if (stream.mustWait(stored)) break;
       world.checker.onStreamed(machine.index, stored.entry, stored.decree);
       const message = stream.offer(stored);
-      world.checker.onOffered(stored.entry, message !== undefined, learner.committed);
+      if (message?.called === undefined) {
+        world.checker.onOffered(stored.entry, message !== undefined, learner.committed);
+      }
       if (message !== undefined) this.#queue.push(message);
     }
     while (this.#reads.isReady(stream.next)) this.#queue.push(this.#reads.take(stream.next));
@@ -307,21 +314,39 @@ export class AppProcess<State extends LoadFile = LoadFile> {
       this.#serveRead(sent);
       return this.feed();
     }
+    if (sent.called !== undefined) return this.#receiveOutcome(sent);
     const { entry, request } = sent;
     if (this.host.diesOf?.(textOf(sent.value)) === true) return this.crash();
     const value = this.#program.apply(textOf(sent.value));
     if (this.host.counts()) {
-      this.process.world.checker.onApplied(entry, value, this.core.state.learner.committed);
+      const { checker } = this.process.world;
+      checker.onApplied(entry, value, this.core.state.learner.committed);
+      if (this.host.rules?.makes_calls !== true) checker.calls.onExecutedWithoutCalls(entry);
     }
     const is_reordered = this.#reordered.delete(entry);
     if (is_reordered) this.#checkResponse(sent, value, ...AGAIN);
     else if (!request.noset) {
       this.#checkResponse(sent, value, 'answered');
-      this.host.onResponse(entry, value);
+      const call = this.#callsOf(sent);
+      if (call.length > 0) this.process.world.checker.calls.onRequested(entry);
+      const may_call = entry >= (this.core.state.learner.time?.calls_from ?? 0);
+      this.host.onResponse(entry, value, may_call ? digestOfActions({ call }) : 0);
     }
     const { random, plan, calm } = this.process.world;
     const is_odd = !calm && random.chance(plan.odd_answers ?? 0);
     if (is_odd && !is_reordered && !this.#killed) this.#misbehave(sent);
+    this.feed();
+  }
+
+  #callsOf({ value, called }: LogResponse): { readonly name: string; readonly value: string }[] {
+    const makes_calls = this.host.rules?.makes_calls === true && called === undefined;
+    return makes_calls && requestsCall(textOf(value)) ? [{ name: CALL_NAME, value: 'text' }] : [];
+  }
+
+  /** The outcome of a call does not change the program's state. */
+  #receiveOutcome(sent: LogResponse): void {
+    this.#checkResponse(sent, '', 'answered');
+    this.host.onResponse(sent.entry, '', 0);
     this.feed();
   }
 
@@ -336,7 +361,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   #useFile(sent: LogResponse): void {
     const { request, entry, save, load } = sent;
     const { machine, world } = this.process;
-    const { failures = 0 } = world.plan.snapshots ?? {};
+    const { failures = 0, save_ms = 0 } = world.plan.snapshots ?? {};
     const fate =
       !world.calm && world.random.chance(failures)
         ? world.random.pick(['dies', 'fails'] as const)
@@ -345,7 +370,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const program = this.#program;
     this.#working = true;
     const over = (value: string): void => {
-      world.schedule.after(world.random.between(0.1, 20), () =>
+      world.schedule.after(world.random.between(0.1, 20) + (save === undefined ? 0 : save_ms), () =>
         this.#deliver(run, () => {
           this.#working = false;
           if (fate !== 'succeeds') {
@@ -394,11 +419,9 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     }
   }
 
-  #checkResponse(
-    { entry, request, time_ms }: LogResponse,
-    value: string,
-    ...verdicts: AnswerVerdict['verdict'][]
-  ): void {
+  #checkResponse(sent: LogResponse, value: string, ...verdicts: AnswerVerdict['verdict'][]): void {
+    const { entry, request, time_ms } = sent;
+    const call = this.#callsOf(sent);
     const sets_alarms = this.process.world.plan.time?.pending_actions === true && time_ms !== undefined;
     const later = sets_alarms ? alarmsOf(this.#program.draw, time_ms) : [];
     const response = {
@@ -407,6 +430,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
       entry,
       value,
       ...(later.length > 0 && { later }),
+      ...(call.length > 0 && { call }),
     };
     const result = this.#stream?.check(response);
     mustHold(

@@ -1,136 +1,123 @@
+import type { AppRunOptions } from '../../../../src/app/runtime/runner/app-run.js';
+import type { ProgramRun } from '../../../../src/app/runtime/runner/app-process.js';
 import type { AppRead } from '../../../../src/core/types/effect.js';
+import { entry as entryOf, type Entry } from '../../../../src/core/types/ids.js';
 import type { PendingAction } from '../../../../src/core/types/pending-action.js';
-import type { Entry } from '../../../../src/core/types/ids.js';
-import {
-  CRASH_LOOP_THRESHOLD,
-  type AppProcessOptions,
-  type AppStatus,
-} from '../../../../src/app/runtime/runner/app-process.js';
-import type { Application } from '../../../../src/app/runtime/application.js';
-import type { AppRunner } from '../../../../src/app/runtime/application.js';
-import { isPoison, type Rules } from '../checkers/program.js';
+import { isPoison } from '../checkers/program.js';
+import { FIXED, rulesOf } from '../world/plan.js';
 import { AppProcess, type AppHost } from './app-process.js';
 import type { Core, Process } from './process.js';
 import type { Records } from './records.js';
 
-interface SimulatedProgram {
-  readonly rules: Rules | undefined;
-  /** Whether it can save and load its state. */
-  readonly saves: boolean;
-  /** One value in this many crashes it; none if undefined. */
-  readonly deadly_one_of: number | undefined;
+export interface AppRunDeps {
+  readonly core: Core;
+  readonly records: Records;
+  /** See `AppHost.counts`. */
+  readonly counts: () => boolean;
 }
 
-/** Runs a simulated program for the real `Application`, instead of processes and sockets. */
-export class AppRun implements AppRunner {
-  /** The current process; undefined while stopped. */
-  app: AppProcess | undefined;
-  #host: AppHost | undefined;
-  /** The entry of its last crash, and the number of consecutive crashes there. */
-  #death: { readonly entry: Entry; readonly times: number } | undefined;
+/** One start of the installed program, for the real `AppProcess`. It replaces the process and its socket. */
+export class AppRun implements ProgramRun {
+  readonly pid = undefined;
+  /** Undefined until the program has started, and after it has exited. */
+  program: AppProcess | undefined;
+  #attached_ms: number | undefined;
+  #is_over = false;
 
   constructor(
     private readonly process: Process,
-    private readonly core: Core,
-    private readonly records: Records,
-    private readonly program: SimulatedProgram,
-  ) {}
+    private readonly deps: AppRunDeps,
+    private readonly options: AppRunOptions,
+  ) {
+    this.#then(options.watch?.scan(), () => {
+      if (!this.#is_over) this.program = new AppProcess(process, deps.core, deps.records, this.#host());
+    });
+  }
 
-  with({ source, callbacks, chooseState }: AppProcessOptions, application: Application): this {
-    const { world } = this.process;
-    const { rules, saves, deadly_one_of } = this.program;
-    this.#host = {
+  #then<Result>(promise: Promise<Result> | undefined, act: (result: Result) => void): void {
+    this.process.world.stir();
+    void promise?.then((result) => this.process.world.enter(() => this.process.arrive(() => act(result))));
+  }
+
+  #host(): AppHost {
+    const { world, machine } = this.process;
+    const { source, callbacks, chooseState, watch } = this.options;
+    const rules = rulesOf(world.plan, machine.app_version);
+    const deadly_one_of = machine.app_version >= FIXED ? undefined : world.plan.versions?.deadly_one_of;
+    return {
       source,
       ...(rules && { rules }),
-      counts: () => {
-        // A node accepts any version until it has applied the entry that names one.
-        const is_named = world.checker.model.responses.version !== undefined;
-        if (is_named && this.core.state.learner.active_version === undefined) return false;
-        return !application.is_standby && application.answers.difference === undefined;
-      },
+      counts: this.deps.counts,
       diesOf: (value) => isPoison(value, deadly_one_of),
-      choose: saves ? chooseState : undefined,
+      choose: world.plan.snapshots === undefined ? undefined : chooseState,
       mayChooseAgain: () => true,
-      onAttached: (first, reads) => callbacks.onAttached(first, reads),
-      onDetached: () => callbacks.onDetached(true),
-      onResponse: (entry, value) => {
-        if (entry >= (this.#death?.entry ?? Infinity)) this.#death = undefined;
-        callbacks.onAnswer(entry, value, 0);
+      onAttached: (first, reads) => {
+        this.#attached_ms = world.schedule.now_ms;
+        callbacks.onAttached(first, reads, this.program?.wants_time === true);
+        this.#then(watch?.wasCopied(), (was_copied) => was_copied && this.#stop(true));
       },
+      onDetached: () => callbacks.onDetached(undefined, entryOf(0)),
+      onResponse: (entry, value, actions_digest) => callbacks.onAnswer(entry, value, actions_digest),
       onDuplicateResponse: () => undefined,
       onReadResponse: (ticket, value) => callbacks.onReadAnswered(ticket, value),
       onBusy: (busy) => callbacks.onBusy?.(busy),
-      onLoadFailed: (state) => callbacks.onLoadFailed?.(state),
-      onEnded: (entry) => {
-        const { entry: last, times = 0 } = this.#death ?? {};
-        this.#death = entry === undefined ? undefined : { entry, times: entry === last ? times + 1 : 1 };
-        callbacks.onProblem({
-          kind: 'exited',
-          text: 'the application has exited',
-          ...(entry !== undefined && { entry }),
-        });
+      onLoadFailed: (state) => !this.#is_over && callbacks.onLoadFailed?.(state),
+      onEnded: () => undefined,
+      onExited: (entry) => {
+        this.#is_over = true;
+        this.program = undefined;
+        this.#report(entry, false);
       },
     };
-    return this;
   }
 
-  /** Uses the same threshold as the real runner. */
-  get #failing_entry(): Entry | undefined {
-    const { entry, times = 0 } = this.#death ?? {};
-    return times >= CRASH_LOOP_THRESHOLD ? entry : undefined;
+  get app(): ProgramRun['app'] {
+    const { progress, busy } = this.program ?? {};
+    if (progress === undefined) return undefined;
+    const { next, first_unanswered: done = next, unanswered } = progress;
+    const saves = this.process.world.plan.snapshots === undefined ? undefined : { busy };
+    return { next, done, unanswered, saves } as ProgramRun['app'];
   }
 
-  get status(): AppStatus {
-    const { app } = this;
-    const progress = app?.progress;
-    return {
-      state: app === undefined ? 'stopped' : progress === undefined ? 'starting' : 'connected',
-      next: progress?.next,
-      done: progress?.first_unanswered ?? progress?.next,
-      unanswered: progress?.unanswered ?? 0,
-      saves: progress !== undefined && this.program.saves,
-      busy: app?.busy,
-      command: 'simulated',
-      pid: undefined,
-      restarts: 0,
-      last_end: '',
-      failing_entry: this.#failing_entry,
-      hanging_entry: undefined,
-    };
-  }
-
-  start(): void {
-    if (this.#host !== undefined) {
-      this.app ??= new AppProcess(this.process, this.core, this.records, this.#host);
-    }
-  }
-
-  stop(): Promise<void> {
-    this.kill();
-    return Promise.resolve();
-  }
-
-  kill(): void {
-    this.app?.kill();
-    this.app = undefined;
-  }
-
-  /** It already starts as soon as possible. */
-  skipRestartDelay(): void {}
-
-  restart(): void {
-    this.app?.renew();
+  get pending_actions(): ProgramRun['pending_actions'] {
+    return this.program?.pending_actions;
   }
 
   wake(): void {
-    this.app?.feed();
+    this.program?.feed();
   }
 
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
-    return this.app?.save(entry, file) ?? Promise.reject(new Error('no application is attached'));
+    return this.program?.save(entry, file) ?? Promise.reject(new Error('no application is attached'));
   }
 
   read(index: Entry, reads: readonly AppRead[]): void {
-    this.app?.read(index, reads);
+    this.program?.read(index, reads);
+  }
+
+  end(): void {
+    this.#stop(false);
+  }
+
+  #stop(was_copied: boolean): void {
+    if (this.#is_over) return;
+    this.#is_over = true;
+    this.program?.kill();
+    this.program = undefined;
+    this.#report(undefined, was_copied);
+  }
+
+  #report(entry: Entry | undefined, was_copied: boolean): void {
+    const { schedule } = this.process.world;
+    const connected_ms = this.#attached_ms === undefined ? undefined : schedule.now_ms - this.#attached_ms;
+    const end = {
+      reason: 'has exited',
+      is_damaged: false,
+      entry,
+      suspects: undefined,
+      connected_ms,
+      was_copied,
+    };
+    schedule.after(1, () => this.process.arrive(() => this.options.onOver(end)));
   }
 }

@@ -1,6 +1,7 @@
 import { isBehind, target } from '../../../../src/core/liveness/catchup.js';
 import { agentIndex, type AgentIndex } from '../../../../src/core/types/ids.js';
-import { isRemoved } from '../../../../src/core/types/membership.js';
+import type { Scheduler } from '../../../../src/app/scheduler.js';
+import { indexOf, isRemoved } from '../../../../src/core/types/membership.js';
 import type { Ports } from '../../../../src/driver/ports.js';
 import { MembershipChanges } from '../../../../src/cluster/members/changes.js';
 import { Handover } from '../../../../src/cluster/members/handover.js';
@@ -26,6 +27,9 @@ interface LastGreeting {
   readonly at_ms: number;
   readonly behind: number;
   readonly journal: string;
+  /** The greeting's number, and the last number that its sender had received from this node. */
+  readonly count: number;
+  readonly heard: number | undefined;
   readonly reported: ReportedState;
 }
 
@@ -33,8 +37,9 @@ interface LastGreeting {
 export interface ChangingApp {
   readonly peerState: AppReport;
   readonly condition_inputs: ConditionInputs;
+  readonly scheduler: Pick<Scheduler, 'calls'>;
   /** Called for each greeting from a member. */
-  onGreeting(from: AgentIndex): void;
+  onGreeting(from: AgentIndex, report: AppReport): void;
 }
 
 const NO_APP: ConditionInputs = {
@@ -71,6 +76,7 @@ export class ClusterMembers {
       journalOf: (peer: AgentIndex) => this.#greetings.get(peer)?.journal ?? '',
       whyNotAll: (_format: number, isExempt?: (peer: AgentIndex) => boolean) => {
         const { older, counters } = process.world;
+        if (this.app() !== undefined) return this.#whyUnknownRelease(isExempt);
         if (older === undefined || isExempt?.(agentIndex(older)) === true) return undefined;
         counters.add(REFUSED);
         return 'a member runs the first release';
@@ -86,7 +92,12 @@ export class ClusterMembers {
         done();
       });
     const conditions = (): BlockingCondition[] => conditionsOf(state, this.app()?.condition_inputs ?? NO_APP);
-    this.handover = new Handover({ state, peers, driver, after, conditions, now_ms });
+    const drainCalls = (onDrained: () => void): (() => void) => {
+      const calls = this.app()?.scheduler.calls;
+      if (calls === undefined) onDrained();
+      return calls?.drain(onDrained) ?? ((): void => undefined);
+    };
+    this.handover = new Handover({ state, peers, driver, after, conditions, now_ms, drainCalls });
     this.#changes = new MembershipChanges({
       state,
       peers,
@@ -100,6 +111,16 @@ export class ClusterMembers {
       handOver: async () => !this.handover.is_in_progress && (await this.handover.transfer(undefined)).ok,
     });
     this.tiebreaker = this.#newTiebreaker(randomHex, after);
+  }
+
+  /** Like a real node, this one knows the release only of a member that has greeted it since its start. */
+  #whyUnknownRelease(isExempt: (peer: AgentIndex) => boolean = () => false): string | undefined {
+    const { config, learner } = this.core.state;
+    const unknown = learner.membership.members.find((member) => {
+      const peer = indexOf(member);
+      return member.role !== 'gone' && peer !== config.self && !isExempt(peer) && !this.#greetings.has(peer);
+    });
+    return unknown && `member ${unknown.id} has not reported its release`;
   }
 
   #newTiebreaker(randomHex: () => string, after: Ports['after']): Tiebreaker | undefined {
@@ -149,7 +170,16 @@ export class ClusterMembers {
     const pair = this.tiebreaker && {
       pair: { tiebreaker: this.tiebreaker.report, ineligible: this.handover.ineligible },
     };
-    const greeting: PeerGreeting = { committed, membership, journal: machine.journal, ...about, ...pair };
+    const heard = new Map([...this.#greetings].map(([peer, { count }]) => [peer, count]));
+    const numbers = { count: ++network.greetings, heard };
+    const greeting: PeerGreeting = {
+      committed,
+      membership,
+      journal: machine.journal,
+      ...numbers,
+      ...about,
+      ...pair,
+    };
     for (const [peer, listener] of network.machines.entries()) {
       if (peer === machine.index || network.isCut(machine.index, peer)) continue;
       schedule.after(network.delay_ms(), () => listener.onGreeting(machine.self, greeting));
@@ -157,7 +187,8 @@ export class ClusterMembers {
   }
 
   /** Handles a peer's greeting. */
-  onGreeting(from: AgentIndex, { committed, membership, journal, app, pair }: PeerGreeting): void {
+  onGreeting(from: AgentIndex, greeting: PeerGreeting): void {
+    const { committed, membership, journal, count, heard, app, pair } = greeting;
     const { state, driver } = this.core;
     const known = Math.max(state.learner.committed, target(state));
     const behind = Math.max(0, known - committed);
@@ -167,6 +198,8 @@ export class ClusterMembers {
       at_ms: this.ports.clock.now_ms(),
       behind,
       journal,
+      count,
+      heard: heard.get(state.config.self),
       reported: pair ? { ...reported, ...pair, committed } : reported,
     });
     const is_newer = membership.no > state.learner.membership.no;
@@ -177,7 +210,7 @@ export class ClusterMembers {
     this.handover.onGreeting(from);
     this.handover.transferIfStuck();
     this.poll();
-    this.app()?.onGreeting(from);
+    if (app !== undefined) this.app()?.onGreeting(from, app);
   }
 
   #peerState(peer: AgentIndex): PeerState {

@@ -35,6 +35,7 @@ import { Records } from './records.js';
 import { isForOlder, REFUSED } from './releases.js';
 import { ProcessSnapshots } from './snapshots.js';
 import { VersionedApp, type StoredResponses } from './versioned-app.js';
+import type { StopRequest } from '../../../../src/server/leave.js';
 import { claimsLeadership } from '../../../../src/cluster/members/isolation.js';
 
 /** Datagrams that a socket buffers while the process is paused. */
@@ -79,8 +80,10 @@ export class Incarnation implements Core {
   readonly #app: NodeApp;
   /** `#app`, if application versions change. */
   readonly versioned: VersionedApp | undefined;
-  /** Set if the application requests the time. */
-  readonly time: ProcessTime | undefined;
+  /** Set if the application requests the time, and its version never changes. */
+  readonly steady_time: ProcessTime | undefined;
+  /** Whether an orderly stop has begun. */
+  is_leaving = false;
   /** Collects the effects while fuzzed packets are checked. */
   #wanted: Effect[] | undefined;
 
@@ -102,8 +105,8 @@ export class Incarnation implements Core {
     this.#connections = new Connections(this.#process, this, this.#records, this.#snapshots);
     this.#ports = new SimulatedPorts(this.#process, (end) => this.#connections.track(end));
     const log: Log = (level, code) => this.#note(level, code);
-    if (plan.time !== undefined) {
-      this.time = new ProcessTime(this.#process, this, this.#ports, () => this.app);
+    if (plan.time !== undefined && plan.versions === undefined) {
+      this.steady_time = new ProcessTime(this.#process, this, this.#ports, () => this.app);
     }
     this.driver = new Driver({
       state,
@@ -114,7 +117,7 @@ export class Incarnation implements Core {
       attachments: store,
       is_replica: plan.attachments?.raise_ms !== undefined && plan.witness !== machine.index,
       step: (event) => this.#step(event),
-      ...(this.time && { ahead: this.time.timekeeper.ahead }),
+      ahead: (message) => this.time?.timekeeper.ahead(message),
       log,
       limited_log: log,
       log_debug: false,
@@ -135,6 +138,10 @@ export class Incarnation implements Core {
       this.versioned = this.#newVersionedApp(journal, responses, snapshots, this.members);
     }
     this.#app = this.versioned ?? new SteadyApp(this.#process, this, this.#records, this.#snapshots?.states);
+  }
+
+  get time(): Pick<ProcessTime, 'timekeeper'> | undefined {
+    return this.versioned === undefined ? this.steady_time : { timekeeper: this.versioned.scheduler.time };
   }
 
   #replay(records: readonly JournalRecord[], store: NodeSnapshots['attachments'] | undefined): void {
@@ -161,6 +168,7 @@ export class Incarnation implements Core {
       snapshots,
       members,
       after,
+      clock,
       now_ms: clock.now_ms,
       randomHex: () => this.#randomHex(),
       log: (level, code, text) => {
@@ -221,14 +229,14 @@ export class Incarnation implements Core {
       }),
       (member) => this.members?.peers.peerState(member).saved,
     );
-    this.versioned?.attach();
+    if (this.versioned !== undefined) await this.versioned.attach();
   }
 
   begin(): void {
     this.driver.dispatch({ type: 'start' });
     this.members?.beat();
     this.members?.tiebreaker?.start();
-    this.time?.beat();
+    this.steady_time?.beat();
     this.#app.begin();
     this.#attachments?.begin();
   }
@@ -237,7 +245,7 @@ export class Incarnation implements Core {
     this.#process.dead = true;
     this.driver.stop();
     this.#large_values.stop();
-    this.time?.stop();
+    this.steady_time?.stop();
     this.members?.stop();
     this.#app.kill();
     this.#connections.stop(power);
@@ -250,9 +258,9 @@ export class Incarnation implements Core {
   }
 
   /** The part of a graceful shutdown that concerns application versions. The process may exit afterwards. */
-  async leave(): Promise<void> {
-    await this.members?.handover.beforeStop();
-    await this.versioned?.beforeStop();
+  async leave(request: StopRequest): Promise<void> {
+    this.is_leaving = true;
+    await this.versioned?.leave(request);
     this.driver.stop();
     this.#has_left = true;
     await this.versioned?.close();
@@ -462,7 +470,7 @@ export class Incarnation implements Core {
       onHandled: () => {
         this.watches.poll();
         this.versioned?.handled();
-        this.time?.poll();
+        this.steady_time?.poll();
         this.#ports.flush();
       },
       onNote: () => undefined,

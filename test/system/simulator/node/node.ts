@@ -67,8 +67,9 @@ export class Node implements Listener, Machine, CheckedNode {
   snapshot_damaged = false;
   /** It has detected damage in its journal and no longer takes part. */
   refused = false;
-  /** The application version of the next process. */
+  /** The version of the application's installed files. */
   app_version = 0;
+  given_version: number | undefined;
   /** The next process crashes after this many file operations. */
   dies_after: number | undefined;
   readonly timerSpeed: number;
@@ -372,6 +373,17 @@ export class Node implements Listener, Machine, CheckedNode {
 
   /** Kills the process. */
   crash(power: boolean): void {
+    if (this.#boot !== undefined) this.world.disturb();
+    this.#end(power);
+  }
+
+  /** Ends the process after an orderly stop, and restarts it later. */
+  exitFor(down_ms: number): void {
+    this.#end(false);
+    this.world.schedule.after(down_ms, () => this.start());
+  }
+
+  #end(power: boolean): void {
     const boot = this.#boot;
     if (boot === undefined) return;
     this.world.trace.note('crash', this.index, power ? 'power' : 'kill');

@@ -23,8 +23,10 @@ export interface Machine {
   readonly agents: readonly Address[];
   /** Factor by which its timers are prolonged. */
   readonly timerSpeed: number;
-  /** The installed application version, counted from 0. */
+  /** The version of the application's installed files, counted from 0. */
   readonly app_version: number;
+  /** The version that the operator passes to `--app-version`, if it is not that of the files. */
+  readonly given_version: number | undefined;
   /** Whether one of its snapshots was corrupted. */
   readonly snapshot_damaged: boolean;
   /** File access for the application. */

@@ -1,7 +1,7 @@
 import type { Log } from '../../../../src/common/logging.js';
 import type { AppRead } from '../../../../src/core/types/effect.js';
 import type { PendingAction } from '../../../../src/core/types/pending-action.js';
-import type { AgentIndex, Entry } from '../../../../src/core/types/ids.js';
+import { entry as entryOf, type AgentIndex, type Entry } from '../../../../src/core/types/ids.js';
 import { isBehind, target } from '../../../../src/core/liveness/catchup.js';
 import { indexOfAddress } from '../../../../src/core/types/address.js';
 import type { After } from '../../../../src/driver/ports.js';
@@ -24,7 +24,12 @@ import type { AgentState } from '../../../../src/core/state/state.js';
 import { DIRECTORY } from '../world/disk.js';
 import type { Listener } from '../world/network.js';
 import { versionName } from '../world/plan.js';
-import type { AppProcess } from './app-process.js';
+import { AppProcess as Supervisor } from '../../../../src/app/runtime/runner/app-process.js';
+import { Scheduler } from '../../../../src/app/scheduler.js';
+import type { Clock } from '../../../../src/driver/clock.js';
+import { leave, type StopRequest } from '../../../../src/server/leave.js';
+import { CALL_NAME, type AppProcess } from './app-process.js';
+import { SnapshotTest } from './snapshot-test.js';
 import { AppRun } from './app-run.js';
 import type { ChangingApp, ClusterMembers } from './cluster-members.js';
 import type { NodeApp } from './node-app.js';
@@ -35,6 +40,9 @@ import type { ConditionInputs } from '../../../../src/server/monitoring/conditio
 /** Interval at which responses are compared. */
 const COMPARE_MS = 200;
 const SEARCH_MS = 10;
+
+/** The duration of a call. */
+const CALL_MS = 5;
 
 /** The response metadata that a node keeps across restarts. */
 export interface StoredResponses {
@@ -60,6 +68,7 @@ interface VersionedAppDeps {
   readonly snapshots: NodeSnapshots;
   readonly members: ClusterMembers;
   readonly after: After;
+  readonly clock: Clock;
   readonly now_ms: () => number;
   readonly randomHex: () => string;
   readonly log: Log;
@@ -70,10 +79,10 @@ interface VersionedAppDeps {
  * simulated.
  */
 export class VersionedApp implements NodeApp, ChangingApp {
-  /** The version that was installed when the process started. */
-  readonly version: number;
   readonly #application: Application;
-  readonly #run: AppRun;
+  /** The latest start of the program. */
+  #run: AppRun | undefined;
+  readonly scheduler: Scheduler;
   readonly #versions: Versions;
   readonly skips: Skips;
   readonly #comparison: Comparison;
@@ -83,33 +92,85 @@ export class VersionedApp implements NodeApp, ChangingApp {
     private readonly process: Process,
     private readonly deps: VersionedAppDeps,
   ) {
-    const { core, records, stored, snapshots, after, log } = deps;
+    const { core, stored, after } = deps;
     const { state } = core;
+    this.#application = this.#newApplication();
+    this.scheduler = this.#newScheduler();
+    this.#recorder = new ResponseRecorder(state, stored.record, deps.now_ms, after);
+    this.#comparison = this.#newComparison();
+    this.#versions = this.#newVersions();
+    this.skips = this.#newSkips();
+  }
+
+  #newApplication(): Application {
+    const { process } = this;
+    const { core, records, stored, snapshots, after, now_ms, log } = this.deps;
     const { machine, world } = process;
-    this.version = machine.app_version;
-    const { rules, deadly_one_of } = world.plan.versions ?? {};
-    const { request_timeout_ms: hang_ms, app_follows } = state.config;
-    this.#run = new AppRun(process, core, records, {
-      rules: rules?.[this.version],
-      deadly_one_of,
-      saves: world.plan.snapshots !== undefined,
-    });
-    this.#application = new Application({
-      hang_ms,
+    const { is_named = false, leaves_file_open = false } = world.plan.versions ?? {};
+    const given = machine.given_version ?? (is_named ? machine.app_version : undefined);
+    const run_deps = { core, records, counts: () => this.#counts };
+    return new Application({
+      hang_ms: core.state.config.request_timeout_ms,
       states: snapshots.states,
       sent_responses: stored.record,
       note: stored.note,
       log,
       after,
       command: 'simulated',
-      version: versionName(this.version),
-      place: app_follows === true ? 'all' : 'leader',
-      run: (options) => this.#run.with(options, this.#application),
+      version: given === undefined ? undefined : versionName(given),
+      files: { find: () => Promise.resolve({ version: versionName(machine.app_version) }) },
+      place: core.state.config.app_follows === true ? 'all' : 'leader',
+      newSnapshotCheck: leaves_file_open ? (app) => new SnapshotTest(app) : undefined,
+      run: (options) =>
+        new Supervisor(options, {
+          after,
+          now_ms,
+          startRun: (run_options) => (this.#run = new AppRun(process, run_deps, run_options)),
+        }),
     });
-    this.#recorder = new ResponseRecorder(state, stored.record, deps.now_ms, after);
-    this.#comparison = this.#newComparison();
-    this.#versions = this.#newVersions();
-    this.skips = this.#newSkips();
+  }
+
+  /** Whether the program's responses and state must match the log. */
+  get #counts(): boolean {
+    // A node accepts any version until it has applied the entry that names one.
+    const is_named = this.process.world.checker.model.responses.version !== undefined;
+    if (is_named && this.deps.core.state.learner.active_version === undefined) return false;
+    return !this.#application.is_standby && this.#application.answers.difference === undefined;
+  }
+
+  #newScheduler(): Scheduler {
+    const { core, stored, members, clock, after, randomHex, log } = this.deps;
+    const { world, machine } = this.process;
+    const target = { name: CALL_NAME, is_once: false, file: '', args: [], env: {} };
+    const options = { options: {}, identity: {}, earlier: entryOf(0), record: stored.record, clock, log };
+    return new Scheduler(
+      {
+        ...options,
+        state: core.state,
+        application: this.#application,
+        programs: new Map([[CALL_NAME, target]]),
+      },
+      () => members.peers,
+      () => this.#versions.unanswered_from,
+      (event) => core.driver.dispatch(event),
+      {
+        after,
+        randomHex,
+        wall_ms: () => world.time_ms + (world.clocks.get(machine.index) ?? 0),
+        run: (_target, { key, onOver }) => {
+          world.checker.calls.onMade(Number(key.split('.').at(-2)));
+          world.counters.add('calls made');
+          return {
+            end: after(CALL_MS, () => onOver({ outcome: 'done', answer: '', reason: '', has_started: true })),
+          };
+        },
+      },
+    );
+  }
+
+  /** The name of the version that the node reports. */
+  get version(): string | undefined {
+    return this.#application.version;
   }
 
   #newComparison(): Comparison {
@@ -195,11 +256,13 @@ export class VersionedApp implements NodeApp, ChangingApp {
 
   /** The entry at which it crashes repeatedly, if any. */
   get failing_entry(): Entry | undefined {
-    return this.#run.status.failing_entry;
+    const { summary } = this.#application;
+    const failing = 'failing_entry' in summary ? summary.failing_entry : null;
+    return failing === null ? undefined : entryOf(failing);
   }
 
   get program(): AppProcess | undefined {
-    return this.#run.app;
+    return this.#run?.program;
   }
 
   get versions(): Versions {
@@ -207,11 +270,17 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   /** Called once the journal is open. */
-  attach(): void {
+  async attach(): Promise<void> {
+    await this.#application.check();
     const { core, journal } = this.deps;
     const { state, driver } = core;
     const known = (): Entry => (isBehind(state) ? target(state) : state.learner.committed);
-    this.#application.attach(logSource(state, journal), driver, known, state.learner);
+    this.#application.attach(
+      { ...logSource(state, journal), time: this.scheduler.time },
+      driver,
+      known,
+      state.learner,
+    );
     driver.dispatch({ type: 'app-version', version: this.#application.version });
   }
 
@@ -227,6 +296,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
   handled(): void {
     this.deps.stored.unanswered_index.handled();
     this.#recorder.soon();
+    this.scheduler.poll();
   }
 
   #compareIn(ms: number): void {
@@ -257,7 +327,8 @@ export class VersionedApp implements NodeApp, ChangingApp {
     this.#versions.finished();
   }
 
-  onGreeting(from: AgentIndex): void {
+  onGreeting(from: AgentIndex, report: AppReport): void {
+    this.scheduler.time.onGreeting(from, report);
     this.#versions.onGreeting(from);
   }
 
@@ -278,7 +349,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   get peerState(): AppReport {
-    return this.#versions.app_report;
+    return { ...this.#versions.app_report, ...this.scheduler.time.greeting };
   }
 
   get condition_inputs(): ConditionInputs {
@@ -289,14 +360,17 @@ export class VersionedApp implements NodeApp, ChangingApp {
     };
   }
 
-  /** Prepares for a graceful shutdown while the peers keep running. */
-  beforeStop(): Promise<void> {
-    return this.#versions.beforeStop();
+  /** Performs the part of an orderly stop during which the node still votes. */
+  leave(request: StopRequest): Promise<void> {
+    const { core, members } = this.deps;
+    const parts = { application: this.#application, versions: this.#versions, handover: members.handover };
+    return leave({ ...parts, state: core.state, hasEnded: () => this.process.dead }, request);
   }
 
   /** Stops responding. The metadata for the next incarnation is durable when this resolves. */
   async close(): Promise<void> {
     const { note, unanswered_index } = this.deps.stored;
+    this.scheduler.stop();
     await this.#application.end();
     this.#versions.stop();
     await this.#recorder.stop();
@@ -304,6 +378,6 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   kill(): void {
-    this.#run.kill();
+    this.program?.kill();
   }
 }

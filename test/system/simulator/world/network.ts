@@ -23,6 +23,9 @@ export interface PeerGreeting {
   readonly committed: Entry;
   readonly membership: Membership;
   readonly journal: string;
+  /** The greeting's number, and the last number that its sender has received from each machine. */
+  readonly count: number;
+  readonly heard: ReadonlyMap<number, number>;
   /** Its application report, if versions change. */
   readonly app?: AppReport & Pick<Greeting, 'unfit' | 'unfit_code'>;
 }
@@ -54,6 +57,8 @@ const STREAM_RETRY_MS = 100;
 
 /** The simulated network: partitions, and the loss, delay and duplication of datagrams and streams. */
 export class Network {
+  /** The number of greetings so far, with which the senders number them. */
+  greetings = 0;
   /** The machines by index. Clients accept no connections. */
   machines: readonly Listener[] = [];
   /** Applies between the founding members, in addition to the cuts. */

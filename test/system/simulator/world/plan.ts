@@ -9,6 +9,9 @@ export type Target = number | 'leader';
 /** A directed link between two targets. */
 export type Cut = readonly [from: Target, to: Target];
 
+/** SIGTERM, Done, SIGKILL or a power failure. */
+export type Exit = 'stop' | 'done' | 'kill' | 'power';
+
 /** One action of the nemesis. */
 export type Action =
   | {
@@ -104,10 +107,13 @@ export type Action =
       readonly node: number | 'all';
       /** Index in `VersionsPlan.rules`. */
       readonly version: number;
-      /** SIGTERM, SIGKILL or a power failure. */
-      readonly how: 'stop' | 'kill' | 'power';
+      readonly how: Exit;
       readonly down_ms: number;
     }
+  /** Replaces the application's files on every machine, and restarts nothing. */
+  | { readonly kind: 'install'; readonly version: number }
+  /** The machine fails for good. */
+  | { readonly kind: 'lose'; readonly node: number }
   /** SIGTERM in a cluster with a tiebreaker. */
   | { readonly kind: 'stop'; readonly node: Target; readonly down_ms: number }
   | { readonly kind: 'bucket-outage'; readonly node: Target; readonly for_ms: number }
@@ -178,6 +184,8 @@ export interface SnapshotPlan {
   readonly failures: number;
   /** Probability of a transient error when a snapshot file is opened, read or renamed. Default 0. */
   readonly refusals?: number;
+  /** The time that `save` takes at least. Default 0. */
+  readonly save_ms?: number;
 }
 
 /** The application versions of a run. All machines start with the first. */
@@ -188,6 +196,12 @@ export interface VersionsPlan {
   readonly deaths: number;
   /** One value in this many crashes every version until its entry is skipped. By default none does. */
   readonly deadly_one_of?: number;
+  /** Whether the nodes are started with `--app-version`. Otherwise they derive the version from the files. */
+  readonly is_named?: boolean;
+  /** Whether the application leaves its snapshot open, so that the node restarts it once as a test. */
+  readonly leaves_file_open?: boolean;
+  /** Whether the healing leaves every machine running. Otherwise it ends a random minority. */
+  readonly heals_all?: boolean;
 }
 
 /** The application requests the time while wall clocks jump. */
@@ -215,6 +229,19 @@ export interface BucketPlan {
   readonly flaw?: (typeof BUCKET_FLAWS)[number];
   /** Probability of each fault per request: a lost request, a lost response, and a delay of either. */
   readonly faults: number;
+}
+
+/** Added to the index of a version whose crash on a poison request has been fixed. */
+export const FIXED = 100;
+
+/** The behaviour of a version, which may be a fixed one. */
+export function rulesOf({ versions }: Plan, version: number): Rules | undefined {
+  return versions?.rules[version % FIXED];
+}
+
+/** The inverse of `versionName`. */
+export function versionIndex(name: string): number {
+  return Number.parseInt(name.slice(1), 10);
 }
 
 /** The name of a version in the log and in greetings. */

@@ -36,6 +36,10 @@ export class World {
   readonly drafts: Drafts | undefined;
   /** Set if the plan has a firewall. */
   link_checks: LinkChecks | undefined;
+  /** The end of the latest fault. Orderly stops and installations are not faults. */
+  disturbed_ms = -Infinity;
+  /** The last time at which a node began or ended an orderly stop, and how many are in one now. */
+  readonly stops = { last_ms: -Infinity, count: 0 };
   #stirred = false;
   #failed: { readonly error: unknown } | undefined;
 
@@ -68,6 +72,11 @@ export class World {
   /** Runs a step of the core, and records it if requested. */
   step(state: AgentState, event: Event): Effect[] {
     return this.tape === undefined ? step(state, event) : this.tape.step(state, event, this.schedule.now_ms);
+  }
+
+  /** Records a fault that lasts `for_ms`. */
+  disturb(for_ms = 0): void {
+    this.disturbed_ms = Math.max(this.disturbed_ms, this.schedule.now_ms + for_ms);
   }
 
   /** Signals that promises must settle before virtual time advances. */
