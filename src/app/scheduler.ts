@@ -75,7 +75,6 @@ export class Scheduler {
       log,
       dispatch,
       isWanted: () => application.wants_time,
-      whyNotAll: (format) => peers().whyNotAll(format),
       whyUnsupported: () => whyVersionsUnsupported(state, peers()),
       answered: () => entryOf(Math.max(earlier, record.end)),
       unansweredFrom,
@@ -103,6 +102,8 @@ export class Scheduler {
       },
       time_ms: () => this.time.time_ms,
       isDivergent: ({ key }) => {
+        const is_untimed = this.due.pending_actions?.precedesTime(key) === true;
+        if (is_untimed && this.time.mayHaveResponded(entryOfKey(key))) return true;
         const { divergence } = application;
         const { term } = state.proposer;
         if (divergence === undefined || term === undefined) return false;

@@ -44,6 +44,8 @@ export interface DependencyScope {
   readonly cwd: string;
   /** The executables that the command runs, with symbolic links unresolved. */
   readonly executables: readonly string[];
+  /** Receives the path of each lock file that the digest includes. */
+  readonly onLockFile?: (path: string) => void;
 }
 
 /**
@@ -55,6 +57,7 @@ export async function dependencyDigest({
   directories,
   cwd,
   executables,
+  onLockFile,
 }: DependencyScope): Promise<string> {
   const used = ECOSYSTEMS.filter(({ extensions }) => files.some((name) => extensions.test(extname(name))));
   const found = new Set<string>();
@@ -62,6 +65,7 @@ export async function dependencyDigest({
     const names = await namesIn(directory);
     for (const { lock_files, installed } of used) {
       for (const name of names.filter((one) => lock_files.test(one))) {
+        onLockFile?.(join(directory, name));
         found.add(`${name} ${digestOf(await readWholeFile(join(directory, name)).catch(() => ''))}`);
       }
       for (const name of (await installed?.(directory, names)) ?? []) found.add(name);

@@ -18,6 +18,7 @@ import { formatAddress, type Address } from '../core/types/address.js';
 import type { Log } from '../common/logging.js';
 import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
 import type { RemovedError } from '../cluster/members/commands.js';
+import type { StopRequest } from './leave.js';
 import { Node } from './node.js';
 import type { AgentOptions } from '../cluster/common/options.js';
 import { CleanupStack } from '../cluster/common/cleanup-stack.js';
@@ -148,7 +149,9 @@ export class Agent extends EventEmitter<AgentEvents> {
    * flushes the journal and closes the ports.
    */
   stop(): Promise<void> {
-    this.#leaving ??= this.#afterProgram(() => (this.#phase === 'running' ? this.#leave() : this.#end()));
+    this.#leaving ??= this.#afterProgram(() =>
+      this.#phase === 'running' ? this.#leave('stop') : this.#end(),
+    );
     return this.#leaving;
   }
 
@@ -172,8 +175,8 @@ export class Agent extends EventEmitter<AgentEvents> {
     this.#node?.record(why);
   }
 
-  async #leave(): Promise<void> {
-    await this.#node?.leave('stop', () => this.#hasEnded());
+  async #leave(request: StopRequest): Promise<void> {
+    await this.#node?.leave(request, () => this.#hasEnded());
     await this.#end();
   }
 
@@ -207,7 +210,9 @@ export class Agent extends EventEmitter<AgentEvents> {
 
   #onDone(client: string): void {
     this.#log('warn', 'done', `received Done from ${client}; stopping`);
-    void this.#end();
+    // A node with a managed program or without an application has nothing to save first.
+    if (this.#phase === 'running' && this.#node?.closes === true) this.#leaving ??= this.#leave('done');
+    else void this.#end();
   }
 
   /** Stops a node that was removed from the cluster. */

@@ -1,6 +1,7 @@
+import { DRAIN_TIMEOUT_MS } from '../app/calls/calls.js';
+import { FINAL_SNAPSHOT_MS } from '../app/upgrade/final-snapshot.js';
 import type { Application } from '../app/runtime/application.js';
 import type { Versions } from '../app/upgrade/versions.js';
-import type { Handover } from '../cluster/members/handover.js';
 import type { Tiebreaker } from '../cluster/tiebreaker/tiebreaker.js';
 import type { AgentState } from '../core/state/state.js';
 import type { NodeBackup } from './backup/node-backup.js';
@@ -12,24 +13,30 @@ export type StopRequest = 'stop' | 'done';
 export interface LeavingNode {
   readonly state: AgentState;
   readonly application: Pick<Application, 'end'>;
-  readonly versions: Pick<Versions, 'beforeStop'>;
-  readonly handover: Pick<Handover, 'beforeStop'>;
+  readonly versions: Pick<Versions, 'leave'>;
+  /** Whether the node has call targets. */
+  readonly makes_calls: boolean;
   readonly backup?: Pick<NodeBackup, 'beforeStop' | 'awaitTimeline'> | undefined;
   readonly tiebreaker?: Tiebreaker | undefined;
   /** Whether the node has failed in the meantime. */
   readonly hasEnded: () => boolean;
 }
 
-/** Performs the part of an orderly stop during which the node still votes. */
+/**
+ * Performs the part of an orderly stop during which the node still votes. Done waits only for what a new
+ * application version needs, and not for calls, the backup or the tiebreaker.
+ */
 export async function leave(node: LeavingNode, request: StopRequest): Promise<void> {
-  const { state, application, versions, handover, backup, tiebreaker, hasEnded } = node;
-  if (request === 'done') return;
+  const { state, application, versions, makes_calls, backup, tiebreaker, hasEnded } = node;
+  if (request === 'done') return versions.leave({ limit_ms: FINAL_SNAPSHOT_MS, is_prompt: true });
   backup?.beforeStop();
   const led = state.proposer.term !== undefined;
   await tiebreaker?.beginStop();
-  await handover.beforeStop();
-  if (!hasEnded()) await backup?.awaitTimeline();
-  if (!hasEnded()) await versions.beforeStop(tiebreaker?.has_partner);
+  await versions.leave({
+    limit_ms: FINAL_SNAPSHOT_MS + (makes_calls ? DRAIN_TIMEOUT_MS : 0),
+    is_prompt: false,
+    beforeClose: backup && (() => backup.awaitTimeline()),
+  });
   if (!hasEnded()) await tiebreaker?.awaitDemotion();
   // Keep the listener open while the application exits, so that late clients are redirected to the new
   // leader.

@@ -15,7 +15,7 @@
  * and `begin` starts to participate. An orderly shutdown has this order:
  *
  * 1. `Agent` stops a managed program, whose last writes and responses need a working node.
- * 2. `leave` transfers leadership and saves a final snapshot, while the node still votes.
+ * 2. `leave` transfers leadership or closes the application's version, while the node still votes.
  * 3. `failOpenRequests` sends an error for each pending request, and halts the driver and the timers.
  * 4. The `CleanupStack` releases the resources, in the reverse order of `recover` and `open`:
  *    - the monitor and the HTTP server;
@@ -24,7 +24,7 @@
  *    - the client port, the peers and the UDP socket;
  *    - the journal, and last the lock of the data directory.
  *
- * Done skips the first two steps, and a removal from the cluster skips the second. After a fatal error, only
+ * Done skips the first step, and a removal from the cluster skips the second. After a fatal error, only
  * `halt` and the cleanup run.
  *
  * Invariants:
@@ -199,6 +199,7 @@ export class Node implements StatusSource {
       entries,
       app: application.summary,
       kept: this.replication.copy_status,
+      rollout: this.#versions.rollout,
     };
   }
 
@@ -331,12 +332,16 @@ export class Node implements StatusSource {
     this.#backup.flushBefore(snapshots.newest);
   }
 
+  /** See `Versions.closes`. */
+  get closes(): boolean {
+    return this.#versions.closes;
+  }
+
   /** See `leave`. `hasEnded` reports whether the node has failed in the meantime. */
   leave(request: StopRequest, hasEnded: () => boolean): Promise<void> {
-    const { state, application } = this.#recovered;
-    const { handover } = this.#members;
+    const { state, application, programs } = this.#recovered;
     const parts = { versions: this.#versions, backup: this.#backup, tiebreaker: this.#tiebreaker };
-    return leave({ state, application, handover, hasEnded, ...parts }, request);
+    return leave({ state, application, hasEnded, makes_calls: programs.size > 0, ...parts }, request);
   }
 
   /** Cancels all waits for membership changes. */
@@ -612,6 +617,7 @@ export class Node implements StatusSource {
       },
       conditions: () => this.#conditions,
       drainCalls: (onDrained) => this.#scheduler.calls.drain(onDrained),
+      scanSuccessors: () => this.#versions.successor_scan.complete(),
       clockAhead_ms: (member) => this.#scheduler.time.ahead_ms(member),
       pair: () => this.#tiebreaker?.status,
       whyNotReadmit: (member) => this.#tiebreaker?.whyNotReadmit(member),
@@ -681,6 +687,8 @@ export class Node implements StatusSource {
       handover,
       unanswered_index,
       explain,
+      has_tiebreaker: this.#tiebreaker !== undefined,
+      fetchDigests: (member, end) => this.#comparison.fetchDigests(member, end),
       // The application writes a snapshot, and this process verifies and flushes it.
       watchProgress: () => watchActivity(process.pid),
       driver: this.#driver,
@@ -778,6 +786,7 @@ export class Node implements StatusSource {
     const is_self = leader === state.config.self;
     this.#monitor.follow(leader);
     this.replication.onLeader();
+    this.#versions.onLeader();
     if (!is_self) {
       log('info', 'follow', name === undefined ? 'no leader is known' : `following leader ${name}`);
     }

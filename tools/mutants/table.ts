@@ -369,11 +369,68 @@ export const PROTOCOL_MUTANTS = {
   ],
   unknown_is_alike: [
     'If the responses that clients received are unknown, another version is assumed to match them.',
-    ['app/runtime/divergence/standby', 'entry < end', '$& && !$on'],
+    ['app/runtime/divergence/evidence', 'entry >= (frontier ?? Infinity)', '$& || $on'],
   ],
   state_on_one_disk: [
     'A version becomes active as soon as one member has its starting state.',
     ['app/upgrade/cutover', 'quorumSize(voters.length)', '($on ? 1 : $&)'],
+  ],
+  absent_report_counts: [
+    'The last report of an unreachable voter limits the responses that it has sent.',
+    ['app/runtime/divergence/evidence', 'if (!is_reachable', '$& && !$on'],
+  ],
+  earlier_report_counts: [
+    'So does a report from an earlier term.',
+    ['app/runtime/divergence/evidence', 'if (!is_current', '$& && !$on'],
+  ],
+  replay_confirms_reads: [
+    'A replay with matching responses to writes is assumed to leave reads unchanged.',
+    ['app/runtime/divergence/evidence', 'loads && reads', '!$on && $&'],
+  ],
+  follower_exits_early: [
+    'A stopping follower exits before the leader has closed the active version.',
+    ['app/upgrade/stop', '!is_replaceable && isNeededForClose', '!$on && $&'],
+  ],
+  admits_after_close: [
+    'A leader admits requests while it closes the active version.',
+    [
+      'app/upgrade/close',
+      "{ type: 'pause', is_final: state.stop !== undefined }",
+      "$on ? { type: 'resume' } : $&",
+    ],
+    ['app/upgrade/close', 'const is_drained =', '$& $on ||'],
+  ],
+  final_snapshot_on_one_disk: [
+    'A stopping leader does not wait for copies of its final snapshot.',
+    ['app/upgrade/close', 'view.closes && is_awaited', '!$on && $&'],
+  ],
+  step_down_ends_save: [
+    'A step-down ends the application during its final save.',
+    ['app/upgrade/state-machine', "phase.name === 'saving' && !has_successor", '!$on && $&'],
+  ],
+  stop_without_limit: [
+    'A stopping node waits for a crashed peer beyond its time limit.',
+    ['app/upgrade/state-machine', 'view.now_ms >= stop.until_ms', '!$on && $&'],
+  ],
+  stop_never_ends: [
+    'A stopping follower waits although it has the final snapshot.',
+    ['app/upgrade/stop', 'return !has_copy', '$& || $on'],
+  ],
+  successor_unscanned: [
+    'A stopping leader transfers leadership to a node that has not scanned its files.',
+    ['app/upgrade/stop', 'const successor = has_version', '$& && !$on'],
+  ],
+  stop_unconfirmed: [
+    'A stopping node relies on a voter that has not heard of its stop, and may be stopping too.',
+    [
+      'app/upgrade/stop',
+      'return voters.length >= view.needed_voters',
+      'if ($on && staying(view).length >= view.needed_voters) return staying(view); $&',
+    ],
+  ],
+  closes_despite_successor: [
+    'A stopping leader makes clients wait for a snapshot although a successor stays.',
+    ['app/upgrade/stop', 'if (stop.transferred_in === round', '$& || $on'],
   ],
   releases_unasked: [
     'A leader opens the large-value transport without checking that all members support it.',
@@ -410,7 +467,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   wishes_not_saved: [
     "Pending alarms and calls are not saved with the application's state.",
-    ['net/log/app-stream', '[...this.pending_actions.open', '$on ? [] : $&'],
+    ['net/log/app-stream', 'this.pending_actions.stored', '$on ? [] : $&'],
   ],
   silent_entries_unanswered: [
     'Responses that no client waits for are not requested again, although they scheduled actions.',

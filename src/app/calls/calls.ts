@@ -68,7 +68,7 @@ export interface CallsOptions {
   readonly round: () => number | undefined;
   /** Returns the idempotency key of a call. */
   readonly keyOf: (call: PendingCall) => string;
-  /** Whether the application is known to have replayed the entry of this call differently. */
+  /** Whether clients may have received a response without this call, from another run or version. */
   readonly isDivergent: (call: PendingCall) => boolean;
   /** The cluster time, with which deadlines are compared. */
   readonly time_ms: () => number;

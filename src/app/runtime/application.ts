@@ -45,6 +45,7 @@ import type { ApplicationMetadata } from '../../journal/application-metadata.js'
 import type { AppPlace } from '../../cluster/common/options.js';
 import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
 import type { SavedFile } from '../../cluster/snapshots/snapshot-scheduler.js';
+import type { AppVersion } from './runner/app-version.js';
 import type { AppExchange } from './runner/app-exchange.js';
 import { versionName } from './version-name.js';
 import { AppRole } from './app-role.js';
@@ -86,8 +87,6 @@ export interface ApplicationOptions extends AppProgramOptions {
   readonly states?: Pick<SnapshotSelector, 'choose' | 'failed' | 'damaged'>;
   /** The responses that clients received, which the application must reproduce. */
   readonly sent_responses?: SentResponses & { cut(entry: Entry): void };
-  /** Whether it is paxosd's own replica of a managed program, which operators do not upgrade or roll back. */
-  readonly is_replica?: boolean;
   /** Application metadata that persists across restarts of the node. */
   readonly note?: Pick<ApplicationMetadata, 'is_foreign' | 'dependencies' | 'keep'>;
   /** Exchanges snapshot files with an application that runs as another user. */
@@ -151,6 +150,9 @@ export class Application {
   #doubted: Entry | undefined;
   #leads = false;
   #is_node_stopping = false;
+  #is_retained = false;
+  /** The result of the last scan by `mayRestart`. */
+  #is_replaced = false;
   /** The application does not run while this has an element; see `hold`. */
   readonly #holds = new Set<object>();
   #wants_time: boolean | undefined;
@@ -616,9 +618,32 @@ export class Application {
    * compared.
    */
   #run(): void {
-    const is_wanted = this.is_everywhere || this.#leads || this.#role?.is_active === false;
+    const is_wanted =
+      this.is_everywhere || this.#leads || this.#is_retained || this.#role?.is_active === false;
     if (is_wanted && this.#holds.size === 0) this.#process?.start();
     else void this.#process?.stop();
+  }
+
+  /** While set, the application keeps running if this node steps down. */
+  retain(is_retained: boolean): void {
+    if (is_retained === this.#is_retained) return;
+    this.#is_retained = is_retained;
+    if (!is_retained) this.#run();
+  }
+
+  /** Whether the node starts the application. Otherwise one may connect on its own. */
+  get is_child(): boolean {
+    return this.#program.command !== undefined;
+  }
+
+  /** See `VersionWatch.latest_file`. */
+  get latest_file(): AppVersion['latest_file'] {
+    return this.#program.versions.latest_file;
+  }
+
+  /** Calls `VersionWatch.rescan`, unless a process runs. */
+  async scanFiles(): Promise<boolean> {
+    return this.#process?.status.state === 'stopped' && this.#program.versions.rescan();
   }
 
   /** Stops the application until the returned function is called. */
@@ -641,7 +666,8 @@ export class Application {
    * could then not be started again.
    */
   async mayRestart(): Promise<boolean> {
-    return this.#is_node_stopping || !(await this.#program.versions.isReplaced());
+    this.#is_replaced = await this.#program.versions.isReplaced();
+    return this.#is_node_stopping || !this.#is_replaced;
   }
 
   /**
@@ -651,7 +677,9 @@ export class Application {
   async restartWithoutSignal(doubted: Entry): Promise<void> {
     this.#doubted = doubted;
     const exited = this.#process?.stop(EXIT_MS);
-    this.#run();
+    // The new files would replay the log, possibly under the old version's name.
+    if (this.#is_replaced) this.#holds.add({});
+    else this.#run();
     await exited;
   }
 

@@ -23,8 +23,8 @@
  * - The log is compacted up to a snapshot when the next one is complete, so the previous snapshot is checked
  *   before the next is accepted.
  * - The test never replaces a correct state in memory by one from the file in question.
- * - The test is omitted if the restart would run another version while clients need this one. The responses
- *   since the snapshot would then block the new version, and no node could serve.
+ * - The test is postponed if the program's files have been replaced, until the node stops. The new files would
+ *   replay the log, under the old version's name if that is given.
  * - What is known about an application applies to its version, and ends when the node exits.
  */
 import type { BigIntStats } from 'node:fs';

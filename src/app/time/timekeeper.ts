@@ -10,23 +10,30 @@
  * - The first time entry is logged only when all members support it, as their greetings or the log show.
  * - That entry records below which entry clients may already have received responses (`calls_from`). A replay
  *   makes no calls for those entries, because their original responses requested none.
+ * - Any other call of an entry before it is made only if that entry is known to be unanswered. Otherwise its
+ *   outcome is `unknown` (`mayHaveResponded`). No call is omitted without an outcome.
  */
 import { servesReads } from '../../core/clients/reads.js';
 import type { LeaderState } from '../../core/state/proposer-state.js';
 import type { AgentState } from '../../core/state/state.js';
-import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
 import type { Decree } from '../../core/types/decree.js';
 import type { Event } from '../../core/types/event.js';
-import { agentIndex, entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
+import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
 import {
   MessageType,
   type ClientConnectRequest,
   type ClientRequest,
   type Greeting,
 } from '../../core/types/message.js';
-import { decreeOfSystemEntry, MAX_TIME_MS, type SystemEntry } from '../../core/types/system-entry.js';
+import {
+  decreeOfSystemEntry,
+  MAX_TIME_MS,
+  systemEntryOf,
+  type SystemEntry,
+} from '../../core/types/system-entry.js';
 import type { Log } from '../../common/logging.js';
 import { FRESH_MS, type TimeSource } from '../../net/log/log-time.js';
+import { classify } from '../runtime/divergence/evidence.js';
 import { ClusterClock, VALID_MS } from './cluster-clock.js';
 
 /**
@@ -38,6 +45,9 @@ const EXCESS_MS = 5_000;
 /** Members that start together exchange greetings within this time. After it, the missing ones are logged. */
 const WARNING_DELAY_MS = 2_000;
 
+/** A new leader waits this long for the voters' reports, without which more calls are in doubt. */
+const REPORTS_MS = 2_000;
+
 /** Retry interval for the first time entry. */
 const RETRY_MS = 500;
 
@@ -45,13 +55,11 @@ export interface TimekeeperOptions {
   readonly state: AgentState;
   /** Whether the local application requests the cluster time; undefined until one has connected. */
   readonly isWanted: () => boolean | undefined;
-  /** Why not all members support a data directory format; undefined if they do. */
-  readonly whyNotAll: (format: number) => string | undefined;
   /** See `whyVersionsUnsupported`, which can exempt unreachable members. */
   readonly whyUnsupported: () => string | undefined;
   /** While the log has no time: the entry below which this node may have sent responses. */
   readonly answered: () => Entry;
-  /** The entry from which no present or removed voter has sent a response; undefined if unknown. */
+  /** The result of `frontierOf`. */
   readonly unansweredFrom: () => Entry | undefined;
   readonly dispatch: (event: Event) => void;
   readonly now_ms: () => number;
@@ -79,6 +87,10 @@ export class Timekeeper implements TimeSource {
   #is_excess_logged = false;
   /** The last `calls-omitted` warning, which a retry of the first time entry does not repeat. */
   #logged_omission: string | undefined;
+  /** The term in which this node first wanted to log the time, and when. */
+  #term: { readonly round: number; readonly since_ms: number } | undefined;
+  /** The frontier of each first time entry that this node has proposed in that term, by its time. */
+  readonly #frontiers = new Map<number, Entry>();
 
   constructor(options: TimekeeperOptions) {
     const { state, now_ms, wall_ms } = options;
@@ -182,33 +194,43 @@ export class Timekeeper implements TimeSource {
   poll(): void {
     if (this.#owes && this.clock.is_set) this.#catchUp();
     if (this.logged !== undefined || !this.#is_wanted) return;
-    const { state, dispatch } = this.#options;
+    const { state, dispatch, now_ms } = this.#options;
+    const { term } = state.proposer;
+    if (term !== undefined && term.round !== this.#term?.round) {
+      this.#term = { round: term.round, since_ms: now_ms() };
+      this.#frontiers.clear();
+    }
     const why = this.#whyWaiting();
     this.#warn(why);
-    const { term } = state.proposer;
     if (why !== undefined || term === undefined) return;
     const calls_from = this.#callsFrom(term);
     const decree = this.#timeEntry(RETRY_MS, calls_from > 0 ? { calls_from } : {});
     if (decree === undefined) return;
-    this.#reportOmittedCalls(calls_from);
+    // Responses from other nodes are limited to the entries that this term inherited.
+    const frontier = entryOf(Math.min(this.#options.unansweredFrom() ?? Infinity, inheritedEnd(term)));
+    this.#frontiers.set(systemEntryOf(decree)?.time_ms ?? 0, frontier);
+    this.#reportCallsInDoubt(frontier);
     dispatch({ type: 'system-entry', decree });
+  }
+
+  /**
+   * Whether a version without calls may have responded to an entry that precedes the first time entry. Only
+   * the node that has logged that entry knows the reports of that moment.
+   */
+  mayHaveResponded(entry: number): boolean {
+    const frontier = this.#frontiers.get(this.logged?.began_ms ?? 0);
+    return classify(entry, 0, frontier) !== 'unanswered';
   }
 
   /** Why the first time entry must wait for a member; undefined if it need not. */
   #whyWaiting(): string | undefined {
-    const { state, whyNotAll, whyUnsupported } = this.#options;
+    const { state, whyUnsupported, unansweredFrom, now_ms } = this.#options;
     const { term } = state.proposer;
     const unsupported = whyUnsupported();
-    if (unsupported !== undefined) return unsupported;
-    // A missing report matters only if `#callsFrom` would omit the calls of a request because of it.
-    if (term !== undefined && this.#firstUnansweredRequest(inheritedEnd(term)) === undefined) {
-      return undefined;
-    }
-    const unreachable = whyNotAll(VERSIONS_FORMAT);
-    if (unreachable !== undefined) {
-      return `${unreachable}. If that member is lost, restart one node with the previous version of the application`;
-    }
-    if (term === undefined || this.#answeredElsewhere() < Infinity) return undefined;
+    if (unsupported !== undefined || term === undefined) return unsupported;
+    const has_waited = now_ms() - (this.#term?.since_ms ?? now_ms()) >= REPORTS_MS;
+    if (has_waited || this.#firstUnansweredRequest(inheritedEnd(term)) === undefined) return undefined;
+    if (unansweredFrom() !== undefined) return undefined;
     return 'the voters have not yet reported to which requests they have responded';
   }
 
@@ -225,39 +247,18 @@ export class Timekeeper implements TimeSource {
     return undefined;
   }
 
-  /**
-   * Returns the entry below which clients may have received responses. Later entries wait for an application
-   * that receives the time.
-   */
+  /** Returns the end of the entries that are known to be answered. */
   #callsFrom(term: LeaderState): number {
-    // Responses from other nodes are limited to the entries that this term inherited.
-    return Math.max(this.#options.answered(), Math.min(this.#answeredElsewhere(), inheritedEnd(term)));
+    const elsewhere = Math.max(0, ...this.#answered.values());
+    return Math.max(this.#options.answered(), Math.min(elsewhere, inheritedEnd(term)));
   }
 
-  /** Returns the entry below which other members, past or present, may have responded; Infinity if unknown. */
-  #answeredElsewhere(): number {
-    const { state, unansweredFrom } = this.#options;
-    // A removed member can no longer report. A new version responds to the entries from `unansweredFrom` on
-    // without any comparison, so a higher bound would let it acknowledge a request and omit its calls.
-    const unreported = unansweredFrom() ?? Infinity;
-    // Member IDs start at 1 and are never reused.
-    const members_ever = state.learner.membership.next - 1;
-    let elsewhere = 0;
-    for (let member = 0; member < members_ever; member++) {
-      if (member !== state.config.self) {
-        elsewhere = Math.max(elsewhere, this.#answered.get(agentIndex(member)) ?? unreported);
-      }
-    }
-    return elsewhere;
-  }
-
-  /** Warns if `calls_from` covers requests to which no member has reported a response. */
-  #reportOmittedCalls(calls_from: number): void {
-    const first = this.#firstUnansweredRequest(calls_from);
+  #reportCallsInDoubt(frontier: Entry): void {
+    const first = this.#firstUnansweredRequest(frontier);
     if (first === undefined) return;
     const text =
-      `no calls are made for the requests at entries ${first} to ${calls_from - 1}, because it cannot be ruled ` +
-      'out that an earlier version of the application responded to them; see them with "paxosd journal"';
+      `any calls of the requests at entries ${first} to ${frontier - 1} are not made and get the outcome "unknown", ` +
+      'because an earlier version of the application may have responded to them; see them with "paxosd journal"';
     if (text === this.#logged_omission) return;
     this.#logged_omission = text;
     this.#options.log('warn', 'calls-omitted', text);

@@ -4,7 +4,9 @@ import { quorumSize } from '../../core/types/quorum.js';
 import { list } from '../../cluster/members/plan.js';
 import type { Rollout } from '../../cluster/members/rollout.js';
 import { countWitnesses, keepsOwnState, type VoterVersion } from './version-step.js';
-import { suggesting, type Suggestion } from '../../cluster/common/condition.js';
+import type { Suggestion } from '../../cluster/common/condition.js';
+import type { CommandLine } from '../../cluster/members/commands.js';
+import { describeRemedies, remediesFor, type Remedy } from './remedies.js';
 
 /**
  * How long a missing report of another member is awaited, which takes seconds on a busy machine. Suggesting
@@ -25,6 +27,8 @@ export interface StandbyProgress {
   readonly differs_at?: Entry | undefined;
   /** The first replayed entry for which the response that clients received is unknown. */
   readonly unverified?: Entry | undefined;
+  /** The result of `firstUnconfirmedRead`. */
+  readonly unconfirmed_read?: Entry | undefined;
 }
 
 /** Everything that determines the rollout state of a node whose version is not the active one. */
@@ -50,6 +54,9 @@ export interface RolloutInputs {
   readonly cutover_failure: string | undefined;
   /** Time since the comparison last advanced or the reachable members changed. */
   readonly stalled_ms: number;
+  /** What distinguishes this version, as a sentence; undefined if that is unknown. */
+  readonly change?: string | undefined;
+  readonly command: CommandLine;
 }
 
 export interface RolloutState extends Rollout {
@@ -57,6 +64,8 @@ export interface RolloutState extends Rollout {
   readonly is_veto?: true;
   /** Set if `reason` ends with a command. */
   readonly suggestion?: Suggestion;
+  /** The parts of `reason`, if the cluster waits for the operator. */
+  readonly advice?: { readonly cause: string; readonly remedies: readonly Remedy[] };
 }
 
 /**
@@ -77,15 +86,18 @@ export function rolloutState(inputs: RolloutInputs): RolloutState {
   return startupState(inputs) ?? besideActiveVersion(inputs);
 }
 
+const AWAITING_REPORTS: Rollout = {
+  state: 'comparing',
+  reason: 'waiting for reports from the other members',
+};
+
 function blocked(reason: string): Rollout {
   return { state: 'blocked', reason };
 }
 
 /** A condition that a report from another member may still resolve. */
 function blockedUnlessReported({ stalled_ms }: RolloutInputs, reason: string): Rollout {
-  return stalled_ms >= REPORT_TIMEOUT_MS
-    ? blocked(reason)
-    : { state: 'comparing', reason: 'waiting for reports from the other members' };
+  return stalled_ms >= REPORT_TIMEOUT_MS ? blocked(reason) : AWAITING_REPORTS;
 }
 
 /** The state of an application that is not running at the end of the log yet. */
@@ -168,29 +180,45 @@ function withoutActiveVersion(inputs: RolloutInputs): RolloutState {
         `version ${active_version}. If the members run the same program, give them the same --app-version`,
     );
   }
-  const differs = run?.differs_at === entry;
-  // An unreachable member may have the active version or a newer snapshot.
-  const absent = voters.flatMap(({ index, is_here }) => (is_here ? [] : idOfAgent(index)));
-  const mismatch = `${cause}, and ${differs ? `this version diverges at entry ${entry}` : unknownResponse(entry)}`;
-  const { text, suggestion } =
-    absent.length === 0
-      ? suggesting(`${mismatch}. Start one member with version ${active_version}`, `rewrite ${entry}`)
-      : {
-          text:
-            `${mismatch}. Start member ${list(absent)} again, or one member with version ${active_version} ` +
-            `(as a last resort: paxosd rewrite ${entry})`,
-          suggestion: undefined,
-        };
-  const is_certain =
-    differs && voters.every((one) => one.is_here && (one.version !== undefined || one.is_witness === true));
-  const rollout = is_certain ? blocked(text) : blockedUnlessReported(inputs, text);
-  return { ...rollout, ...(rollout.state === 'blocked' && suggestion && { suggestion }) };
+  return awaitingOperator(inputs, cause, entry);
 }
 
-/** The first entry at which a run diverges or cannot be verified. */
+function awaitingOperator(inputs: RolloutInputs, cause: string, entry: Entry): RolloutState {
+  const { run, voters, active_version, change, command, stalled_ms } = inputs;
+  const differs = run?.differs_at === entry;
+  const is_unknown = !differs && run?.unverified === entry;
+  // A report may still supply a digest, or reveal the active version or a newer snapshot.
+  const have_all_reported = voters.every(
+    (one) => one.is_here && (one.version !== undefined || one.is_witness === true),
+  );
+  if ((is_unknown || !have_all_reported) && stalled_ms < REPORT_TIMEOUT_MS) return AWAITING_REPORTS;
+  const unconfirmed = `this version replays the log from entry ${entry}, which could change the results of reads`;
+  const mismatch = differs
+    ? `this version diverges at entry ${entry}`
+    : is_unknown
+      ? unknownResponse(entry)
+      : unconfirmed;
+  const absent = voters.flatMap(({ index, is_here }) => (is_here ? [] : idOfAgent(index)));
+  const remedies = remediesFor({
+    active_version,
+    entry,
+    absent,
+    command,
+    differs: run?.differs_at !== undefined,
+    may_have_crashed: is_unknown,
+  });
+  const advice = { cause: `${cause}, and ${mismatch}${change === undefined ? '' : `. ${change}`}`, remedies };
+  const reason = `${advice.cause}. ${describeRemedies(remedies)}`;
+  const text = reason.slice(0, reason.lastIndexOf(': paxosd '));
+  // The status page offers the command only if no member can return with a safer remedy.
+  const suggestion = absent.length === 0 && { suggestion: { text, command: `rewrite ${entry}` } };
+  return { ...blocked(reason), advice, ...suggestion };
+}
+
+/** The first entry at which a run diverges, cannot be verified, or could change a read. */
 export function firstMismatch(run: StandbyProgress | undefined): Entry | undefined {
-  const { differs_at, unverified } = run ?? {};
-  return differs_at === undefined || (unverified ?? Infinity) < differs_at ? unverified : differs_at;
+  const entries = [run?.differs_at, run?.unverified, run?.unconfirmed_read];
+  return entries.filter((entry) => entry !== undefined).sort((a, b) => a - b)[0];
 }
 
 function unknownResponse(entry: Entry): string {

@@ -10,6 +10,7 @@ import type { Peers } from '../../cluster/members/peers.js';
 import { nextConfiguration } from '../../cluster/members/plan.js';
 import type { Application } from '../runtime/application.js';
 import type { SentResponses } from '../runtime/divergence/sent-responses.js';
+import { classify, frontierOf } from '../runtime/divergence/evidence.js';
 import { MAX_WAIT_MS } from './cutover.js';
 import { commandTimeout, type CommandTimeout } from '../../cluster/common/command-timeout.js';
 
@@ -93,16 +94,17 @@ export class Skips {
       const index = indexOf(member);
       const { is_present, saved = 0 } = peers.peerState(index);
       const is_past = saved > entry || (is_present ? await hasProcessed(index, entry) : undefined);
-      if (is_past === undefined) {
-        return (
-          `member ${member.id} may have executed entry ${entry}: start it, or fix the application. ` +
-          'If you remove that member and then skip the entry, a request that it has acknowledged can be lost'
-        );
-      }
-      return is_past
+      // The query is a current report about this entry. The member's application crashes there, like the
+      // local one, unless the reply shows otherwise.
+      const report = { is_reachable: is_past !== undefined, is_current: true, may_respond: false };
+      const frontier = frontierOf([{ ...report, unanswered_from: is_past === true ? undefined : entry }]);
+      if (classify(entry, 0, frontier) === 'unanswered') return undefined;
+      return report.is_reachable
         ? `the application on member ${member.id} has already processed entry ${entry}; ` +
             "fix the other members' program, or start them with the one that it runs"
-        : undefined;
+        : `member ${member.id} may have executed entry ${entry}: start it, or restart all nodes with a fixed ` +
+            'application and follow the advice in /readyz. If you remove that member and then skip the ' +
+            'entry, a request that it has acknowledged can be lost';
     });
     return (await Promise.all(found)).find((why) => why !== undefined);
   }

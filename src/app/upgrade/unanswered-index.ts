@@ -1,23 +1,7 @@
+import { servesReads } from '../../core/clients/reads.js';
 import { ownRound } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
-
-/** A voter's report of its unanswered index. */
-export interface VoterReport {
-  readonly unanswered_from: Entry | undefined;
-  /** Whether it is a leader that serves clients, in which case its report may be out of date. */
-  readonly is_answering: boolean;
-}
-
-/** Returns the entry from which no voter has sent a response; undefined if unknown. */
-export function unansweredFrom(words: readonly VoterReport[]): Entry | undefined {
-  let last = entryOf(0);
-  for (const { unanswered_from, is_answering } of words) {
-    if (unanswered_from === undefined || is_answering) return undefined;
-    last = entryOf(Math.max(last, unanswered_from));
-  }
-  return last;
-}
 
 /**
  * Tracks the entry from which this node has sent no responses. A new version may execute those entries with
@@ -30,7 +14,7 @@ export class UnansweredIndex {
    * it.
    */
   #term_from = entryOf(0);
-  /** All responses that the local application gave while this node led are for entries below this one. */
+  /** Clients may have seen the local application's results for the entries below this one. */
   #answered = entryOf(0);
   #voters: readonly AgentIndex[];
 
@@ -54,7 +38,9 @@ export class UnansweredIndex {
 
   /** The unanswered index; undefined if unknown. */
   get from(): Entry | undefined {
-    if (!this.#leads) return this.#from;
+    if (!this.#leads) {
+      return this.#from === undefined ? undefined : entryOf(Math.max(this.#from, this.#answered));
+    }
     // A node that does not know its own index adopts the leader's commit index, which must therefore cover
     // the responses of all earlier leaders.
     return this.#has_read_all ? this.#leader_index : undefined;
@@ -76,7 +62,8 @@ export class UnansweredIndex {
 
   /** Call after each batch of events, before the responses are sent. */
   handled(): void {
-    if (this.#leads) this.#trackAnswered();
+    // A read at a follower reveals the entries that its application has executed.
+    if (this.#leads || servesReads(this.state)) this.#trackAnswered();
     if (this.state.learner.membership.voters !== this.#voters) this.#inherit();
   }
 

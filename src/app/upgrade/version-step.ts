@@ -25,11 +25,6 @@ export interface VoterVersion {
   readonly is_here: boolean;
   /** Whether it is ineligible for leadership for a reason other than its version. */
   readonly is_ineligible: boolean;
-  /**
-   * Set on a stopping leader that is one of two full voters. It completes the majority for the other's
-   * version, which is about to be the only one, and holds the second copy of the snapshot.
-   */
-  readonly is_yielding?: boolean;
   /** A witness runs no version. */
   readonly is_witness?: boolean;
   /** Undefined if its version is unknown or it runs no application. */
@@ -91,9 +86,7 @@ export function nextVersionStep(
   };
   if (own === undefined || own === version) {
     const others = new Set(here.flatMap((voter) => voter.version ?? []));
-    const next = [...others].find(
-      (other) => other !== version && isMajority(other, canFollow, countYielding(voters)),
-    );
+    const next = [...others].find((other) => other !== version && isMajority(other, canFollow, 0));
     return next === undefined ? { kind: 'wait' } : { kind: 'take-over', version: next };
   }
   const old = here.find((voter) => voter.version === version && !voter.is_ineligible);
@@ -110,8 +103,4 @@ export function nextVersionStep(
  */
 export function countWitnesses(voters: readonly VoterVersion[]): number {
   return voters.filter(({ is_here, is_witness }) => is_here && is_witness === true).length;
-}
-
-export function countYielding(voters: readonly VoterVersion[]): number {
-  return voters.filter(({ is_yielding }) => is_yielding === true).length;
 }

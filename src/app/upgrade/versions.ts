@@ -6,9 +6,9 @@
  * runs as a standby: it follows the log, and its responses are only compared. Once a majority runs it, the
  * leader performs the cutover. This class polls the components and exchanges their state in the greetings:
  *
- *     Cutover            on the leader: logs the new version as active
+ *     UpgradeRunner      executes the state machine that decides on cutovers, stops and crash snapshots
  *     StandbyReloader    fetches the snapshot that the local application needs, and restarts it from there
- *     CrashSnapshot      saves the state before an entry that crashes the active version
+ *     SuccessorScan      lets idle followers check their files before a leadership transfer
  *     rolloutState       explains why the local version is not active yet
  *
  * Invariants:
@@ -16,22 +16,23 @@
  * - The active version changes only by a log entry, so all nodes switch at the same entry.
  * - A new version starts from the state of the old one, and must reproduce all responses that clients have
  *   received since that state. Only the operator's `rewrite` overrides that.
- * - Before a node stops, it tries to save a snapshot if the remaining nodes may need it, because they may all
- *   restart with a new version.
  */
+import { isQuiesced } from '../../core/handover.js';
 import { isBehind } from '../../core/liveness/catchup.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import { knowsVersion, runsActiveVersion } from '../../core/state/versions.js';
 import { isActiveVersion, mayBegin, missingSnapshotText } from '../../core/types/app-version.js';
-import type { AgentState } from '../../core/state/state.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
-import type { Event } from '../../core/types/event.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { After } from '../../driver/ports.js';
-import { describeError } from '../../common/errors.js';
-import { printable, type Log } from '../../common/logging.js';
+import { printable } from '../../common/logging.js';
 import { ConditionWaiter } from '../../cluster/common/condition-waiter.js';
-import type { AppReport, NextVersion, PeerState } from '../../cluster/members/peer-state.js';
+import {
+  entryBefore,
+  type AppReport,
+  type NextVersion,
+  type PeerState,
+} from '../../cluster/members/peer-state.js';
 import { describeRollout, type Rollout } from '../../cluster/members/rollout.js';
 import type { Handover } from '../../cluster/members/handover.js';
 import type { Peers } from '../../cluster/members/peers.js';
@@ -39,12 +40,13 @@ import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
 import type { Application } from '../runtime/application.js';
 import type { ActiveVersionView } from '../runtime/shared-files.js';
 import { StandbyReloader, wantedStates, type SavedState, type SnapshotFilter } from './standby-reloader.js';
-import { unansweredFrom, type UnansweredIndex } from './unanswered-index.js';
+import type { UnansweredIndex } from './unanswered-index.js';
+import { firstUnconfirmedRead, frontierOf, type ResponseReport } from '../runtime/divergence/evidence.js';
 import { describe, type Divergence } from '../runtime/divergence/standby.js';
 import { failureOf, subjectOf } from '../runtime/app-summary.js';
-import { CrashSnapshot } from './crash-snapshot.js';
-import { Cutover, RETRY_MS } from './cutover.js';
+import { MAX_WAIT_MS, RETRY_MS } from './cutover.js';
 import { whyVersionsUnsupported } from './format-support.js';
+import { localAppOf, type InspectedApp, type InspectedSnapshots } from './local-app.js';
 import {
   firstMismatch,
   MAX_ERROR_LENGTH,
@@ -52,80 +54,61 @@ import {
   type RolloutState,
   type StandbyProgress,
 } from './rollout-state.js';
-import { countWitnesses, type VersionStep, type VoterVersion } from './version-step.js';
+import { closeReport, nextVersion } from './state-machine.js';
+import type { View, Voter } from './state.js';
+import { SuccessorScan } from './successor-scan.js';
+import { UpgradeRunner, type StopOptions, type UpgradeRunnerOptions } from './upgrade-runner.js';
+import { nextVersionStep, type VersionStep } from './version-step.js';
 import type { Condition } from '../../cluster/common/condition.js';
-import { awaitSnapshot, FINAL_SNAPSHOT_MS, type FinalSnapshotOptions } from './final-snapshot.js';
 
-/**
- * Time limit for a cutover during shutdown, and for a `CrashSnapshot`. A container is killed ten seconds
- * after the stop signal, and the application needs part of that to exit.
- */
-const SHUTDOWN_STEP_MS = 4_500;
-
-/**
- * How long a stopping node waits for other nodes: for their own shutdown announcements, and for the votes on
- * outstanding requests, which never arrive if a majority has already stopped.
- */
-const SHUTDOWN_PEERS_MS = 500;
-
-/** A snapshot up to this size is saved within milliseconds. */
-const SMALL_STATE_BYTES = 4 * 1024 * 1024;
-
-/** A stopping node may be made leader after its final snapshot and then has to save another. */
-const MAX_LAST_SAVES = 3;
+/** While the log is this short, every commit triggers a check whether all voters run the same version. */
+const EARLY_ENTRIES = 64;
 
 /** Poll interval during a rollout. Otherwise it is `RETRY_MS`. */
 const POLL_MS = 100;
 
-/** Poll interval during a cutover, when clients are waiting. */
+/** Poll interval during a cutover or a stop, when clients or the operator are waiting. */
 const FAST_POLL_MS = 5;
 
-export interface VersionsOptions extends Pick<FinalSnapshotOptions, 'watchProgress'> {
-  readonly state: AgentState;
-  readonly application: Pick<
-    Application,
-    | 'is_replica'
-    | 'version'
-    | 'is_version_confirmed'
-    | 'is_standby'
-    | 'standby'
-    | 'summary'
-    | 'is_fresh'
-    | 'lacks_state'
-    | 'refresh'
-    | 'reload'
-    | 'features'
-    | 'replay_to'
-    | 'replaced_version'
-    | 'unsaved_crash'
-    | 'stopBefore'
-    | 'is_stopped'
-  > &
-    Partial<Pick<Application, 'shared_files' | 'beforeFinalSnapshot'>>;
-  readonly snapshots: Pick<
-    NodeSnapshots,
-    'kept' | 'newest' | 'state_bytes' | 'copy' | 'can_save' | 'saveNow' | 'saveBefore'
-  >;
-  readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'whyNotAll'>;
-  readonly handover: Pick<Handover, 'is_in_progress' | 'forceTransfer'> &
-    Partial<Pick<Handover, 'drainCalls'>>;
+export interface VersionsOptions extends Omit<UpgradeRunnerOptions, 'view' | 'copy'> {
+  readonly application: UpgradeRunnerOptions['application'] &
+    InspectedApp &
+    Pick<
+      Application,
+      | 'is_replica'
+      | 'is_child'
+      | 'is_everywhere'
+      | 'standby'
+      | 'is_fresh'
+      | 'lacks_state'
+      | 'refresh'
+      | 'reload'
+      | 'scanFiles'
+      | 'latest_file'
+      | 'replay_to'
+      | 'replaced_version'
+    > &
+    Partial<Pick<Application, 'shared_files'>>;
+  readonly snapshots: UpgradeRunnerOptions['snapshots'] &
+    InspectedSnapshots &
+    Pick<NodeSnapshots, 'kept' | 'copy'>;
+  readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'whyNotAll' | 'greeting_count' | 'command'>;
+  readonly handover: UpgradeRunnerOptions['handover'] &
+    Pick<Handover, 'is_in_progress' | 'isEligible' | 'announceStop'>;
+  /** Whether a tiebreaker lets one of two voters continue alone. */
+  readonly has_tiebreaker?: boolean;
   readonly unanswered_index: UnansweredIndex;
   /** Fetches the request at an entry and the response that clients received. */
   readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
-  readonly driver: { dispatch(event: Event): void };
-  readonly randomHex: (bytes: number) => string;
-  readonly after: After;
   /** The timer of the periodic poll. Defaults to `after`. */
   readonly atNextTick?: After;
-  readonly now_ms: () => number;
-  readonly log: Log;
 }
 
 export class Versions {
   readonly #options: VersionsOptions;
-  readonly #cutover: Cutover;
+  readonly #runner: UpgradeRunner;
   readonly #reloader: StandbyReloader;
-  readonly #crash_snapshot: CrashSnapshot;
+  readonly successor_scan: SuccessorScan;
   readonly #waiter: ConditionWaiter;
   #cancel: (() => void) | undefined;
   /** Whether the local standby was ready for the next entry at the last poll. */
@@ -136,114 +119,96 @@ export class Versions {
   #progress = { fingerprint: '', since_ms: 0 };
   /** The last rollout state that was logged. */
   #logged: string | undefined;
-  #is_yielding = false;
+  /** `Peers.greeting_count` when this node announced its stop. */
+  #stop_count: number | undefined;
+  /** The latest round that this node has promised, and `Peers.greeting_count` when it noticed that. */
+  #term: { readonly round: number; readonly count: number } | undefined;
+  /** The members to whose announcement of a stop this node has replied. */
+  readonly #stopping = new Set<AgentIndex>();
+  /** The last copy of a snapshot, which the next one waits for. */
+  #copying: Promise<unknown> = Promise.resolve();
 
   constructor(options: VersionsOptions) {
-    const { state, application, snapshots, peers, handover, driver, randomHex, after, now_ms, log } = options;
+    const { state, application, snapshots, after, now_ms, log } = options;
+    const copy = (entry: Entry, from: AgentIndex): Promise<void> => this.#copy(entry, from);
     this.#options = options;
-    this.#crash_snapshot = new CrashSnapshot(options);
     this.#waiter = new ConditionWaiter(after);
-    this.#cutover = new Cutover({
-      state,
-      driver,
-      randomHex,
-      after,
-      now_ms,
-      log,
-      voters: () => this.#voters,
-      isConfirmed: () => application.is_version_confirmed,
-      isNewest: () => !this.#reloader.is_due,
-      saves: () => snapshots.can_save,
-      save: (answers_from) => snapshots.saveNow(answers_from),
-      greetAll: () => peers.greetAll(),
-      handOver: (to) => {
-        if (!handover.is_in_progress) handover.forceTransfer(to);
-      },
-      drainCalls: handover.drainCalls?.bind(handover),
-      whyUnsupported: () => whyVersionsUnsupported(state, peers),
-    });
+    this.successor_scan = new SuccessorScan(options);
+    this.#runner = new UpgradeRunner({ ...options, copy, view: () => this.#view });
     this.#reloader = new StandbyReloader({
       now_ms,
       log,
+      copy,
       saved: () => this.#saved,
       known: () => state.learner.committed,
       kept: () => snapshots.kept,
       wanted: () => this.#wanted,
-      copy: (least, from) => snapshots.copy(least, from),
       reload: () => application.reload(),
     });
   }
 
   start(): void {
     const { state, application, after, atNextTick = after } = this.#options;
-    const is_soon = this.#cutover.is_in_progress || this.#next !== undefined;
-    const is_steady =
-      runsActiveVersion(state) && !application.is_standby && this.#crash_snapshot.entry === undefined;
+    const { phase, stop } = this.#runner.state;
+    const is_soon = phase.purpose === 'cutover' || stop !== undefined || this.#next !== undefined;
+    const is_steady = runsActiveVersion(state) && !application.is_standby && phase.name === 'serving';
+    this.#cancel?.();
     this.#cancel = atNextTick(is_soon ? FAST_POLL_MS : is_steady ? RETRY_MS : POLL_MS, () => {
       this.#poll();
       this.start();
     });
   }
 
-  /**
-   * Saves a final snapshot before shutdown if it may be needed. If the other nodes cannot continue without
-   * this one, they may all restart with a new version, which then starts from this snapshot.
-   * `has_tiebreaker`: the other of two voters can continue alone.
-   */
-  async beforeStop(has_tiebreaker = false): Promise<void> {
-    const { state, application, snapshots, log } = this.#options;
-    const is_pair = this.#voters.filter(({ is_witness }) => is_witness !== true).length === 2;
-    this.#is_yielding = is_pair && (has_tiebreaker || countWitnesses(this.#voters) > 0);
-    await this.#wait(SHUTDOWN_STEP_MS, this.#cutover.beforeStop());
-    this.#cutover.stop();
-    await this.#waiter.waitFor(() => this.#crash_snapshot.entry === undefined, SHUTDOWN_STEP_MS);
-    if (!snapshots.can_save) return;
-    // Other nodes may be stopping at the same time. Saving a small snapshot is faster than finding out.
-    const is_small = snapshots.state_bytes <= SMALL_STATE_BYTES;
-    if (!is_small) await this.#wait(SHUTDOWN_PEERS_MS);
-    if (!is_small && !this.#is_needed) return;
-    const until_ms = this.#options.now_ms() + FINAL_SNAPSHOT_MS;
-    for (let saves = 0; saves < MAX_LAST_SAVES; saves++) {
-      // Drain first: a response sent after the snapshot would have to be reproduced by the new version.
-      await this.#cutover.rest(SHUTDOWN_PEERS_MS);
-      if (snapshots.newest >= state.learner.committed) return;
-      application.beforeFinalSnapshot?.();
-      const saved = snapshots.saveNow().then(
-        () => undefined,
-        (error: unknown) => {
-          const text = `cannot save a final snapshot before shutdown: ${describeError(error)}`;
-          log('warn', 'state-not-saved', text);
-        },
-      );
-      await awaitSnapshot(saved, until_ms, this.#options);
-      // Repeat if another stopping node has made this one leader, because clients may have received more
-      // responses.
-      if (state.proposer.term === undefined) return;
-    }
+  /** Whether this node takes part in closing a version. A witness has a vote and a disk to contribute. */
+  get closes(): boolean {
+    const { state, application } = this.#options;
+    return !application.is_replica && (application.is_child || state.config.is_witness === true);
   }
 
-  /** Whether the remaining voters lack a quorum or none of them runs the active version. */
-  get #is_needed(): boolean {
-    const { state, peers } = this.#options;
-    const { active_version, membership } = state.learner;
-    const { voters } = membership;
-    const staying = voters.filter((voter) => {
-      const { is_present, ineligible } = peers.peerState(voter);
-      return voter !== state.config.self && is_present && ineligible?.code !== 'stopping';
-    });
-    const is_last = !staying.some((voter) => isActiveVersion(active_version, peers.peerState(voter).version));
-    return voters.includes(state.config.self) && (is_last || staying.length < quorumSize(voters.length));
+  /** Announces that this node stops. Resolves when it may exit; see `stop.ts`. */
+  leave(options: StopOptions): Promise<void> {
+    const { state, peers, handover } = this.#options;
+    this.#stop_count = peers.greeting_count;
+    handover.announceStop();
+    if (this.closes && state.proposer.term !== undefined) this.successor_scan.request();
+    const left = this.#runner.leave(options);
+    if (this.#cancel !== undefined) this.start();
+    return left;
   }
 
-  /** Resolves after `ms`, or earlier when `done` resolves. */
-  #wait(ms: number, done?: Promise<void>): Promise<void> {
-    return new Promise((resolve) => {
-      const cancel = this.#options.after(ms, resolve);
-      void done?.then(() => {
-        cancel();
-        resolve();
-      });
-    });
+  /** A standby and a close may want the same snapshot at the same time. */
+  #copy(entry: Entry, from: AgentIndex): Promise<void> {
+    const { snapshots } = this.#options;
+    const copying = this.#copying.then(() =>
+      snapshots.kept.includes(entry) ? undefined : snapshots.copy(entry, from),
+    );
+    this.#copying = copying.catch(() => undefined);
+    return copying;
+  }
+
+  get #view(): Omit<View, 'now_ms'> {
+    const { state, application, snapshots, peers, handover, has_tiebreaker = false } = this.#options;
+    const { config, learner, proposer } = state;
+    const voters = this.#voters;
+    const may_activate =
+      application.is_standby && !this.#reloader.is_due && this.#run?.unconfirmed_read === undefined;
+    return {
+      self: config.self,
+      voters,
+      needed_voters: has_tiebreaker && voters.length === 2 ? 1 : quorumSize(voters.length),
+      leader: knownLeader(state),
+      round: proposer.term?.round,
+      knows_version: knowsVersion(state),
+      is_quiesced: isQuiesced(state),
+      is_pausing: this.#runner.is_pausing,
+      is_transferring: handover.is_in_progress,
+      committed: learner.committed,
+      active: learner.active_version,
+      unsupported: whyVersionsUnsupported(state, peers),
+      closes: this.closes,
+      is_everywhere: application.is_everywhere,
+      app: { ...localAppOf(state, application, snapshots), may_activate },
+    };
   }
 
   /** The current run of the local standby, if one is connected. */
@@ -259,6 +224,7 @@ export class Versions {
       loads,
       differs_at: run.first?.entry,
       unverified: is_overdue ? standby.unverified : undefined,
+      unconfirmed_read: firstUnconfirmedRead({ ...run, loads }),
     };
   }
 
@@ -273,7 +239,7 @@ export class Versions {
    * number of invalidated responses, or to an error message.
    */
   async rewrite(entry: Entry): Promise<{ readonly version: string; readonly different: number } | string> {
-    const { state, application } = this.#options;
+    const { state, application, peers } = this.#options;
     const { version, standby } = application;
     const { run } = standby;
     const differs_from = firstMismatch(this.#run);
@@ -283,17 +249,26 @@ export class Versions {
     }
     if (entry !== differs_from) return `nothing was changed: the divergence begins at entry ${differs_from}`;
     const { different } = run;
-    return (await this.#cutover.rewrite(version, run.state, entry)) ?? { version, different };
+    const refusal = whyVersionsUnsupported(state, peers);
+    if (refusal !== undefined) return refusal;
+    this.#runner.propose({ version, from: run.state, void_from: entry });
+    const isActive = (): boolean => state.learner.active_version?.version === version;
+    await this.#waiter.waitFor(() => isActive() || state.proposer.term === undefined, MAX_WAIT_MS);
+    if (isActive()) return { version, different };
+    return state.proposer.term === undefined
+      ? 'this node is no longer the leader'
+      : 'the version change was not committed in time';
   }
 
   /** The next step; undefined if this node does not lead. */
   get step(): VersionStep | undefined {
-    return this.#cutover.step;
+    const { config, learner, proposer } = this.#options.state;
+    return proposer.term && nextVersionStep(learner.active_version, config.self, this.#voters);
   }
 
   /** The rollout state of this node; undefined if its version is the active one. */
   get rollout(): RolloutState | undefined {
-    const { state, application, now_ms } = this.#options;
+    const { state, application, peers, now_ms } = this.#options;
     const { active_version } = state.learner;
     const { version } = application;
     if (active_version === undefined || version === undefined || runsActiveVersion(state)) return undefined;
@@ -312,8 +287,10 @@ export class Versions {
       startup: startup ?? (this.#reloader.is_due ? 'fetching the newest snapshot' : undefined),
       crashed_at: standby.crashed_at,
       is_announced: is_fresh || this.#next?.version === version,
-      cutover_failure: leads ? this.#cutover.failure : this.#leader?.cutover_failure,
+      cutover_failure: leads ? this.#runner.state.failure?.reason : this.#leader?.cutover_failure,
       stalled_ms: this.#fingerprint === this.#progress.fingerprint ? now_ms() - this.#progress.since_ms : 0,
+      change: describeChange(application.latest_file),
+      command: peers.command,
     });
   }
 
@@ -323,12 +300,13 @@ export class Versions {
     const is_ready = rollout?.state === 'able' && this.#options.state.proposer.term === undefined;
     if (rollout === undefined) return this.#missing_snapshot;
     if (is_ready) return undefined;
-    const { suggestion } = rollout;
+    const { suggestion, advice } = rollout;
     const describe = (reason: string): string => this.#describe({ ...rollout, reason });
     return {
       code: 'app-standby',
       text: describe(rollout.reason),
       ...(suggestion && { suggestion: { ...suggestion, text: describe(suggestion.text) } }),
+      ...(advice && { brief: describe(advice.cause) }),
     };
   }
 
@@ -387,7 +365,9 @@ export class Versions {
 
   stop(): void {
     this.#cancel?.();
-    this.#cutover.stop();
+    this.#cancel = undefined;
+    this.#runner.end();
+    this.successor_scan.stop();
     this.#waiter.stop();
   }
 
@@ -402,10 +382,9 @@ export class Versions {
     if (is_ready && !this.#was_ready) peers.greetAll();
     this.#was_ready = is_ready;
     application.shared_files?.poll(this.#active_version_view);
-    this.#cutover.poll();
+    this.#runner.poll();
     this.#prepare();
     this.#reloader.poll();
-    this.#crash_snapshot.poll();
     this.#waiter.poll();
     this.#report();
   }
@@ -464,28 +443,59 @@ export class Versions {
   /** Call after each greeting from a member. */
   onGreeting(from: AgentIndex): void {
     const { state, peers, unanswered_index, application } = this.#options;
-    const { unanswered_from, committed, version, standby } = peers.peerState(from);
+    const peer = peers.peerState(from);
+    const { unanswered_from, committed, version, standby, ineligible, close } = peer;
     const knows = unanswered_from !== undefined && committed !== undefined;
     if (from === state.election.leader && knows) unanswered_index.onCommitted(committed);
+    // A stopping follower is no successor, so it need not start a standby.
+    if (this.#stop_count === undefined) this.successor_scan.onGreeting(peer, from === state.election.leader);
+    const is_stopping = ineligible?.code === 'stopping';
+    // That node waits for a greeting that follows its announcement.
+    if (is_stopping && !this.#stopping.has(from)) peers.greetAll();
+    if (is_stopping) this.#stopping.add(from);
+    else this.#stopping.delete(from);
     // No immediate action is needed if both nodes run the active version.
-    const is_steady = version === application.version && standby === undefined && !application.is_standby;
-    if (!is_steady || this.#cutover.is_in_progress) this.#poll();
+    const is_same = version === application.version && standby === undefined && !application.is_standby;
+    if (!is_same || is_stopping || close?.is_closing === true || this.#is_busy) this.#poll();
   }
 
-  /** Call when the commit index advances. */
+  get #is_busy(): boolean {
+    const { phase, stop } = this.#runner.state;
+    return phase.name !== 'serving' || stop !== undefined;
+  }
+
+  /**
+   * Call when the commit index advances. If all voters run the same version, a new cluster logs it right
+   * after its first request.
+   */
   committed(): void {
-    this.#cutover.committed();
+    const { learner, proposer } = this.#options.state;
+    const is_early = learner.active_version === undefined && learner.committed <= EARLY_ENTRIES;
+    if (is_early && proposer.term !== undefined) this.#runner.poll();
   }
 
   /** Call when the leader has responded to all accepted requests. */
   finished(): void {
-    this.#cutover.finished();
+    this.#runner.poll();
+  }
+
+  /** Call when the leader changes. */
+  onLeader(): void {
+    this.successor_scan.withdraw();
+    if (this.#is_busy || this.#stopping.size > 0) this.#runner.poll();
   }
 
   /** The application state to include in greetings. */
   get app_report(): AppReport {
     const { application, snapshots, unanswered_index } = this.#options;
-    const { next, failure } = this.#cutover;
+    const next = nextVersion(this.#runner.state);
+    const { failure } = this.#runner.state;
+    const { is_closing, closed } = closeReport(this.#runner.state);
+    const close = {
+      is_closing,
+      closed: closed === undefined ? 0 : closed + 1,
+      ...this.successor_scan.report,
+    };
     const { from } = unanswered_index;
     const { rollout } = this;
     const standby = this.#standby_report;
@@ -496,9 +506,10 @@ export class Versions {
       next_version: next?.version ?? '',
       next_state: next?.state === undefined ? 0 : next.state + 1,
       ...application.features,
+      ...(this.closes && { close }),
       ...(standby && { standby: { ...standby, ...(rollout?.is_veto && { is_blocked: true }) } }),
-      ...(rollout && { rollout: { state: rollout.state, reason: rollout.reason } }),
-      ...(failure !== undefined && { cutover_failure: printable(failure, MAX_ERROR_LENGTH) }),
+      ...(rollout && { rollout: { state: rollout.state, reason: rollout.advice?.cause ?? rollout.reason } }),
+      ...(failure !== undefined && { cutover_failure: printable(failure.reason, MAX_ERROR_LENGTH) }),
     };
   }
 
@@ -522,48 +533,89 @@ export class Versions {
     };
   }
 
-  get #voters(): VoterVersion[] {
-    const { state, peers, application } = this.#options;
-    return state.learner.membership.voters.map((index) => {
-      if (index === state.config.self) {
-        return {
-          index,
-          is_here: true,
-          is_ineligible: false,
-          is_yielding: this.#is_yielding && runsActiveVersion(state),
-          version: application.version,
-          standby: this.#standby_report,
-        };
-      }
-      const { is_present, ineligible, version, standby, lacks_save, serves_reads, witness } =
-        peers.peerState(index);
-      return {
-        index,
-        is_here: is_present,
-        is_ineligible: ineligible !== undefined,
-        is_witness: witness === true,
-        version,
-        standby,
-        lacks_save,
-        serves_reads,
-      };
+  /** The voter that has sent a message most recently comes first, because it is most likely alive. */
+  get #voters(): Voter[] {
+    const { state, peers } = this.#options;
+    const { self } = state.config;
+    const voters = state.learner.membership.voters.map((index) => {
+      if (index === self) return { voter: this.#own_voter, idle_ms: 0 };
+      const peer = peers.peerState(index);
+      return { voter: this.#voterOf(index, peer), idle_ms: peer.idle_ms ?? Number.MAX_VALUE };
     });
+    if (this.#stop_count !== undefined) voters.sort((a, b) => a.idle_ms - b.idle_ms);
+    return voters.map(({ voter }) => voter);
   }
 
-  /** The entry from which no client has received a response; undefined if unknown. */
+  get #own_voter(): Voter {
+    const { state, application, snapshots } = this.#options;
+    return {
+      index: state.config.self,
+      is_here: true,
+      is_ineligible: false,
+      is_eligible: false,
+      is_stopping: this.#stop_count !== undefined,
+      is_informed: true,
+      is_witness: state.config.is_witness === true,
+      version: application.version,
+      standby: this.#standby_report,
+      files: 'checked',
+      saved: snapshots.newest,
+      close: this.closes ? closeReport(this.#runner.state) : undefined,
+    };
+  }
+
+  #voterOf(index: AgentIndex, peer: PeerState): Voter {
+    const { is_present, ineligible, version, standby, lacks_save, serves_reads, witness, close } = peer;
+    const is_stopping = this.#stop_count !== undefined;
+    return {
+      index,
+      is_here: is_present,
+      is_ineligible: ineligible !== undefined,
+      is_eligible: is_stopping && this.#options.handover.isEligible(index),
+      is_stopping: ineligible?.code === 'stopping',
+      is_informed: this.#hasHeardSince(peer, this.#stop_count),
+      is_witness: witness === true,
+      version,
+      standby,
+      lacks_save,
+      serves_reads,
+      files: this.successor_scan.filesOf(peer),
+      saved: peer.saved ?? entryOf(0),
+      close: close && { is_closing: close.is_closing, closed: entryBefore(close.closed) },
+    };
+  }
+
+  /** Whether a peer sent its last report after this node's greeting `count`, in this incarnation. */
+  #hasHeardSince({ heard = 0 }: PeerState, count = Infinity): boolean {
+    return heard > count && heard <= this.#options.peers.greeting_count;
+  }
+
+  /** The result of `frontierOf` for the voters' greetings. */
   get unanswered_from(): Entry | undefined {
     const { state, peers, unanswered_index } = this.#options;
     const { membership, active_version } = state.learner;
-    return unansweredFrom(
-      membership.voters.map((voter) => {
-        if (voter === state.config.self) {
-          return { unanswered_from: unanswered_index.from, is_answering: false };
-        }
-        const { unanswered_from, version } = peers.peerState(voter);
-        const is_answering = voter === state.election.leader && version === active_version?.version;
-        return { unanswered_from, is_answering };
-      }),
-    );
+    const { round } = state.acceptor.promised;
+    if (this.#term?.round !== round) this.#term = { round, count: peers.greeting_count };
+    const reports = membership.voters.map((voter): ResponseReport => {
+      if (voter === state.config.self) {
+        return {
+          unanswered_from: unanswered_index.from,
+          is_reachable: true,
+          is_current: true,
+          may_respond: false,
+        };
+      }
+      const peer = peers.peerState(voter);
+      // A node that runs the active version responds like this one, if that runs it too.
+      const runs_active = peer.witness !== true && isActiveVersion(active_version, peer.version);
+      return {
+        unanswered_from: peer.unanswered_from,
+        is_reachable: peer.is_present,
+        is_current: this.#hasHeardSince(peer, this.#term?.count),
+        may_respond: runs_active && !runsActiveVersion(state),
+      };
+    });
+    return frontierOf(reports);
   }
 
   get #saved(): SavedState[] {
@@ -593,4 +645,10 @@ export class Versions {
       first,
     });
   }
+}
+
+function describeChange(file: Application['latest_file']): string | undefined {
+  if (file === undefined) return undefined;
+  const time = new Date(file.changed_ms).toISOString().replace(/\.\d+Z$/, 'Z');
+  return `Its most recently changed file is ${printable(file.name)} (${time})`;
 }

@@ -4,7 +4,7 @@ import split from 'split2';
 import { formatAddress } from '../../index.js';
 import type { NodePlan } from './cluster-layout.js';
 import { SCRIPT } from '../terminal/shell.js';
-import { asReport, type NodeReport } from './supervised.js';
+import { asReport, type NodeReport, type VersionReport } from './supervised.js';
 
 /** The outcome of a node process. */
 export interface NodeExit {
@@ -37,6 +37,8 @@ export class ClusterNode {
   readonly #options: ClusterNodeOptions;
   #child: ChildProcess | undefined;
   #has_started = false;
+  /** The last report of the current process on its application version, if it has an application. */
+  version: VersionReport | undefined;
 
   constructor(options: ClusterNodeOptions) {
     this.#options = options;
@@ -65,6 +67,7 @@ export class ClusterNode {
     const { args, onReport, onLine } = this.#options;
     const spawned_ms = performance.now();
     this.#has_started = false;
+    this.version = undefined;
     const child = spawn(process.execPath, [SCRIPT, 'start', ...args, '--supervised'], {
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
@@ -73,6 +76,7 @@ export class ClusterNode {
     child.on('message', (message) => {
       const report = asReport(message);
       if (report?.report === 'started') this.#has_started = true;
+      if (report?.report === 'version') this.version = report;
       if (report !== undefined) onReport(report);
     });
     readLines(child.stdout, onLine);

@@ -9,6 +9,7 @@ import {
   nextSteps,
   type ClusterEndpoints,
 } from './cluster-format.js';
+import { blockedLines } from './cluster-remedies.js';
 import { Exit, isPermanent } from '../terminal/failure.js';
 import type { Progress } from '../terminal/progress-text.js';
 import type { NodeReport } from './supervised.js';
@@ -30,6 +31,8 @@ export interface ClusterOptions {
   readonly argsOf: (plan: NodePlan) => string[];
   /** Additional arguments that apply only under the cluster command. */
   readonly extra_args: readonly string[];
+  /** The arguments of this command, from which the remedies for a blocked version are derived. */
+  readonly command: readonly string[];
   readonly endpoints: ClusterEndpoints;
   readonly restart: boolean;
   /** The time that a node may wait for its program, clients or calls, which is added to `STOP_GRACE_MS`. */
@@ -57,6 +60,8 @@ export class Cluster {
   readonly #members: Member[];
   #leader: string | undefined;
   #has_explained = false;
+  /** The last cause for which remedies were printed. */
+  #blocked_by: string | undefined;
   #is_stopping = false;
   #exit: Exit = Exit.Ok;
   #onAllEnded: (exit: Exit) => void = () => undefined;
@@ -130,11 +135,22 @@ export class Cluster {
     this.#options.announce(leaderLine(leader, named?.pid));
   }
 
-  /** Prints the next steps once, when a leader exists and every running node is listening. */
+  /**
+   * Prints the next steps once, when a leader exists, every running node is listening and the application's
+   * version is active. While that version is blocked, prints the remedies instead.
+   */
   #explain(): void {
     const address = this.#leader;
     const are_ready = this.#members.every(({ node }) => node.has_started || !node.is_alive);
-    if (this.#has_explained || this.#is_stopping || address === undefined || !are_ready) return;
+    if (this.#is_stopping || address === undefined || !are_ready) return;
+    const { is_active = true, blocked = null } = this.#nodeAt(address)?.version ?? {};
+    if (blocked !== null && blocked.cause !== this.#blocked_by) {
+      this.#blocked_by = blocked.cause;
+      for (const line of blockedLines(blocked, this.#options.plans, this.#options.command)) {
+        this.#options.announce(line);
+      }
+    }
+    if (this.#has_explained || !is_active) return;
     this.#has_explained = true;
     const { announce, plans, endpoints } = this.#options;
     for (const line of nextSteps(plans, { address, pid: this.#nodeAt(address)?.pid }, endpoints)) {

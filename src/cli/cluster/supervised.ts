@@ -1,4 +1,5 @@
 import { DRAIN_TIMEOUT_MS } from '../../app/calls/calls.js';
+import type { RolloutState } from '../../app/upgrade/rollout-state.js';
 import type { NodeFlags } from '../arguments/node-flags.js';
 import { proxySettings, type ProxyFlags } from '../arguments/proxy-flags.js';
 import { programStop_ms } from '../arguments/supervision-flags.js';
@@ -6,15 +7,26 @@ import { Exit } from '../terminal/failure.js';
 import type { Progress } from '../terminal/progress-text.js';
 import { FINAL_SNAPSHOT_MS } from '../../app/upgrade/final-snapshot.js';
 
+export interface VersionReport {
+  readonly is_active: boolean;
+  /** Set if the version is blocked. `remedies` is empty if `cause` includes the only one. */
+  readonly blocked: NonNullable<RolloutState['advice']> | null;
+}
+
+/** The interval at which a node checks whether its `VersionReport` has changed. */
+const VERSION_POLL_MS = 200;
+
 /**
  * IPC message from a node to `paxosd cluster`.
  * - `started`: the node is listening.
  * - `leader`: the current leader, possibly the node itself; null if unknown.
+ * - `version`: whether the node's application version is the active one, and if not, the operator's options.
  * - `progress`: progress of a long task; null when it has finished.
  */
 export type NodeReport =
   | { readonly report: 'started' }
   | { readonly report: 'leader'; readonly leader: string | null }
+  | ({ readonly report: 'version' } & VersionReport)
   | { readonly report: 'progress'; readonly progress: Progress | null };
 
 /** Sends a report to the cluster command, unless that has exited. */
@@ -22,10 +34,26 @@ export function reportToCluster(report: NodeReport): void {
   if (process.connected) process.send?.(report, undefined, undefined, () => undefined);
 }
 
+/** Reports the state of the application version now, and after each change. */
+export function reportVersion(rolloutOf: () => RolloutState | undefined): void {
+  let reported = '';
+  const poll = (): void => {
+    const rollout = rolloutOf();
+    const blocked =
+      rollout?.state === 'blocked' ? (rollout.advice ?? { cause: rollout.reason, remedies: [] }) : null;
+    const report = { report: 'version', is_active: rollout === undefined, blocked } as const;
+    if (JSON.stringify(report) !== reported) reportToCluster(report);
+    reported = JSON.stringify(report);
+  };
+  poll();
+  setInterval(poll, VERSION_POLL_MS).unref();
+}
+
 /** Validates an IPC message; returns undefined if it is not a report. */
 export function asReport(message: unknown): NodeReport | undefined {
   if (typeof message !== 'object' || message === null || !('report' in message)) return undefined;
   if (message.report === 'started') return { report: 'started' };
+  if (message.report === 'version' && 'is_active' in message) return message as NodeReport;
   if (message.report === 'progress' && 'progress' in message) {
     return { report: 'progress', progress: message.progress as Progress | null };
   }

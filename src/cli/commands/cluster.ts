@@ -132,6 +132,7 @@ async function runCluster(flags: ClusterFlags, has_default_directory: boolean): 
     plans,
     argsOf: (plan) => startArguments(plan, plans.indexOf(plan), flags),
     stop_wait_ms: stopWait_ms(flags),
+    command: process.argv.slice(2),
     extra_args: ['--log-format', format, ...(canDraw() ? ['--report-progress'] : [])],
     endpoints: { app: flags.app, fronts: plans.flatMap((_, i) => frontsOf(flags, i).slice(0, 1)) },
     restart: flags.restart === true,

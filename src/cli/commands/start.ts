@@ -45,7 +45,7 @@ import {
 import { serviceManager } from '../terminal/service-manager.js';
 import { recovery, taskOf } from '../terminal/task.js';
 import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
-import { onClusterGone, reportToCluster, stopWait_ms } from '../cluster/supervised.js';
+import { onClusterGone, reportToCluster, reportVersion, stopWait_ms } from '../cluster/supervised.js';
 import { addressOf, targetsOf } from '../arguments/values.js';
 import { autoInit, checkAutoInit, type AutoInitFlags } from './auto-init.js';
 import { joinCluster } from './join.js';
@@ -249,6 +249,7 @@ async function start(
   stop.started();
   manager?.started();
   progress.follow(() => taskOf(agent.catch_up));
+  if (flags.supervised && flags.app !== undefined) reportVersion(() => agent.catch_up.rollout);
   if (flags.supervised) reportToCluster({ report: 'started' });
   return ended;
 }

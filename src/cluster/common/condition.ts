@@ -55,6 +55,8 @@ export interface Condition {
   readonly code: ConditionCode;
   readonly text: string;
   readonly suggestion?: Suggestion;
+  /** Replaces `text` in greetings, where its commands would be cut off. */
+  readonly brief?: string;
 }
 
 /** Returns the condition for a check that yields a text only if it fails. */
@@ -95,6 +97,6 @@ export function blocking(
 }
 
 /** Appends a command to `text` as an alternative remedy. */
-export function suggesting(text: string, command: string): Required<Omit<Condition, 'code'>> {
+export function suggesting(text: string, command: string): Required<Pick<Condition, 'text' | 'suggestion'>> {
   return { text: `${text}, or type: paxosd ${command}`, suggestion: { text, command } };
 }

@@ -188,6 +188,11 @@ export class Greetings {
     };
   }
 
+  /** The `count` of the last greeting that this node has sent. */
+  get count(): number {
+    return this.#count;
+  }
+
   /** Greets all peers immediately. */
   greetAll(): void {
     const common = this.#commonFields();

@@ -9,8 +9,8 @@
  * Invariants:
  *
  * - After `hand-over`, an attempt ends within `MAX_HAND_OVER_MS` even if the successor never responds.
- * - However an attempt ends, it resumes the calls that it has paused. Only `beforeStop` pauses them for good.
- * - After `beforeStop`, this node reports itself as ineligible, so that no peer selects it as a successor.
+ * - However an attempt ends, it resumes the calls that it has paused.
+ * - After `announceStop`, this node reports itself as ineligible, so that no peer selects it as a successor.
  */
 import { formatAddress } from '../../core/types/address.js';
 import { isActiveVersion } from '../../core/types/app-version.js';
@@ -41,6 +41,8 @@ export interface HandoverOptions {
    * resumes them.
    */
   readonly drainCalls?: ((onDrained: () => void) => () => void) | undefined;
+  /** `SuccessorScan.complete`: a requested transfer waits until the followers' versions are current. */
+  readonly scanSuccessors?: (() => Promise<unknown> | undefined) | undefined;
 }
 
 /** The new leader, or the reason why the transfer failed. */
@@ -50,7 +52,7 @@ export type Outcome =
 
 interface Attempt {
   readonly to: AgentIndex;
-  readonly ended: Promise<AgentIndex | undefined>;
+  readonly was_eligible: boolean;
   /** `leader` is undefined if no leader is known. */
   end(leader: AgentIndex | undefined): void;
 }
@@ -75,19 +77,14 @@ export class Handover {
     return this.#is_stopping ? STOPPING : blocking(this.#options.conditions(), 'lead');
   }
 
-  /**
-   * Resolves when another node leads or the transfer times out; immediately if this node does not lead or has
-   * no successor.
-   */
-  async beforeStop(): Promise<void> {
+  announceStop(): void {
     this.#is_stopping = true;
     this.#options.peers.greetAll();
-    await this.#attempt?.ended;
-    // The running calls must finish even if there is no successor. This node stops, so it never resumes them.
-    await new Promise<void>((resolve) => void this.drainCalls(resolve));
-    const successor = this.#best();
-    if (this.#options.state.proposer.term === undefined || successor === undefined) return;
-    await this.#handOver(successor, drainNothing);
+  }
+
+  /** Whether a member is caught up, eligible, and reports the active application version. */
+  isEligible(peer: AgentIndex): boolean {
+    return this.#whyNot(peer) === undefined;
   }
 
   /**
@@ -113,6 +110,8 @@ export class Handover {
   async transfer(to: AgentIndex | undefined): Promise<Outcome> {
     const { self, leader_timeout_ms } = this.#options.state.config;
     if (to === self) return { ok: true, leader: self };
+    const scanning = this.#options.scanSuccessors?.();
+    if (scanning !== undefined) await scanning;
     if (this.is_in_progress) {
       return refused('a leadership transfer is already in progress; try again when it has finished');
     }
@@ -133,8 +132,8 @@ export class Handover {
   }
 
   /** Transfers leadership without checking the member's reported eligibility, which may be out of date. */
-  forceTransfer(to: AgentIndex): void {
-    void this.#handOver(to);
+  forceTransfer(to: AgentIndex, drains_calls = true): void {
+    if (!this.is_in_progress) void this.#handOver(to, drains_calls ? undefined : drainNothing);
   }
 
   /** Prepares any planned change of leader; see `HandoverOptions.drainCalls`. */
@@ -153,7 +152,13 @@ export class Handover {
    */
   onGreeting(from: AgentIndex): void {
     const { state, peers } = this.#options;
-    if (this.#attempt?.to === from && peers.peerState(from).ineligible !== undefined) {
+    const code = peers.peerState(from).ineligible?.code;
+    // A standby is the intended successor of a cutover or a close, although it reports that it is ineligible.
+    if (
+      this.#attempt?.to === from &&
+      code !== undefined &&
+      (this.#attempt.was_eligible || code === 'stopping')
+    ) {
       this.#attempt.end(state.config.self);
     }
   }
@@ -181,7 +186,7 @@ export class Handover {
       resumeCalls();
       resolveLeader(leader);
     };
-    const attempt = { to, ended, end };
+    const attempt = { to, was_eligible: this.#options.peers.peerState(to).ineligible === undefined, end };
     this.#attempt = attempt;
     resumeCalls = drain(() => {
       // Leadership may have been lost during the wait.
@@ -213,7 +218,7 @@ export class Handover {
   /** Returns the eligible, caught-up voter that sent a message most recently and so is most likely alive. */
   #best(): AgentIndex | undefined {
     const idleTime = (peer: AgentIndex): number => this.#options.peers.peerState(peer).idle_ms ?? Infinity;
-    const able = this.#others.filter((peer) => this.#whyNot(peer) === undefined);
+    const able = this.#others.filter((peer) => this.isEligible(peer));
     return able.sort((a, b) => idleTime(a) - idleTime(b))[0];
   }
 }

@@ -24,6 +24,7 @@ export interface MembersOptions {
   /** Offset of a member's clock from the cluster time; undefined if unknown or if the time is not in use. */
   readonly clockAhead_ms: MemberListExtras['clockAhead_ms'];
   readonly drainCalls?: HandoverOptions['drainCalls'];
+  readonly scanSuccessors?: HandoverOptions['scanSuccessors'];
   /** The state of the tiebreaker, if it is in use. */
   readonly pair?: () => PairStatus | undefined;
   readonly whyNotReadmit?: MembershipChangesOptions['whyNotReadmit'];
@@ -52,6 +53,7 @@ export class Members {
       driver,
       conditions,
       drainCalls: options.drainCalls,
+      scanSuccessors: options.scanSuccessors,
       after: afterTimeout,
       now_ms: () => performance.now(),
     });

@@ -15,6 +15,7 @@ export type AppReport = Pick<
   | 'next_version'
   | 'next_state'
   | 'standby'
+  | 'close'
   | 'rollout'
   | 'cutover_failure'
   | 'lacks_save'
@@ -61,6 +62,10 @@ export interface PeerState {
   readonly unanswered_from?: Entry | undefined;
   /** Set by a leader during a cutover: the next version and, once saved, the entry of its snapshot. */
   readonly next?: NextVersion | undefined;
+  /** Set if it takes part in closing a version. */
+  readonly close?: Greeting['close'];
+  /** The `count` of the last greeting of this node that it had received when it sent this report. */
+  readonly heard?: number | undefined;
   /** Set if it runs a standby version. */
   readonly standby?: Greeting['standby'];
   readonly rollout?: Rollout | undefined;
@@ -91,7 +96,9 @@ export const NOTHING_REPORTED: ReportedState = {
 
 /** `behind` is the sender's lag in entries. */
 export function reportedBy(
-  greeting: AppReport & Pick<Greeting, 'release' | 'unfit' | 'unfit_code' | 'committed' | 'flush_ms'>,
+  greeting: AppReport &
+    Pick<Greeting, 'release' | 'unfit' | 'unfit_code' | 'committed' | 'flush_ms'> &
+    Partial<Pick<Greeting, 'heard'>>,
   behind: number,
 ): ReportedState {
   const {
@@ -105,7 +112,7 @@ export function reportedBy(
     keeps,
   } = greeting;
   const { committed, witness, tiebreaker, flush_ms } = greeting;
-  const { cutover_failure, lacks_save, serves_reads } = greeting;
+  const { cutover_failure, lacks_save, serves_reads, close, heard } = greeting;
   return {
     committed,
     behind,
@@ -118,6 +125,8 @@ export function reportedBy(
     lacks_save,
     serves_reads,
     keeps,
+    close,
+    heard,
     ...(witness === true && { witness }),
     ...(tiebreaker && { tiebreaker }),
     ...(flush_ms !== undefined && { flush_ms }),
@@ -128,6 +137,6 @@ export function reportedBy(
 }
 
 /** Decodes an entry that is sent as entry + 1, with 0 for none. */
-function entryBefore(count: number): Entry | undefined {
+export function entryBefore(count: number): Entry | undefined {
   return count > 0 ? entryOf(count - 1) : undefined;
 }

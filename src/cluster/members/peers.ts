@@ -163,6 +163,7 @@ export class Peers {
   readonly #last_received = new Map<AgentIndex, { message: string; at_ms: number }>();
   /** The state in each peer's last greeting, and its lag at that time. */
   readonly #reported = new Map<AgentIndex, ReportedState>();
+  readonly #last_greetings = new Map<AgentIndex, Pick<Greeting, 'life' | 'count'>>();
   /** Addresses of members whose addition has not reached this node's log yet. */
   readonly #unlogged = new Map<AgentIndex, Address>();
   /** A membership reported by a peer that is newer than the one in this node's log. */
@@ -212,7 +213,10 @@ export class Peers {
       first_count: randomInt(2 ** 47),
       reached: () => journal.groups,
       format: () => journal.format,
-      notReadyReason: () => blocking(options.conditions(), 'serve')?.text ?? '',
+      notReadyReason: () => {
+        const condition = blocking(options.conditions(), 'serve');
+        return condition?.brief ?? condition?.text ?? '';
+      },
       peerState: () => this.#ownState(),
       greet: (to, greeting) => socket.greet(to, greeting),
       keep: (kept) => writeMemberMetadata(directory, agents, kept),
@@ -528,8 +532,17 @@ export class Peers {
     const behind = Math.max(0, known - committed);
     if (greeting.release === '') return;
     if (this.refusal(from) === undefined) this.#links.onGreeting(from, greeting);
+    // A delayed greeting must not withdraw a later one, such as the announcement of a stop.
+    const last = this.#last_greetings.get(from);
+    if (last?.life === greeting.life && last.count > greeting.count) return;
+    this.#last_greetings.set(from, { life: greeting.life, count: greeting.count });
     this.#reported.set(from, reportedBy(greeting, behind));
     this.#ignored_configurations.onGreeting(from, greeting, state.learner);
+  }
+
+  /** A peer whose `heard` exceeds this value, and not a later one, has sent its report after this moment. */
+  get greeting_count(): number {
+    return this.#greetings.count;
   }
 
   /** Sends this node's state to all peers immediately, for example before shutdown. */

@@ -91,6 +91,20 @@ const STANDBY = {
   is_blocked: optional(FLAG),
 };
 
+/** The sender's part in closing the active application version (spec.md, "Closing a version"). */
+const CLOSE = {
+  /** The sender is closing the version. */
+  is_closing: FLAG,
+  /** One more than the length of the closed log, once the sender has saved or fetched the result; else 0. */
+  closed: counter(),
+  /** A number with which the sender, a leader, asks idle followers to scan their files; 0 if it does not. */
+  scan: counter(),
+  /** The last such number after which the sender has scanned its files. */
+  scanned: counter(),
+  /** That scan found other files than those for which `--app-version` was given. */
+  is_replaced: FLAG,
+};
+
 /** The rollout state of a node whose version is not the active one (spec.md, "Rollout states"). */
 const ROLLOUT = {
   /** `comparing`, `able`, `taking-over` or `blocked`. */
@@ -269,6 +283,8 @@ const GREETING = {
    * short.
    */
   flush_ms: optional(counter()),
+  /** Absent if the sender takes no part in closing a version, as in releases up to 0.8.0. */
+  close: optional({ kind: 'object', required: true, fields: CLOSE }),
   /** The sender accepts short greetings (spec.md, "Short greetings"). Absent in releases up to 0.7.0. */
   accepts_repeat: optional(FLAG),
 };

@@ -145,6 +145,7 @@ export class AppStream {
     this.#suspects = suspects;
     this.#time = time;
     this.pending_actions = new PendingActions(open, time !== undefined);
+    if (time?.has_begun === true) this.pending_actions.onFirstTime(toEntry(0));
     this.#first = first;
     this.#outcomes_from = first;
     this.#next = first;
@@ -186,7 +187,7 @@ export class AppStream {
 
   /** The actions pending at `next`, to be stored with a snapshot. */
   get open(): readonly PendingAction[] {
-    return [...this.pending_actions.open.values()];
+    return this.pending_actions.stored;
   }
 
   /**
@@ -237,6 +238,7 @@ export class AppStream {
 
   /** Consumes a system entry: the time, an alarm or a call result. */
   #offerSystemEntry(entry: Entry, own: SystemEntry): LogResponse | undefined {
+    if (this.#time?.has_begun === false) this.pending_actions.onFirstTime(entry);
     this.#time?.pass(own);
     const event = this.#time && this.pending_actions.applySystemEntry(own, this.#time.entry_ms);
     if (event === undefined || this.#source.isMarkedSkipped?.(entry) === true) {

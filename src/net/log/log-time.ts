@@ -45,6 +45,11 @@ export class LogTime {
     return entry >= (this.#source.logged?.calls_from ?? 0);
   }
 
+  /** Whether the application has passed the first time entry. */
+  get has_begun(): boolean {
+    return this.#latest_ms !== undefined;
+  }
+
   /** Advances the time to that of a system entry. */
   pass({ time_ms }: SystemEntry): void {
     this.#latest_ms = Math.max(this.entry_ms, time_ms);

@@ -67,6 +67,8 @@ export class PendingActions {
   /** May contain stale deadlines of closed or rescheduled actions. */
   #deadlines = newDeadlines();
   #sequence = 0;
+  /** The first time entry, once this run has reached it; 0 if the loaded snapshot is later. */
+  #first_time = Infinity;
 
   /**
    * `open` lists the actions pending in the loaded snapshot. If `is_enabled` is false, this application does
@@ -81,6 +83,26 @@ export class PendingActions {
 
   get open(): ReadonlyMap<string, PendingAction> {
     return this.#open;
+  }
+
+  onFirstTime(entry: Entry): void {
+    this.#first_time = entry;
+  }
+
+  /** Whether the action belongs to an entry before the first time entry (spec.md, "Calls"). */
+  precedesTime(key: string): boolean {
+    return entryOfKey(key) < this.#first_time;
+  }
+
+  /**
+   * The actions for a snapshot. A run that loads it cannot tell which entries precede the first time entry,
+   * so their unstarted calls are stored as possibly made.
+   */
+  get stored(): PendingAction[] {
+    return [...this.#open.values()].map((action) => {
+      const is_in_doubt = this.is_enabled && !isAlarm(action) && this.precedesTime(action.key);
+      return is_in_doubt ? { ...action, begun: action.begun ?? BEGUN_BEFORE } : action;
+    });
   }
 
   /** The size of all pending actions, which `--max-pending-bytes` limits. */

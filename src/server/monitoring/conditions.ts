@@ -94,7 +94,7 @@ type AddCondition = (condition: Condition | false | undefined, ...blocks: Activi
 /** Adds the reasons why a request to this node would not get a prompt response. */
 function addClusterConditions(state: AgentState, inputs: ConditionInputs, add: AddCondition): void {
   const { config, learner, proposer } = state;
-  const { peers, leader_reason = '' } = inputs;
+  const { peers } = inputs;
   const has_leader = knownLeader(state) !== undefined;
   const is_leader = proposer.term !== undefined;
   // A slow primary commits through the leader, and load balancers must keep sending it clients.
@@ -111,11 +111,18 @@ function addClusterConditions(state: AgentState, inputs: ConditionInputs, add: A
     add(inputs.version, 'serve');
     add(!config.has_app && learner.active_version !== undefined && CONDITIONS.app_missing, 'serve');
     add(inputs.app.condition, 'serve');
-  } else {
-    const text = `the leader is not ready: ${leader_reason}`;
-    add(leader_reason !== '' && { code: 'leader-not-ready', text }, 'serve');
-    add(peers?.code === 'app-missing' && peers, 'serve');
-  }
+  } else addFollowerConditions(inputs, add);
+}
+
+function addFollowerConditions(
+  { version, peers, leader_reason = '' }: ConditionInputs,
+  add: AddCondition,
+): void {
+  // The leader's greeting omits the remedies.
+  add(version?.brief !== undefined && version, 'serve');
+  const text = `the leader is not ready: ${leader_reason}`;
+  add(leader_reason !== '' && { code: 'leader-not-ready', text }, 'serve');
+  add(peers?.code === 'app-missing' && peers, 'serve');
 }
 
 /** Adds the reasons why this node could not replace the leader, or should be replaced as the leader. */

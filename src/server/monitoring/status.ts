@@ -4,6 +4,7 @@ import { knownLeader } from '../../core/liveness/election.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { addressAt, indexOf } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
+import type { RolloutState } from '../../app/upgrade/rollout-state.js';
 import type { Rollout } from '../../cluster/members/rollout.js';
 import type { KeptStatus } from '../../cluster/members/program-status.js';
 import type { JournalSize } from '../../journal/segment-writer.js';
@@ -218,4 +219,6 @@ export interface CatchUpStatus extends Pick<AgentStatus, 'app'> {
   readonly snapshots?: Pick<NonNullable<AgentStatus['snapshots']>, 'coming'> | undefined;
   readonly kept?: Pick<KeptStatus, 'copy'> | undefined;
   readonly entries: Pick<AgentStatus['entries'], 'chosen' | 'known_chosen_elsewhere'>;
+  /** Set if the local application version is not the active one. */
+  readonly rollout?: RolloutState | undefined;
 }

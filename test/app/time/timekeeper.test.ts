@@ -15,7 +15,6 @@ class Fixture {
   readonly state: AgentState;
   is_wanted: boolean | undefined = true;
   lacking: string | undefined;
-  unreachable: string | undefined;
   answered = 0;
   unanswered_from: number | undefined;
   /** The last system entry submitted. */
@@ -31,7 +30,6 @@ class Fixture {
     this.timekeeper = new Timekeeper({
       state: this.state,
       isWanted: () => this.is_wanted,
-      whyNotAll: () => this.lacking ?? this.unreachable,
       whyUnsupported: () => this.lacking,
       answered: () => entry(this.answered),
       unansweredFrom: () => (this.unanswered_from === undefined ? undefined : entry(this.unanswered_from)),
@@ -78,6 +76,7 @@ describe('logging the time (spec.md, "Time")', () => {
       const { term } = one.state.proposer;
       one.state.proposer.term = term && { ...term, gap: entry(began) };
       one.lacking = OLD;
+      one.unanswered_from = 0;
       for (const [i, greeting] of greetings.entries()) {
         one.timekeeper.onGreeting(agentIndex(i + 1), { time_ms: 1_000_000, ...greeting });
       }
@@ -113,13 +112,23 @@ describe('logging the time (spec.md, "Time")', () => {
       expect(one.logged).to.be.empty;
     });
 
-    it('names the inherited requests to which that member may have responded', () => {
+    it('gives calls an outcome if that member may have responded, and names their requests', () => {
       const one = inherit(9);
-      expect(systemEntryOf(one.last!)).to.include({ calls_from: 3 });
+      expect(systemEntryOf(one.last!)).to.include({ calls_from: 1 });
       one.now_ms += 1_000;
       one.timekeeper.poll();
       expect([one.submitted.length, one.logged.length], 'a retry logs no second warning').to.eql([2, 1]);
-      expect(one.logged.join()).to.match(/^calls-omitted: .* entries 1 to 2,/);
+      expect(one.logged.join()).to.match(/^calls-omitted: .* entries 1 to 2 .* "unknown"/);
+      one.know({ began_ms: one.submitted[0]!, now_ms: 0 });
+      expect([2, 3].map((at) => one.timekeeper.mayHaveResponded(at))).to.eql([true, false]);
+    });
+
+    it('doubts every earlier entry if another leader has logged the first time', () => {
+      const one = inherit(1);
+      expect(one.know({ began_ms: one.submitted[0]!, now_ms: 0 }).timekeeper.mayHaveResponded(2)).to.equal(
+        false,
+      );
+      expect(one.know({ began_ms: 7, now_ms: 7 }).timekeeper.mayHaveResponded(2)).to.equal(true);
     });
   });
 
@@ -128,7 +137,6 @@ describe('logging the time (spec.md, "Time")', () => {
     function inherit(began: number): Fixture {
       const one = new Fixture(new OneAgent().lead().log('x', 1).log('y', 2));
       one.state.proposer.term = { ...one.state.proposer.term!, gap: entry(began) };
-      one.unreachable = 'member 3 is unreachable';
       return one;
     }
 
@@ -137,10 +145,17 @@ describe('logging the time (spec.md, "Time")', () => {
       return one.submitted.length > 0;
     }
 
-    it('waits until each inherited request has a reported response', () => {
+    it('waits only briefly for its report', () => {
       const one = inherit(2);
       expect(logsTime(one, 1)).to.equal(false);
-      expect(one.timekeeper.problem).to.include(one.unreachable).and.include('the previous version');
+      one.now_ms += 2_000;
+      expect(logsTime(one, 1)).to.equal(true);
+      expect(systemEntryOf(one.last!)).to.include({ calls_from: 1 });
+    });
+
+    it('does not wait if each inherited request has a reported response', () => {
+      const one = inherit(2);
+      expect(logsTime(one, 1)).to.equal(false);
       expect(logsTime(one, 2)).to.equal(true);
       expect(systemEntryOf(one.last!)).to.include({ calls_from: 2 });
     });

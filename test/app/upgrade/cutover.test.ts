@@ -3,8 +3,10 @@ import type { Event } from '../../../src/core/types/event.js';
 import { entry, type Entry } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import { withMutantAsync } from '../../../tools/mutants/switches.js';
-import { Cutover } from '../../../src/app/upgrade/cutover.js';
-import type { StandbyReport, VoterVersion } from '../../../src/app/upgrade/version-step.js';
+import { isQuiesced } from '../../../src/core/handover.js';
+import type { View, Voter } from '../../../src/app/upgrade/state.js';
+import { UpgradeRunner } from '../../../src/app/upgrade/upgrade-runner.js';
+import type { StandbyReport } from '../../../src/app/upgrade/version-step.js';
 import { accepted, agent } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
@@ -12,7 +14,7 @@ import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 /** The leader of three nodes, which runs `old`. Its peers accept every proposal. */
 class Harness {
   readonly #one = new OneAgent(0, 3, { has_app: true, app_follows: true });
-  #voters: readonly VoterVersion[] = [];
+  #voters: readonly Voter[] = [];
   saves = true;
   /** Saves the application's state. By default it completes immediately. */
   save = (committed: Entry): Promise<Entry> => Promise.resolve(committed);
@@ -26,25 +28,38 @@ class Harness {
   }
 
   is_confirmed = true;
-  readonly #cutover: Cutover;
+  readonly #runner: UpgradeRunner;
 
   constructor() {
     this.#one.step({ type: 'app-version', version: 'old' }).lead();
     const { state } = this.#one;
-    this.#cutover = new Cutover({
+    this.#runner = new UpgradeRunner({
       state,
-      voters: () => this.#voters,
+      view: () => this.#view,
       driver: { dispatch: (event) => this.#dispatch(event) },
-      isConfirmed: () => this.is_confirmed,
-      isNewest: () => true,
-      saves: () => this.saves,
-      save: (answers_from) => {
-        this.answers_from.push(answers_from);
-        return this.save(state.learner.committed);
+      application: {
+        stopBefore: () => undefined,
+        retain: () => undefined,
+        beforeFinalSnapshot: () => undefined,
       },
-      greetAll: () => undefined,
-      handOver: () => undefined,
-      whyUnsupported: () => undefined,
+      snapshots: {
+        newest: entry(0),
+        saveNow: (answers_from) => {
+          this.answers_from.push(answers_from);
+          return this.save(state.learner.committed);
+        },
+        saveBefore: () => Promise.resolve(),
+      },
+      copy: () => Promise.resolve(),
+      fetchDigests: () => Promise.resolve(),
+      peers: { greetAll: () => undefined },
+      handover: {
+        forceTransfer: () => undefined,
+        drainCalls: (onDrained) => {
+          onDrained();
+          return () => undefined;
+        },
+      },
       randomHex: () => '00',
       after: (ms, run) => {
         const timer = { at_ms: this.#now_ms + ms, run };
@@ -58,13 +73,30 @@ class Harness {
     this.respond(1);
   }
 
+  get #view(): Omit<View, 'now_ms'> {
+    const { state } = this.#one;
+    const { committed, active_version: active } = state.learner;
+    const ability = this.saves ? 'can-save' : 'lacks-save';
+    return {
+      ...{ self: agent(0), leader: agent(0), round: state.proposer.term?.round, voters: this.#voters },
+      ...{ committed, active, needed_voters: 2, knows_version: true, unsupported: undefined },
+      ...{ is_quiesced: isQuiesced(state), is_pausing: false, is_transferring: false },
+      ...{ closes: true, is_everywhere: true },
+      app: {
+        ...{ version: 'old', is_confirmed: this.is_confirmed, ability, applied: committed },
+        ...{ saved: entry(0), is_small: true, may_activate: false, crash: undefined },
+      },
+    };
+  }
+
   get failure(): string | undefined {
-    return this.#cutover.failure;
+    return this.#runner.state.failure?.reason;
   }
 
   async pass(ms: number): Promise<void> {
     this.#now_ms += ms;
     for (const timer of this.#timers.filter(({ at_ms }) => at_ms <= this.#now_ms)) timer.run();
+    this.#runner.poll();
     await new Promise((resolve) => setImmediate(resolve));
   }
 
@@ -79,17 +111,11 @@ class Harness {
 
   #dispatch(event: Event): void {
     const one = this.#one.step(event);
-    if (one.of('finished').length > 0) this.#cutover.finished();
+    if (one.of('finished').length > 0) this.#runner.poll();
     const [proposed] = one.sent(MessageType.AcceptRequest);
     if (proposed === undefined) return;
     const { entry: at, round, request, value } = proposed;
     one.message(1, accepted(at, round, { ...request, value }));
-  }
-
-  /** Begins a shutdown while both others run `new`, but have not reported their standbys. */
-  stopBeforeReports(): Promise<void> {
-    this.#voters = this.#voters.map((voter, i) => (i === 0 ? voter : { ...voter, version: 'new' }));
-    return this.#cutover.beforeStop().then(() => this.#cutover.stop());
   }
 
   /** Delivers the peers' standby reports. Resolves to the active version afterwards. */
@@ -97,13 +123,17 @@ class Harness {
     ...others: readonly (Partial<StandbyReport> | undefined)[]
   ): Promise<string | undefined> {
     const report = { state: entry(0), agreed: entry(0), is_alike: true, loads: true, is_fresh: false };
-    const all = [undefined, ...others].map((standby, i): VoterVersion => {
+    const all = [undefined, ...others].map((standby, i): Voter => {
       const version = standby === undefined ? 'old' : 'new';
       const standby_report = standby && { ...report, ...standby };
-      return { index: agent(i), is_here: true, is_ineligible: false, version, standby: standby_report };
+      return {
+        ...{ index: agent(i), is_here: true, is_ineligible: false, version, standby: standby_report },
+        ...{ is_stopping: false, is_informed: false, is_eligible: false, files: 'checked' },
+        ...{ saved: entry(0), close: undefined },
+      };
     });
     this.#voters = all;
-    this.#cutover.poll();
+    this.#runner.poll();
     await new Promise((resolve) => setImmediate(resolve));
     return this.#one.state.learner.active_version?.version;
   }
@@ -140,25 +170,6 @@ describe('the cutover to another version', () => {
     expect(harness.takesRequests).to.equal(true);
     await harness.receiveReports({}, {});
     expect(harness.takesRequests, 'both standbys match from entry 0').to.equal(false);
-  });
-
-  it('starts before a shutdown even if the reports of the new version arrive only then', async () => {
-    const harness = new Harness();
-    await harness.receiveReports(undefined, undefined);
-    void harness.stopBeforeReports();
-    await harness.pass(100);
-    await harness.receiveReports({}, {});
-    expect(harness.answers_from, 'snapshots for the new version').to.have.length(1);
-  });
-
-  it('does not delay a shutdown for long if those reports never arrive', async () => {
-    const harness = new Harness();
-    await harness.receiveReports(undefined, undefined);
-    const stopped = harness.stopBeforeReports();
-    await harness.pass(0);
-    await harness.pass(1_000);
-    await stopped;
-    expect(harness.answers_from).to.deep.equal([]);
   });
 
   it('pauses requests only after the standbys have loaded a first snapshot with most responses', async () => {

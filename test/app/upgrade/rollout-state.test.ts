@@ -34,6 +34,7 @@ const CANARY: RolloutInputs = {
   is_announced: false,
   cutover_failure: undefined,
   stalled_ms: 0,
+  command: (words) => `paxosd ${words} --ask here`,
 };
 
 const MAJORITY = voters(OLD, NEW, NEW);
@@ -76,7 +77,7 @@ const CASES: readonly [string, Partial<RolloutInputs>, RegExp][] = [
   [
     'no active version, and a divergence',
     { ...ALL, run: { ...LOADS, differs_at: entry(5) } },
-    /^blocked: .*Start one member with version old, or type: paxosd rewrite 5$/,
+    /^blocked: .*Start one member with version old.*: paxosd rewrite 5 --ask here$/,
   ],
   [
     'an absent member that may have the active version',

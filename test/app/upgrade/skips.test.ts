@@ -88,7 +88,7 @@ describe('skipping an entry', () => {
     [
       'an unreachable member may have executed',
       { peerState: { is_present: false } },
-      /^member 2 may .*start it, or fix the application.* can be lost$/,
+      /^member 2 may .*start it, or restart all nodes with a fixed application.* can be lost$/,
     ],
     ['a member does not report on', { hasProcessed: undefined }, /^member 3 may have executed entry 0/],
     [

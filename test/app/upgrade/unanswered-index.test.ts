@@ -1,29 +1,7 @@
 import { expect } from 'chai';
 import { agentIndex, entry } from '../../../src/core/types/ids.js';
-import { UnansweredIndex, unansweredFrom } from '../../../src/app/upgrade/unanswered-index.js';
+import { UnansweredIndex } from '../../../src/app/upgrade/unanswered-index.js';
 import { OneAgent } from '../../support/one-agent.js';
-
-const report = (
-  from: number | undefined,
-  is_answering = false,
-): Parameters<typeof unansweredFrom>[0][number] => ({
-  unanswered_from: from === undefined ? undefined : entry(from),
-  is_answering,
-});
-
-describe('unansweredFrom', () => {
-  it('returns the highest index that any voter reports', () => {
-    expect(unansweredFrom([report(3), report(7), report(5)])).to.equal(7);
-  });
-
-  it("is unknown if a voter's index is unknown", () => {
-    expect(unansweredFrom([report(3), report(undefined)])).to.equal(undefined);
-  });
-
-  it('is unknown while a leader is responding, because its report may be stale', () => {
-    expect(unansweredFrom([report(3), report(7, true)])).to.equal(undefined);
-  });
-});
 
 describe("a node's index of unanswered entries", () => {
   /** Returns a leader that has committed these values. */

@@ -24,7 +24,6 @@ class Harness {
   readonly kept: Entry[] = [];
   readonly standby = new Standby({ get: (at) => this.sent_digests.get(at) ?? 0 });
   reloads = 0;
-  saves = 0;
   readonly state: AgentState;
   readonly versions: Versions;
   readonly #poll: () => void;
@@ -51,22 +50,35 @@ class Harness {
           replay_to: entry(1),
         },
         ...{ replaced_version: undefined, unsaved_crash: undefined, is_stopped: false },
+        ...{ is_child: true, is_everywhere: true, applied: entry(1), latest_file: undefined },
         stopBefore: () => undefined,
+        retain: () => undefined,
+        beforeFinalSnapshot: () => undefined,
+        scanFiles: () => Promise.resolve(false),
         refresh: () => undefined,
         reload: () => this.reloads++,
       },
       snapshots: {
         ...{ kept: this.kept, newest: entry(0), state_bytes: 0, can_save: false },
         copy: () => Promise.resolve(),
-        saveNow: () => Promise.resolve(entry(this.saves++)),
+        saveNow: () => Promise.resolve(entry(0)),
         saveBefore: () => Promise.resolve(),
       },
       peers: {
         peerState: (peer) => this.#peerState(peer),
         greetAll: () => undefined,
         whyNotAll: () => undefined,
+        greeting_count: 0,
+        command: (words) => `paxosd ${words} --ask here`,
       },
-      handover: { is_in_progress: false, forceTransfer: () => undefined },
+      handover: {
+        is_in_progress: false,
+        forceTransfer: () => undefined,
+        isEligible: () => true,
+        announceStop: () => undefined,
+        drainCalls: () => () => undefined,
+      },
+      fetchDigests: () => Promise.resolve(),
       unanswered_index: new UnansweredIndex(state, undefined),
       explain: () => Promise.resolve({}),
       driver: { dispatch: (event) => one.step(event) },
@@ -97,18 +109,6 @@ class Harness {
   }
 }
 
-describe('a stopping node', () => {
-  it('saves no final snapshot unless the scheduler allows one', async () => {
-    const harness = new Harness();
-    const { learner } = harness.state;
-    learner.configuration = { cluster: 'c', format: 2 };
-    learner.committed = entry(5);
-    harness.state.proposer.term = undefined;
-    await harness.versions.beforeStop();
-    expect(harness.saves).to.equal(0);
-  });
-});
-
 describe('a leader whose version is not active', () => {
   const COMPARING =
     'version new of the application is being compared: waiting for reports from the other members';
@@ -119,7 +119,7 @@ describe('a leader whose version is not active', () => {
     expect(harness.after(9_000)).to.equal(COMPARING);
     expect(harness.log).to.eql(['info rollout']);
     expect(harness.after(1_000)).to.match(
-      /is blocked: .*no reachable member knows .* entry 0\. Start one member with version old, or type: paxosd rewrite 0$/,
+      /is blocked: .*no reachable member knows .* entry 0\. .*\(1\) Start one member with version old, unless it crashed at entry 0; \(2\) .* --app-version old; \(3\) .*: paxosd rewrite 0 --ask here$/,
     );
     expect(harness.log).to.eql(['info rollout', 'warn obstacle']);
     harness.sent_digests.set(0, digestOf('mine'));
@@ -137,11 +137,13 @@ describe('a leader whose version is not active', () => {
   it('reports a divergence immediately if all members are reachable', () => {
     const harness = new Harness();
     harness.sent_digests.set(0, digestOf('another'));
-    expect(harness.after(0)).to.match(/diverges at entry 0\. .*, or type: paxosd rewrite 0$/);
+    expect(harness.after(0)).to.match(
+      /diverges at entry 0\. .*\(1\) Start one member with version old; \(2\) [^;]*: paxosd rewrite 0 --ask here$/,
+    );
     harness.unreachable.add(2);
     expect(harness.after(9_000), 'it may have the old program').to.equal(COMPARING);
     expect(harness.after(1_000)).to.match(
-      /Start member 3 again, or one member with version old \(as a last resort: paxosd rewrite 0\)$/,
+      /\(1\) Start member 3 again; \(2\) Start one member with version old; \(3\) .*: paxosd rewrite 0 --ask here$/,
     );
   });
 });

@@ -83,7 +83,7 @@ describe('a planned leadership transfer', () => {
         conditions: () => [],
         now_ms: () => 0,
       });
-      await handover.beforeStop();
+      await handover.transfer(undefined);
       return successor;
     }
     expect(await successorAmong('new', 'old')).to.equal(2);

@@ -79,7 +79,7 @@ function decideLocally(release: Release, given: Case) {
     after: () => () => undefined,
     now_ms: () => 0,
   });
-  if (given.is_stopping === true) void handover.beforeStop();
+  if (given.is_stopping === true) handover.announceStop();
   const reason = release.whyNotReady(conditions, given.kept as KeptStatus | undefined);
   return {
     reason,

@@ -131,7 +131,7 @@ describe('integration: a new application version', function () {
         'ann has 1500',
       ]);
       await restartAll(1000);
-      const why = /diverges at entry \d+\. Start one member with version \w+, or type: paxosd rewrite/;
+      const why = /diverges at entry \d+\. .*Start one member with version \w+; .*: paxosd rewrite/;
       await Promise.all(all.nodes.map((node) => readiness(node, why)));
       expect(await waiting(all)).to.eql([1, 1, 1]);
       const leader = await all.leader();

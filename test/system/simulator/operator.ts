@@ -28,6 +28,7 @@ const MAX_REMEDIES = 2;
  * - If a request crashes the application, it skips the entry, or else deploys a fixed version.
  * - If no node has the active version after a fault, or the application cannot save, it applies one of the
  *   printed remedies.
+ * - If the first use of the time waits for a lost member before the log names a version, it removes that member.
  */
 export class Operator {
   /** Time of its last intervention. */
@@ -44,6 +45,7 @@ export class Operator {
     world.checker.onAcknowledged = () => {
       this.#served_ms = world.schedule.now_ms;
       this.#remedies = 0;
+      world.crashed_at = undefined;
     };
   }
 
@@ -125,7 +127,8 @@ export class Operator {
     const { schedule, trace } = this.world;
     const leader = leaderOf(nodes);
     const reason = leader?.incarnation?.versioned?.versions.condition?.text;
-    if (lacking_ms < TIMEOUT_MS || leader === undefined || reason === undefined) return;
+    if (lacking_ms < TIMEOUT_MS || leader === undefined) return;
+    if (reason === undefined) return this.#removeUnreportedMember(leader);
     if (/crashes repeatedly .* Fix it$/.test(reason)) return this.#deployFix(nodes, leader.app_version);
     if (!reason.includes('no reachable voter runs the active version')) return;
     trace.note('operator', leader.index, reason);
@@ -139,10 +142,24 @@ export class Operator {
     this.#random.pick(remedies)();
   }
 
+  #removeUnreportedMember({ incarnation }: Node): void {
+    const problem = incarnation?.time?.timekeeper.problem ?? '';
+    const member = /member (\d+) has not reported its release/.exec(problem)?.[1];
+    if (member === undefined || this.world.checker.model.responses.version !== undefined) return;
+    this.acted_ms = this.world.schedule.now_ms;
+    this.#remedies++;
+    if (this.#remedies <= MAX_REMEDIES) incarnation?.members?.remove(Number(member));
+    mustHold(this.#remedies <= MAX_REMEDIES, 'advice', () => `the removal does not help: ${problem}`);
+  }
+
   /** Whether the fault model allows paxosd to wait for the operator. */
   #isExempt(nodes: readonly Node[], reason: string): boolean {
-    const { plan, disturbed_ms } = this.world;
+    const { plan, disturbed_ms, crashed_at } = this.world;
     if (plan.snapshots === undefined || disturbed_ms > this.#served_ms - AFTEREFFECT_MS) return true;
+    // The application's own crash has ended the last process before it could save its state.
+    const isSaved = ({ disk }: Node): boolean =>
+      disk.durableSnapshots.some(({ entry }) => entry === crashed_at);
+    if (crashed_at !== undefined && !nodes.some(isSaved)) return true;
     return this.#isPoisoned(reason) && nodes.some(({ retired }) => retired);
   }
 

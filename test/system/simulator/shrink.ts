@@ -121,8 +121,9 @@ function withNodes(plan: Plan, nodes: number): Plan {
   if (nodes < 1 || nodes >= plan.nodes) return plan;
   const exists = (target: number | 'leader'): boolean => target === 'leader' || target < nodes;
   const actions = plan.actions.flatMap((action): TimedAction[] => {
-    if (action.kind === 'restart-all' || action.kind === 'install' || action.kind === 'update')
+    if (action.kind === 'restart-all' || action.kind === 'install' || action.kind === 'update') {
       return [action];
+    }
     if (action.kind === 'version') return action.node === 'all' || exists(action.node) ? [action] : [];
     if (action.kind !== 'cut') return exists(action.node) ? [action] : [];
     return [{ ...action, cuts: action.cuts.filter(([from, to]) => exists(from) && exists(to)) }];

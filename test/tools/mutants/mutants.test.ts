@@ -209,6 +209,18 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   snapshot_names_no_version: 'test/core/versions.test.ts',
   members_forget_version: 'test/core/versions.test.ts',
   waiting_saves: 'test/app/runtime/application.test.ts',
+  absent_report_counts: 'test/app/runtime/divergence/evidence.test.ts',
+  earlier_report_counts: 'test/app/runtime/divergence/evidence.test.ts',
+  replay_confirms_reads: 'test/app/runtime/divergence/evidence.test.ts',
+  follower_exits_early: 'test/app/upgrade/state-machine.test.ts',
+  admits_after_close: 'test/app/upgrade/state-machine.test.ts',
+  final_snapshot_on_one_disk: 'test/app/upgrade/state-machine.test.ts',
+  step_down_ends_save: 'test/app/upgrade/state-machine.test.ts',
+  stop_without_limit: 'test/app/upgrade/state-machine.test.ts',
+  stop_never_ends: 'test/app/upgrade/state-machine.test.ts',
+  successor_unscanned: 'test/app/upgrade/state-machine.test.ts',
+  stop_unconfirmed: 'test/app/upgrade/state-machine.test.ts',
+  closes_despite_successor: 'test/app/upgrade/state-machine.test.ts',
   state_on_one_disk: 'test/app/upgrade/cutover.test.ts',
 };
 

@@ -200,6 +200,18 @@ export class Comparison {
     return app.unknown !== first;
   }
 
+  /** Stores a member's digests from the end of the local ones up to `end`, as far as it still has them. */
+  async fetchDigests(member: AgentIndex, end: Entry): Promise<void> {
+    const { record } = this.#options;
+    let first = entryOf(Math.max(record.end, end - MAX_LAG_ENTRIES));
+    while (first < end) {
+      const digests = await this.#query(member, first, Math.min(MAX_DIGESTS, end - first));
+      if (digests.length === 0) return;
+      this.#record(first, digests);
+      first = entryOf(first + digests.length);
+    }
+  }
+
   #record(first: Entry, digests: readonly number[]): void {
     digests.forEach((digest, i) => this.#options.record.set(entryOf(first + i), digest));
   }

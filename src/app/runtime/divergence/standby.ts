@@ -7,9 +7,9 @@
  *
  * Invariants:
  *
- * - An unknown digest is not a match. A response stops waiting without one only if no client can have
- *   received a response for its entry.
- * - `agreed` never passes a difference or a waiting response. If one was dropped to bound the memory, the run
+ * - An unknown digest is not a match. A response keeps waiting even if its entry is unanswered, because the
+ *   active version may return and respond to it.
+ * - `agreed` never passes a difference or an entry in doubt. If one was dropped to bound the memory, the run
  *   proves nothing beyond its snapshot.
  */
 import { ResponseCache } from '../../../core/collections/response-cache.js';
@@ -17,6 +17,7 @@ import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
 import type { Value } from '../../../core/types/value.js';
 import { printable } from '../../../common/logging.js';
 import { digestOf, TOO_LARGE } from './digests.js';
+import { classify } from './evidence.js';
 import { differenceAt, type Difference } from './response-check.js';
 import { type SentResponses } from './sent-responses.js';
 
@@ -59,6 +60,8 @@ interface StandbyRun {
   readonly waiting: Map<Entry, Difference>;
   /** The first entry that was dropped from `waiting` and so can no longer be compared. */
   dropped: Entry | undefined;
+  /** The first entry whose response was compared. */
+  first_answered: Entry | undefined;
   compared: number;
   different: number;
   first: Divergence | undefined;
@@ -71,13 +74,22 @@ export class Standby {
   /** The entry of the last crash. It counts once the active version is known to have responded to it. */
   #crash: Entry | undefined;
   #confirmed_crash: Entry | undefined;
+  /** The frontier at the last comparison. */
+  #frontier: Entry | undefined;
 
   /** `sent_responses` supplies the digests of the responses that clients received. */
   constructor(private readonly sent_responses: Pick<SentResponses, 'get'>) {}
 
   /** Call when a standby connects with the state at entry `state`. `reads`: it supports reads. */
   begin(state: Entry, reads: boolean): void {
-    const figures = { dropped: undefined, compared: 0, different: 0, first: undefined };
+    const figures = {
+      dropped: undefined,
+      first_answered: undefined,
+      compared: 0,
+      different: 0,
+      first: undefined,
+    };
+    this.#frontier = undefined;
     this.#run = { state, reads, answers: new ResponseCache(), waiting: new Map(), ...figures };
   }
 
@@ -99,7 +111,7 @@ export class Standby {
   }
 
   /** The current run; undefined if no standby is connected. */
-  get run(): (Comparisons & Pick<StandbyRun, 'state' | 'reads' | 'answers'>) | undefined {
+  get run(): (Comparisons & Pick<StandbyRun, 'state' | 'reads' | 'answers' | 'first_answered'>) | undefined {
     return this.#run;
   }
 
@@ -135,19 +147,16 @@ export class Standby {
     return this.#confirmed_crash;
   }
 
-  /**
-   * Compares all responses whose digest is now known. `unanswered_from` is the entry from which clients have
-   * received no responses; undefined if unknown.
-   */
-  compare(unanswered_from: Entry | undefined): void {
+  /** Compares all responses whose digest is now known. `frontier` is the result of `frontierOf`. */
+  compare(frontier: Entry | undefined): void {
     const run = this.#run;
+    this.#frontier = frontier;
     if (run === undefined) return;
-    const end = unanswered_from ?? Infinity;
     for (const [entry, given] of run.waiting) {
       const digest = this.sent_responses.get(entry);
-      if (digest === 0 && entry < end) continue;
+      if (classify(entry, digest, frontier) !== 'answered') continue;
       run.waiting.delete(entry);
-      if (digest === 0) continue;
+      run.first_answered = entryOf(Math.min(entry, run.first_answered ?? entry));
       run.compared++;
       const difference = digest === given.digest ? undefined : given;
       this.#count(entry, difference);
@@ -170,7 +179,7 @@ export class Standby {
   /** The first entry for which the response that clients received is unknown, if any. */
   get unknown(): Entry | undefined {
     const [first] = this.#run?.waiting.keys() ?? [];
-    return first;
+    return first !== undefined && classify(first, 0, this.#frontier) === 'in-doubt' ? first : undefined;
   }
 
   /** The first entry of this run that has not been compared, and may never be. */
@@ -198,7 +207,7 @@ export class Standby {
     const run = this.#run;
     if (run === undefined) return entryOf(0);
     if (run.dropped !== undefined) return run.state;
-    const [unknown = done] = run.waiting.keys();
+    const { unknown = done } = this;
     return entryOf(Math.max(run.state, Math.min(unknown, run.first?.entry ?? done, done)));
   }
 }

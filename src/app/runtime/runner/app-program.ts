@@ -19,6 +19,8 @@ export interface AppProgramOptions {
   /** The explicit version (`--app-version`). */
   readonly version?: string | undefined;
   readonly log: Log;
+  /** Whether it is paxosd's own replica of a managed program, which operators do not upgrade or roll back. */
+  readonly is_replica?: boolean;
   /** The files of a program that is not on this machine's disk, as in the simulator. */
   readonly files?: ProgramFiles | undefined;
   /** Overrides the process ID in tests. */
@@ -39,7 +41,14 @@ export class AppProgram {
   ) {
     const { command, flag, version: given, files, log } = options;
     this.command = command === undefined ? undefined : commandOf(command, flag);
-    this.versions = new VersionWatch({ given, command: this.command, files, log, onVersion });
+    this.versions = new VersionWatch({
+      given,
+      command: this.command,
+      is_builtin: options.is_replica,
+      files,
+      log,
+      onVersion,
+    });
   }
 
   /**

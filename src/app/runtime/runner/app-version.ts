@@ -64,6 +64,8 @@ export interface AppVersion {
   readonly version: string;
   /** The digest of its dependencies, and its version without them. Absent for a bundled application. */
   readonly dependencies?: { readonly digest: string; readonly version_without: string };
+  /** The most recently changed of its files and lock files, which probably caused a new version. */
+  readonly latest_file?: { readonly name: string; readonly changed_ms: number } | undefined;
   /** A warning and its remedy, if the version may miss changes to the program. */
   readonly note?: string;
 }
@@ -109,20 +111,33 @@ export class AppVersions {
     const cut = named.find((each) => each.is_truncated && (each.is_program || !is_known));
     const note = cut === undefined ? (is_known ? undefined : NO_FILE) : tooMuch(cut);
     const version_without = await this.#sum(shown, files);
-    const digest = await this.#dependencies(words, named);
+    const lock_files: string[] = [];
+    const digest = await this.#dependencies(words, named, (path) => lock_files.push(path));
+    const locks = await Promise.all(lock_files.map((path) => filesAt(path).catch(() => [])));
+    const latest_file = latestOf([...files, ...locks.flat()]);
     const version =
       digest === ''
         ? version_without
         : createHash('sha256').update(`${version_without} ${digest}`).digest('hex').slice(0, DIGITS);
-    return { version, dependencies: { digest, version_without }, ...(note !== undefined && { note }) };
+    return {
+      version,
+      dependencies: { digest, version_without },
+      latest_file,
+      ...(note !== undefined && { note }),
+    };
   }
 
-  async #dependencies(words: readonly string[], named: readonly ArgumentFiles[]): Promise<string> {
+  async #dependencies(
+    words: readonly string[],
+    named: readonly ArgumentFiles[],
+    onLockFile: (path: string) => void,
+  ): Promise<string> {
     const programs = named.filter(({ is_program }) => is_program);
     const interpreters = words
       .filter((word) => isInterpreter(basename(word)))
       .map((word) => findProgram(word.includes('/') ? resolve(this.#cwd, word) : word, this.#options));
     return dependencyDigest({
+      onLockFile,
       files: programs.flatMap(({ files }) => files.map(({ name }) => name)),
       directories: programs.map(({ path, word }) => (word === '' ? path : dirname(path))),
       cwd: await realpath(this.#cwd).catch(() => this.#cwd),
@@ -230,6 +245,11 @@ function wordsOfLine(line: string): string[] {
     // The shell reports the syntax error.
     return [line];
   }
+}
+
+function latestOf(files: readonly ProgramFile[]): AppVersion['latest_file'] {
+  const changes = files.map(({ name, stats }) => ({ name, changed_ms: Number(stats.ctimeMs) }));
+  return changes.sort((a, b) => b.changed_ms - a.changed_ms)[0];
 }
 
 async function filesAt(path: string | undefined): Promise<readonly ProgramFile[]> {

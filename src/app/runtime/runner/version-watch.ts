@@ -12,6 +12,8 @@ export interface VersionWatchOptions {
   readonly log: Log;
   /** Called before a different version runs, with undefined if the version cannot be determined. */
   readonly onVersion?: ((version: string | undefined) => void) | undefined;
+  /** Whether the program is paxosd's own, whose files do not change. */
+  readonly is_builtin?: boolean | undefined;
   /** Scans the program's files. By default, these are the files of `command`. */
   readonly files?: ProgramFiles | undefined;
   /** Overrides `SCAN_WAIT_MS` in tests. */
@@ -26,7 +28,12 @@ const SCAN_WAIT_MS = 50;
 /** Tracks the application version that runs or would run on this node. */
 export class VersionWatch {
   readonly #options: VersionWatchOptions;
+  /** The files from which the version is derived; undefined if it is given. */
   readonly #versions: ProgramFiles | undefined;
+  /** The files for which the version was given, and their digest when the node started. */
+  readonly #named_files: ProgramFiles | undefined;
+  #named_digest: string | undefined;
+  #latest_file: AppVersion['latest_file'];
   #version: string | undefined;
   #dependencies: AppVersion['dependencies'];
   #scanning: Promise<void> | undefined;
@@ -45,11 +52,18 @@ export class VersionWatch {
     const { given, command, files } = options;
     this.#options = options;
     this.#version = given;
-    if (given === undefined && command !== undefined) this.#versions = files ?? new AppVersions(command);
+    if (command === undefined || options.is_builtin === true) return;
+    if (given === undefined) this.#versions = files ?? new AppVersions(command);
+    else this.#named_files = files ?? new AppVersions(command);
   }
 
   get version(): string | undefined {
     return this.#version;
+  }
+
+  /** The most recently changed file from which the version was derived. */
+  get latest_file(): AppVersion['latest_file'] {
+    return this.#latest_file;
   }
 
   /** The dependencies that `version` includes; undefined unless it was derived from files. */
@@ -67,6 +81,7 @@ export class VersionWatch {
 
   /** Runs the initial scan and logs its limitations. Must be awaited first. */
   async open(): Promise<void> {
+    this.#named_digest = await this.#digestOfNamedFiles();
     const found = await this.#find();
     this.#version ??= found?.version;
     this.#dependencies = found?.dependencies;
@@ -127,9 +142,30 @@ export class VersionWatch {
     return false;
   }
 
-  /** Returns whether the next start would run another version than the last one did. */
+  /**
+   * Returns whether the next start would run other files than the last one did. A given version stands for
+   * the files at the node's start. If those cannot be read, they count as replaced.
+   */
   async isReplaced(): Promise<boolean> {
+    if (this.#named_files !== undefined) {
+      const digest = await this.#digestOfNamedFiles();
+      return digest === undefined || digest !== this.#named_digest;
+    }
     return !this.#is_self_modifying && (await this.#find())?.version !== this.#started;
+  }
+
+  /**
+   * Updates the version while no process runs. Returns whether other files would nevertheless run under the
+   * same version, because that is given.
+   */
+  async rescan(): Promise<boolean> {
+    if (this.#named_files !== undefined) return this.isReplaced();
+    await this.#scan();
+    return false;
+  }
+
+  async #digestOfNamedFiles(): Promise<string | undefined> {
+    return (await this.#named_files?.find().catch(() => undefined))?.version;
   }
 
   #set(version: string | undefined): void {
@@ -145,7 +181,9 @@ export class VersionWatch {
 
   async #find(): Promise<AppVersion | undefined> {
     try {
-      return await this.#versions?.find();
+      const found = await this.#versions?.find();
+      this.#latest_file = found?.latest_file;
+      return found;
     } catch (error) {
       // The application still runs, without a version.
       const text = `cannot determine the application version: ${error instanceof Error ? error.message : String(error)}`;

@@ -15,6 +15,13 @@ type Files = Readonly<Record<string, string | number>>;
 
 const BANK: Files = { 'bank.py': 'import rules', 'rules.py': 'LIMIT = 9999', 'lib/fees.py': 'FEE = 1' };
 
+/** The result of a scan, without the timestamp that only a message shows. */
+async function identityOf(versions: AppVersions): Promise<AppVersion> {
+  const found = { ...(await versions.find()) };
+  delete found.latest_file;
+  return found;
+}
+
 describe('application version detection', () => {
   const top = useTempDirectory('suite');
   let directory_count = 0;
@@ -51,7 +58,7 @@ describe('application version detection', () => {
   }
 
   const find = (directory: string, command: string): Promise<AppVersion> =>
-    versionsOf(directory, command).find();
+    identityOf(versionsOf(directory, command));
 
   /** Returns the version of the command for the original files, and for each change applied to them separately. */
   async function versions(command: string, files: Files, changes: readonly Files[]): Promise<string[]> {
@@ -208,12 +215,12 @@ describe('application version detection', () => {
     await symlink(directory, join(directory, 'lib', 'loop'));
     await symlink(join(directory, 'bank.py'), join(top(), 'linked.py'));
     const all = versionsOf(directory, `python3 ${join(top(), 'linked.py')}`);
-    const first = await all.find();
-    expect(await all.find()).to.deep.equal(first);
+    const first = await identityOf(all);
+    expect(await identityOf(all)).to.deep.equal(first);
     await write(directory, { 'rules.py': 'LIMIT = 9998' });
-    expect(await all.find()).to.not.deep.equal(first);
+    expect(await identityOf(all)).to.not.deep.equal(first);
     await write(directory, { 'rules.py': 'LIMIT = 9999' });
-    expect(await all.find()).to.deep.equal(first);
+    expect(await identityOf(all)).to.deep.equal(first);
   });
 
   it('is a constant for bundled programs while their responses are unchanged', async () => {

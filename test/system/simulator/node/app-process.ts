@@ -318,24 +318,31 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const { entry, request } = sent;
     if (this.host.diesOf?.(textOf(sent.value)) === true) return this.crash();
     const value = this.#program.apply(textOf(sent.value));
-    if (this.host.counts()) {
-      const { checker } = this.process.world;
-      checker.onApplied(entry, value, this.core.state.learner.committed);
-      if (this.host.rules?.makes_calls !== true) checker.calls.onExecutedWithoutCalls(entry);
-    }
+    if (this.host.counts()) this.#checkApplied(entry, value);
     const is_reordered = this.#reordered.delete(entry);
     if (is_reordered) this.#checkResponse(sent, value, ...AGAIN);
     else if (!request.noset) {
       this.#checkResponse(sent, value, 'answered');
-      const call = this.#callsOf(sent);
-      if (call.length > 0) this.process.world.checker.calls.onRequested(entry);
-      const may_call = entry >= (this.core.state.learner.time?.calls_from ?? 0);
-      this.host.onResponse(entry, value, may_call ? digestOfActions({ call }) : 0);
+      this.host.onResponse(entry, value, this.#recordCalls(sent));
     }
     const { random, plan, calm } = this.process.world;
     const is_odd = !calm && random.chance(plan.odd_answers ?? 0);
     if (is_odd && !is_reordered && !this.#killed) this.#misbehave(sent);
     this.feed();
+  }
+
+  #checkApplied(entry: Entry, value: string): void {
+    const { checker } = this.process.world;
+    checker.onApplied(entry, value, this.core.state.learner.committed);
+    if (this.host.rules?.makes_calls !== true) checker.calls.onExecutedWithoutCalls(entry);
+  }
+
+  /** Reports the calls of a response to the checker, and returns their digest. */
+  #recordCalls(sent: LogResponse): number {
+    const call = this.#callsOf(sent);
+    if (call.length > 0) this.process.world.checker.calls.onRequested(sent.entry);
+    const may_call = sent.entry >= (this.core.state.learner.time?.calls_from ?? 0);
+    return may_call ? digestOfActions({ call }) : 0;
   }
 
   #callsOf({ value, called }: LogResponse): { readonly name: string; readonly value: string }[] {

@@ -64,6 +64,7 @@ export class AppRun implements ProgramRun {
       onLoadFailed: (state) => !this.#is_over && callbacks.onLoadFailed?.(state),
       onEnded: () => undefined,
       onExited: (entry) => {
+        world.crashed_at ??= entry;
         this.#is_over = true;
         this.program = undefined;
         this.#report(entry, false);

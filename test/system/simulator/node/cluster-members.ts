@@ -1,5 +1,6 @@
 import { isBehind, target } from '../../../../src/core/liveness/catchup.js';
 import { agentIndex, type AgentIndex } from '../../../../src/core/types/ids.js';
+import type { Versions } from '../../../../src/app/upgrade/versions.js';
 import type { Scheduler } from '../../../../src/app/scheduler.js';
 import { indexOf, isRemoved } from '../../../../src/core/types/membership.js';
 import type { Ports } from '../../../../src/driver/ports.js';
@@ -37,6 +38,7 @@ interface LastGreeting {
 export interface ChangingApp {
   readonly peerState: AppReport;
   readonly condition_inputs: ConditionInputs;
+  readonly versions: Pick<Versions, 'successor_scan'>;
   readonly scheduler: Pick<Scheduler, 'calls'>;
   /** Called for each greeting from a member. */
   onGreeting(from: AgentIndex, report: AppReport): void;
@@ -59,7 +61,10 @@ export class ClusterMembers {
   readonly #changes: MembershipChanges;
   readonly handover: Handover;
   readonly tiebreaker: Tiebreaker | undefined;
-  readonly peers: Pick<Peers, 'peerState' | 'journalOf' | 'whyNotAll' | 'greetAll'>;
+  readonly peers: Pick<
+    Peers,
+    'peerState' | 'journalOf' | 'whyNotAll' | 'greetAll' | 'greeting_count' | 'command'
+  >;
   readonly #greetings = new Map<AgentIndex, LastGreeting>();
 
   constructor(
@@ -81,6 +86,10 @@ export class ClusterMembers {
         counters.add(REFUSED);
         return 'a member runs the first release';
       },
+      get greeting_count() {
+        return process.world.network.greetings;
+      },
+      command: (words: string) => `paxosd ${words}`,
       greetAll: () => {
         if ((this.app() ?? this.tiebreaker) !== undefined) this.#greetAll();
       },
@@ -97,7 +106,17 @@ export class ClusterMembers {
       if (calls === undefined) onDrained();
       return calls?.drain(onDrained) ?? ((): void => undefined);
     };
-    this.handover = new Handover({ state, peers, driver, after, conditions, now_ms, drainCalls });
+    const scanSuccessors = (): Promise<unknown> | undefined => this.app()?.versions.successor_scan.complete();
+    this.handover = new Handover({
+      state,
+      peers,
+      driver,
+      after,
+      conditions,
+      now_ms,
+      drainCalls,
+      scanSuccessors,
+    });
     this.#changes = new MembershipChanges({
       state,
       peers,
@@ -149,7 +168,8 @@ export class ClusterMembers {
   /** The part of a graceful shutdown that concerns the tiebreaker. */
   async leave(): Promise<void> {
     await this.tiebreaker?.beginStop();
-    await this.handover.beforeStop();
+    this.handover.announceStop();
+    if (this.core.state.proposer.term !== undefined) await this.handover.transfer(undefined);
     await this.tiebreaker?.awaitDemotion();
   }
 
@@ -190,6 +210,8 @@ export class ClusterMembers {
   onGreeting(from: AgentIndex, greeting: PeerGreeting): void {
     const { committed, membership, journal, count, heard, app, pair } = greeting;
     const { state, driver } = this.core;
+    // Like a real node, ignore a greeting that a later one has overtaken.
+    if (app !== undefined && count < (this.#greetings.get(from)?.count ?? 0)) return;
     const known = Math.max(state.learner.committed, target(state));
     const behind = Math.max(0, known - committed);
     const reported =
@@ -217,8 +239,8 @@ export class ClusterMembers {
     const onGreeting = this.#greetings.get(peer);
     const idle_ms = onGreeting && this.ports.clock.now_ms() - onGreeting.at_ms;
     const is_present = (idle_ms ?? Infinity) < PRESENT_BEATS * this.core.state.config.heartbeat_ms;
-    const { reported = NOTHING_REPORTED, behind } = onGreeting ?? {};
-    return { ...reported, refusal: undefined, is_present, idle_ms, behind };
+    const { reported = NOTHING_REPORTED, behind, heard } = onGreeting ?? {};
+    return { ...reported, heard, refusal: undefined, is_present, idle_ms, behind };
   }
 
   /** Advances the pending change. */

@@ -453,7 +453,10 @@ export class Incarnation implements Core {
         this.#app.lead();
       },
       onStepDown: (reason) => this.#onStepDown(reason),
-      onFollow: (leader) => trace.note('follow', index, leader),
+      onFollow: (leader) => {
+        trace.note('follow', index, leader);
+        this.versioned?.versions.onLeader();
+      },
       onFinished: () => this.versioned?.finished(),
       onHandedOver: (leader) => this.#onHandedOver(leader),
       onRead: (first, reads) => this.#app.read(first, reads),

@@ -31,7 +31,6 @@ export class ProcessTime {
     this.timekeeper = new Timekeeper({
       state: core.state,
       isWanted: () => true,
-      whyNotAll: () => undefined,
       whyUnsupported: () => undefined,
       answered: () => entryOf(0),
       unansweredFrom: () => entryOf(0),

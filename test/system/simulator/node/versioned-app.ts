@@ -203,6 +203,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
       log,
       application: this.#application,
       unanswered_index: stored.unanswered_index,
+      fetchDigests: (member, end) => this.#comparison.fetchDigests(member, end),
       explain: () => Promise.resolve({}),
     });
   }
@@ -362,8 +363,8 @@ export class VersionedApp implements NodeApp, ChangingApp {
 
   /** Performs the part of an orderly stop during which the node still votes. */
   leave(request: StopRequest): Promise<void> {
-    const { core, members } = this.deps;
-    const parts = { application: this.#application, versions: this.#versions, handover: members.handover };
+    const { core } = this.deps;
+    const parts = { application: this.#application, versions: this.#versions, makes_calls: false };
     return leave({ ...parts, state: core.state, hasEnded: () => this.process.dead }, request);
   }
 

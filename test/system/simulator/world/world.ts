@@ -38,6 +38,8 @@ export class World {
   link_checks: LinkChecks | undefined;
   /** The end of the latest fault. Orderly stops and installations are not faults. */
   disturbed_ms = -Infinity;
+  /** The entry at which an application has crashed since the last response, if any. */
+  crashed_at: number | undefined;
   /** The last time at which a node began or ended an orderly stop, and how many are in one now. */
   readonly stops = { last_ms: -Infinity, count: 0 };
   #stirred = false;

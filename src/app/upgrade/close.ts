@@ -1,0 +1,161 @@
+/**
+ * The steps of `state-machine.ts` that close the active version before it becomes unavailable (spec.md,
+ * "Closing a version"). The log then ends at a snapshot, so any other version can continue from there without
+ * comparing a response.
+ *
+ *     draining       waits for the running calls, admits no request, and responds to the pending ones
+ *     saving         saves the final snapshot
+ *     distributing   waits until a majority has fetched it
+ *     closed         admits no request until a majority intends to stay again
+ *
+ * A close that cannot drain or save still reaches `closed`, so that no other node waits for it. The members
+ * then fetch the newest snapshot that there is, and the digests of the later responses.
+ */
+import type { Entry } from '../../core/types/ids.js';
+import { quorumSize } from '../../core/types/quorum.js';
+import {
+  backToServing,
+  transition,
+  unchanged,
+  type ClosePhase,
+  type Transition,
+  type UpgradeEffect,
+  type UpgradeEvent,
+  type UpgradeState,
+  type View,
+  type Voter,
+} from './state.js';
+
+/**
+ * Draining is abandoned after this time without progress. It fits into Docker's default of 10 s for a stop.
+ */
+const DRAIN_STALL_MS = 4_500;
+
+/** The same if the other nodes take no part, so that the votes on pending requests may never arrive. */
+const UNAIDED_DRAIN_MS = 500;
+
+type Draining = ClosePhase & { readonly name: 'draining' };
+
+/** The voters that are reachable and have not announced a stop. */
+export function staying({ voters }: View): Voter[] {
+  return voters.filter(({ is_here, is_stopping }) => is_here && !is_stopping);
+}
+
+export function hasQuorum({ voters }: View): boolean {
+  return voters.filter(({ is_here }) => is_here).length >= quorumSize(voters.length);
+}
+
+/** Whether the announced stops will end the service. */
+export function isServiceEnding(view: View): boolean {
+  const is_announced = view.voters.some(({ is_here, is_stopping }) => is_here && is_stopping);
+  return is_announced && staying(view).length < view.needed_voters;
+}
+
+export function beginClose(state: UpgradeState, view: View, round: number): Transition {
+  const progress = { at_ms: view.now_ms, applied: view.app.applied };
+  const phase: Draining = { purpose: 'stop', name: 'draining', round, is_paused: false, progress };
+  if (state.calls !== 'running') return transition(state, { phase });
+  return transition(state, { phase, calls: 'draining' }, { type: 'drain-calls' });
+}
+
+export function stepClose(
+  state: UpgradeState,
+  phase: ClosePhase,
+  event: UpgradeEvent,
+  view: View,
+): Transition {
+  if (state.stop === undefined && staying(view).length >= view.needed_voters) return backToServing(state);
+  // A new term admits requests again. A node that has only lost its term still has a result to offer.
+  const is_reelected = view.round !== undefined && view.round !== phase.round;
+  switch (phase.name) {
+    case 'draining':
+      return view.round === phase.round ? drain(state, phase, view) : backToServing(state);
+    case 'saving':
+      if (event.type === 'save-failed') return giveUp(state, phase, view, event.reason);
+      return event.type === 'saved' ? distribute(state, phase, view) : unchanged(state);
+    case 'distributing':
+      return is_reelected ? backToServing(state) : awaitCopies(state, phase, phase.end, view);
+    case 'closed': {
+      // A failed leadership transfer makes the core admit requests again.
+      const is_reopened = view.round !== undefined && !view.is_transferring && view.committed > phase.end;
+      const has_other_leader = view.leader !== undefined && view.leader !== view.self;
+      return is_reelected || is_reopened || has_other_leader ? backToServing(state) : unchanged(state);
+    }
+  }
+}
+
+function drain(state: UpgradeState, phase: Draining, view: View): Transition {
+  const { now_ms, app } = view;
+  const progress = { at_ms: now_ms, applied: app.applied };
+  if (!phase.is_paused) {
+    // The outcomes of the running calls must still be logged.
+    if (state.calls !== 'drained' || view.is_transferring) return unchanged(state);
+    const pause: UpgradeEffect = { type: 'pause', is_final: state.stop !== undefined };
+    return transition(state, { phase: { ...phase, is_paused: true, progress } }, pause);
+  }
+  const is_working = view.is_pausing || (view.closes && app.ability === 'busy' && app.saved < view.committed);
+  if (is_working || app.applied !== phase.progress.applied) {
+    const is_new = phase.progress.at_ms !== now_ms || phase.progress.applied !== app.applied;
+    return is_new ? transition(state, { phase: { ...phase, progress } }) : unchanged(state);
+  }
+  return finishDraining(state, phase, view);
+}
+
+function finishDraining(state: UpgradeState, phase: Draining, view: View): Transition {
+  const { now_ms, app, closes } = view;
+  if (app.ability === 'unable') return distribute(state, phase, view);
+  const is_stalled = now_ms - phase.progress.at_ms >= (closes ? DRAIN_STALL_MS : UNAIDED_DRAIN_MS);
+  // Without a quorum, the pending requests are never chosen.
+  const is_drained = view.is_quiesced || !hasQuorum(view) || (is_stalled && !closes);
+  if (is_drained && (app.ability === 'lacks-save' || app.saved >= view.committed)) {
+    return distribute(state, phase, view);
+  }
+  if (is_drained && app.ability === 'can-save') {
+    const { until_ms } = state.stop ?? {};
+    const save: UpgradeEffect =
+      until_ms === undefined ? { type: 'save' } : { type: 'save-final', until_ms, is_required: closes };
+    return transition(state, { phase: { purpose: 'stop', name: 'saving', round: phase.round } }, save);
+  }
+  if (!is_stalled) return unchanged(state);
+  if (app.ability === 'lacks-save' || !closes) return distribute(state, phase, view);
+  return giveUp(state, phase, view, 'the application has not completed the pending requests');
+}
+
+export function notSaved(reason: string): UpgradeEffect {
+  const text = `cannot save a final snapshot before shutdown: ${reason}`;
+  return { type: 'warn', code: 'state-not-saved', text };
+}
+
+function giveUp(state: UpgradeState, phase: ClosePhase, view: View, reason: string): Transition {
+  return { ...distribute(state, phase, view), effects: [notSaved(reason)] };
+}
+
+function distribute(state: UpgradeState, { round }: ClosePhase, { committed: end }: View): Transition {
+  return transition(state, { phase: { purpose: 'stop', name: 'distributing', round, end } });
+}
+
+/** Any majority that restarts includes one of the members that have a copy. */
+function awaitCopies(state: UpgradeState, { round }: ClosePhase, end: Entry, view: View): Transition {
+  const others = view.voters.filter(({ index }) => index !== view.self);
+  const hasFetched = ({ close }: Voter): boolean => close?.closed === end;
+  const copies = 1 + others.filter((voter) => hasFetched(voter) && voter.saved >= view.app.saved).length;
+  const is_awaited = others.some((voter) => voter.is_here && voter.close !== undefined && !hasFetched(voter));
+  if (view.closes && is_awaited && copies < quorumSize(view.voters.length)) return unchanged(state);
+  return transition(state, { phase: { purpose: 'stop', name: 'closed', round, end } });
+}
+
+/** Fetches the result of another node's close. Returns undefined if there is nothing to do. */
+export function followClose(state: UpgradeState, event: UpgradeEvent, view: View): Transition | undefined {
+  const { copy } = state;
+  if (event.type === 'fetched' && copy?.end === event.end) {
+    return transition(state, { copy: { end: event.end, is_over: true } });
+  }
+  if (!view.closes || copy?.is_over === false) return undefined;
+  for (const { index, is_here, close, saved } of view.voters) {
+    const end = close?.is_closing === true && is_here && index !== view.self ? close.closed : undefined;
+    // A snapshot beyond the commit index cannot be stored yet.
+    if (end === undefined || end <= (copy?.end ?? -1) || end > view.committed) continue;
+    return transition(state, { copy: { end, is_over: false } }, { type: 'fetch', from: index, saved, end });
+  }
+  return undefined;
+}

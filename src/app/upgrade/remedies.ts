@@ -1,0 +1,61 @@
+/** The ways to resume the service when no node has the active application version, safest first. */
+import type { CommandLine } from '../../cluster/members/commands.js';
+import { list } from '../../cluster/members/plan.js';
+import type { Entry } from '../../core/types/ids.js';
+
+export type Remedy =
+  /** An absent member may have the active version, a later snapshot or the missing digests. */
+  | { readonly kind: 'start-members'; readonly members: readonly number[] }
+  /** `unless_crashed_at`: the version may be one that crashes at that entry. */
+  | { readonly kind: 'start-old'; readonly version: string; readonly unless_crashed_at?: Entry }
+  | { readonly kind: 'declare-equal'; readonly version: string }
+  | { readonly kind: 'rewrite'; readonly entry: Entry; readonly command: string };
+
+export interface Outage {
+  readonly active_version: string;
+  /** The first entry that the new version cannot confirm. */
+  readonly entry: Entry;
+  /** The ids of the unreachable voters. */
+  readonly absent: readonly number[];
+  /** Whether a response of the new version is known to differ. */
+  readonly differs: boolean;
+  /** Whether the active version is not known to have responded to `entry`. */
+  readonly may_have_crashed: boolean;
+  readonly command: CommandLine;
+}
+
+export function remediesFor(outage: Outage): Remedy[] {
+  const { active_version: version, entry, absent, differs, may_have_crashed, command } = outage;
+  const remedies: Remedy[] = absent.length > 0 ? [{ kind: 'start-members', members: absent }] : [];
+  remedies.push({ kind: 'start-old', version, ...(may_have_crashed && { unless_crashed_at: entry }) });
+  // Under the old name, the same difference would only be detected again.
+  if (!differs) remedies.push({ kind: 'declare-equal', version });
+  remedies.push({ kind: 'rewrite', entry, command: command(`rewrite ${entry}`) });
+  return remedies;
+}
+
+/** Completes a sentence that advises starting the active version. */
+export function crashProviso({ unless_crashed_at: entry }: Remedy & { readonly kind: 'start-old' }): string {
+  return entry === undefined ? '' : `, unless it crashed at entry ${entry}`;
+}
+
+export function describeRemedy(remedy: Remedy): string {
+  switch (remedy.kind) {
+    case 'start-members':
+      return `Start member ${list(remedy.members)} again`;
+    case 'start-old':
+      return `Start one member with version ${remedy.version}${crashProviso(remedy)}`;
+    case 'declare-equal':
+      return `If this version handles all earlier requests like that one, restart all members with --app-version ${remedy.version}`;
+    case 'rewrite':
+      return (
+        `Let this version change the results from entry ${remedy.entry} on, without making ` +
+        `the calls of those requests: ${remedy.command}`
+      );
+  }
+}
+
+export function describeRemedies(remedies: readonly Remedy[]): string {
+  const steps = remedies.map((remedy, i) => `(${i + 1}) ${describeRemedy(remedy)}`);
+  return `Choose one remedy, safest first: ${steps.join('; ')}`;
+}

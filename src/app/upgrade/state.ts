@@ -1,0 +1,240 @@
+/** The state, the inputs and the effects of `state-machine.ts`. */
+import type { ActiveVersion, VersionChange } from '../../core/types/app-version.js';
+import type { AgentIndex, Entry } from '../../core/types/ids.js';
+import type { VoterVersion } from './version-step.js';
+
+/** A voter's part in a close, as it reports it in its greetings. */
+export interface CloseReport {
+  /** Whether it is closing the active version itself. */
+  readonly is_closing: boolean;
+  /** The length of the closed log. A node that is not closing reports it once it has fetched the result. */
+  readonly closed: Entry | undefined;
+}
+
+/** A voter, which may be this node. */
+export interface Voter extends VoterVersion {
+  readonly is_stopping: boolean;
+  /** Whether its last greeting was sent after it had learnt that this node is stopping. */
+  readonly is_informed: boolean;
+  /** Whether leadership may be transferred to it. That includes that it reports the active version. */
+  readonly is_eligible: boolean;
+  /**
+   * What it would run as the leader: the version that it reports, or files that have been replaced. An idle
+   * node is `unchecked` until it has scanned its files.
+   */
+  readonly files: 'checked' | 'unchecked' | 'replaced';
+  /** The entry of its newest snapshot; 0 if it has none. */
+  readonly saved: Entry;
+  /** Undefined if it takes no part in a close, like a node of release 0.8.0 or one with `--keep`. */
+  readonly close: CloseReport | undefined;
+}
+
+/**
+ * Whether the local application can save the state of the active version.
+ * - `busy`: not yet, because it is starting, loading, replaying or saving.
+ * - `failed`: it has exited or hangs, and may recover.
+ * - `unable`: it is a standby, has diverged, crashes at an entry, or does not run.
+ */
+export type SaveAbility = 'can-save' | 'lacks-save' | 'busy' | 'failed' | 'unable';
+
+/** Everything that a step reads besides its state. */
+export interface View {
+  readonly now_ms: number;
+  readonly self: AgentIndex;
+  /** The preferred successors come first. */
+  readonly voters: readonly Voter[];
+  /** The number of voters that must stay for the service to continue: a majority, or one with a tiebreaker. */
+  readonly needed_voters: number;
+  readonly leader: AgentIndex | undefined;
+  /** The round in which this node leads; undefined if it does not. */
+  readonly round: number | undefined;
+  /** Whether this leader has applied the entries that it inherited, one of which may change the version. */
+  readonly knows_version: boolean;
+  /** Whether this leader admits no requests, and has responded to all that it admitted. */
+  readonly is_quiesced: boolean;
+  /** Whether the effect `pause` is still waiting for the backup. */
+  readonly is_pausing: boolean;
+  readonly is_transferring: boolean;
+  readonly committed: Entry;
+  readonly active: ActiveVersion | undefined;
+  /** Why the log cannot record a version change; undefined if it can. */
+  readonly unsupported: string | undefined;
+  /** Whether this node takes part in a close. */
+  readonly closes: boolean;
+  /** Whether followers run the application too. */
+  readonly is_everywhere: boolean;
+  readonly app: LocalApp;
+}
+
+export interface LocalApp {
+  readonly version: string | undefined;
+  /** Whether `version` is confirmed for the running process. */
+  readonly is_confirmed: boolean;
+  readonly ability: SaveAbility;
+  /** It has processed all entries below this one; undefined if it is not connected. */
+  readonly applied: Entry | undefined;
+  /** The entry of this node's newest snapshot; 0 if there is none. */
+  readonly saved: Entry;
+  /** Whether its snapshot takes only milliseconds to write. */
+  readonly is_small: boolean;
+  /** As a standby: whether it started from the newest snapshot of any member, and changes no read. */
+  readonly may_activate: boolean;
+  /** Set if it crashes at `entry`, and no snapshot precedes that. `is_reached`: it is waiting just before it. */
+  readonly crash: { readonly entry: Entry; readonly is_reached: boolean } | undefined;
+}
+
+/** One attempt to activate `version`. It fails at `until_ms`, or when the term of `round` ends. */
+export interface CutoverAttempt {
+  readonly version: string;
+  readonly round: number;
+  readonly began_ms: number;
+  readonly until_ms: number;
+  /**
+   * The state from which the new version starts: a final snapshot, the replayed log, or, if this leader runs
+   * the new version itself, whatever that has loaded.
+   */
+  readonly source: 'snapshot' | 'log' | 'standby';
+  /** The snapshot of the trial, and the time that saving and loading it took. */
+  readonly trial: { readonly entry: Entry; readonly ms: number };
+}
+
+export type CutoverPhase = { readonly purpose: 'cutover'; readonly attempt: CutoverAttempt } & (
+  | { readonly name: 'trial'; readonly step: 'saving' | 'loading' | 'calls' | 'prestarting' }
+  | { readonly name: 'draining' | 'saving' }
+  | { readonly name: 'distributing'; readonly from: Entry }
+  | {
+      readonly name: 'activating';
+      readonly from: Entry | undefined;
+      readonly successor: AgentIndex | undefined;
+    }
+);
+
+/** `round` is the term in which the close began. */
+export type ClosePhase = { readonly purpose: 'stop'; readonly round: number } & (
+  | {
+      readonly name: 'draining';
+      readonly is_paused: boolean;
+      /** When the application last made progress, and its position then. */
+      readonly progress: { readonly at_ms: number; readonly applied: Entry | undefined };
+    }
+  | { readonly name: 'saving' }
+  /** `end` is the length of the log. */
+  | { readonly name: 'distributing' | 'closed'; readonly end: Entry }
+);
+
+export interface CrashPhase {
+  readonly purpose: 'crash';
+  readonly name: 'draining' | 'saving';
+  readonly entry: Entry;
+}
+
+export type Phase =
+  | { readonly purpose: 'none'; readonly name: 'serving' | 'exited' }
+  /** A stopping node saves a snapshot that only shortens its next start. */
+  | { readonly purpose: 'restart'; readonly name: 'saving' }
+  | CutoverPhase
+  | ClosePhase
+  | CrashPhase;
+
+/** The progress of this node's orderly stop. */
+export interface Stop {
+  readonly began_ms: number;
+  /** The node exits at this time, whatever is left to do. */
+  readonly until_ms: number;
+  /** Set for Done, which neither waits for the running calls nor transfers leadership. */
+  readonly is_prompt: boolean;
+  /** When it last had a reason to expect a close by another node. */
+  readonly expected_ms: number;
+  /** The round in which it has tried a leadership transfer before a close, and after one. */
+  readonly transferred_in: number | undefined;
+  readonly released_in: number | undefined;
+  readonly has_saved: boolean;
+}
+
+export interface UpgradeState {
+  readonly phase: Phase;
+  readonly stop: Stop | undefined;
+  /** No outbound call starts unless they are `running`. */
+  readonly calls: 'running' | 'draining' | 'drained';
+  /** This node's copy of another node's close, by the length of the closed log. */
+  readonly copy: { readonly end: Entry; readonly is_over: boolean } | undefined;
+  /** The last failed cutover, and the number of consecutive failures, while a majority runs that version. */
+  readonly failure: { readonly version: string; readonly reason: string; readonly count: number } | undefined;
+  readonly retry_at_ms: number;
+  /** The last entry before which a crash snapshot was saved or failed. */
+  readonly crash_entry: Entry | undefined;
+}
+
+export const SERVING: Phase = { purpose: 'none', name: 'serving' };
+
+export const INITIAL_STATE: UpgradeState = {
+  phase: SERVING,
+  stop: undefined,
+  calls: 'running',
+  copy: undefined,
+  failure: undefined,
+  retry_at_ms: -Infinity,
+  crash_entry: undefined,
+};
+
+export type UpgradeEvent =
+  /** The view or the time has changed. */
+  | { readonly type: 'poll' }
+  /** This node has announced that it stops, and must exit within `limit_ms`. See `Stop.is_prompt`. */
+  | { readonly type: 'stop'; readonly limit_ms: number; readonly is_prompt: boolean }
+  | { readonly type: 'calls-drained' }
+  /** The outcome of the latest `save`. */
+  | { readonly type: 'saved'; readonly entry: Entry }
+  | { readonly type: 'save-failed'; readonly reason: string }
+  | { readonly type: 'fetched'; readonly end: Entry };
+
+export type UpgradeEffect =
+  /** Starts no further outbound call. `calls-drained` follows. */
+  | { readonly type: 'drain-calls' }
+  /** Admits no further request. With `is_final`, the backup may log its entry first. */
+  | { readonly type: 'pause'; readonly is_final: boolean }
+  /** Undoes `drain-calls` and `pause`. */
+  | { readonly type: 'resume' }
+  /** Saves a snapshot at the commit index. Its responses before `answers_from` are omitted. */
+  | { readonly type: 'save'; readonly answers_from?: Entry }
+  /** The same when this node stops. Unless it `is_required`, it is abandoned if it makes no progress. */
+  | { readonly type: 'save-final'; readonly until_ms: number; readonly is_required: boolean }
+  | { readonly type: 'save-before'; readonly entry: Entry }
+  /** Fetches the snapshot `saved` and the digests up to `end` from a member. `fetched` follows in any case. */
+  | { readonly type: 'fetch'; readonly from: AgentIndex; readonly saved: Entry; readonly end: Entry }
+  | { readonly type: 'propose'; readonly change: VersionChange }
+  /** Transfers leadership. With `drains_calls`, the running calls finish first. */
+  | { readonly type: 'transfer'; readonly to: AgentIndex; readonly drains_calls: boolean }
+  | {
+      readonly type: 'activated';
+      readonly version: string;
+      readonly from: Entry | undefined;
+      readonly ms: number;
+    }
+  | { readonly type: 'warn'; readonly code: 'version-waits' | 'state-not-saved'; readonly text: string }
+  /** The node may end its application and exit. */
+  | { readonly type: 'exit' };
+
+/** The result of a step. `state` is the same object as before if nothing has changed. */
+export interface Transition {
+  readonly state: UpgradeState;
+  readonly effects: readonly UpgradeEffect[];
+}
+
+export function transition(
+  state: UpgradeState,
+  change: Partial<UpgradeState> | undefined,
+  ...effects: readonly UpgradeEffect[]
+): Transition {
+  return { state: change === undefined ? state : { ...state, ...change }, effects };
+}
+
+export function unchanged(state: UpgradeState): Transition {
+  return { state, effects: [] };
+}
+
+/** Returns to `serving`. A stopping node admits no more requests, and starts no more calls. */
+export function backToServing(state: UpgradeState, ...effects: readonly UpgradeEffect[]): Transition {
+  if (state.stop !== undefined) return transition(state, { phase: SERVING }, ...effects);
+  return transition(state, { phase: SERVING, calls: 'running' }, { type: 'resume' }, ...effects);
+}

@@ -1,0 +1,64 @@
+/** The output of `paxosd cluster` when an edited application cannot become the active version. */
+import { crashProviso, describeRemedy, type Remedy } from '../../app/upgrade/remedies.js';
+import { commandLine, ownCommand } from '../terminal/shell.js';
+import type { NodePlan } from './cluster-layout.js';
+import type { VersionReport } from './supervised.js';
+
+/** `command` has the arguments with which the cluster was started. */
+export function blockedLines(
+  { cause, remedies }: NonNullable<VersionReport['blocked']>,
+  plans: readonly NodePlan[],
+  command: readonly string[],
+): string[] {
+  const heading = `The cluster cannot serve requests: ${cause}.`;
+  if (remedies.length === 0) return [heading];
+  const steps = remedies.map((remedy) => stepOf(remedy, command));
+  const removal = commandLine(['rm', '-r', '--', ...plans.map(({ directory }) => directory)]);
+  steps.push([
+    'To delete all data and start again, press Ctrl-C and run:',
+    `${removal} && ${startLine(command)}`,
+  ]);
+  const lines = steps.flatMap(([text, line], i) => [
+    `  ${i + 1}. ${text}`,
+    ...(line === undefined ? [] : [`       ${line}`]),
+  ]);
+  return [heading, 'Choose one remedy. The safest comes first:', ...lines];
+}
+
+/** Returns an instruction and its command. */
+function stepOf(remedy: Remedy, command: readonly string[]): readonly [text: string, line?: string] {
+  switch (remedy.kind) {
+    case 'start-members':
+      return [`${describeRemedy(remedy)}.`];
+    case 'start-old':
+      return [
+        `Press Ctrl-C, and restore the files of version ${remedy.version}${crashProviso(remedy)}. ` +
+          'Run this until it serves. If the application has save and load, you can then stop it and edit it again:',
+        startLine(command, hasVersionFlag(command) ? remedy.version : undefined),
+      ];
+    case 'declare-equal':
+      return [
+        'If this version handles all earlier requests like that one, press Ctrl-C and run:',
+        startLine(command, remedy.version),
+      ];
+    case 'rewrite':
+      return [
+        `To let this version change the results from entry ${remedy.entry} on, without making the calls of those ` +
+          'requests, run in another terminal:',
+        remedy.command.replace(/^paxosd/, () => commandLine(ownCommand())),
+      ];
+  }
+}
+
+function hasVersionFlag(command: readonly string[]): boolean {
+  return command.some((word) => /^--app-version(=|$)/.test(word));
+}
+
+/** A later `--app-version` overrides an earlier one. */
+function startLine(command: readonly string[], version?: string): string {
+  return commandLine([
+    ...ownCommand(),
+    ...command,
+    ...(version === undefined ? [] : ['--app-version', version]),
+  ]);
+}
