@@ -362,7 +362,7 @@ export const PROTOCOL_MUTANTS = {
   waiting_saves: [
     'A standby version saves its state.',
     [
-      'app/runtime/application',
+      'app/runtime/child-application',
       'return !this.is_standby && this.answers.difference === undefined',
       'if ($on) return this.answers.difference === undefined; $&',
     ],

@@ -6,7 +6,9 @@ import { disk } from '../../journal/storage.js';
 import type { Log } from '../../common/logging.js';
 import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
 import { AppExchange } from './runner/app-exchange.js';
-import { Application } from './application.js';
+import type { Application, ApplicationOptions } from './application.js';
+import { ChildApplication } from './child-application.js';
+import { ExternalApplication } from './external-application.js';
 import { SnapshotCheck } from './snapshot-check.js';
 import { findSharedFile } from './shared-files.js';
 import {
@@ -16,6 +18,10 @@ import {
   timesFrom,
   type AgentOptions,
 } from '../../cluster/common/options.js';
+
+export function newApplication(options: ApplicationOptions): Application {
+  return options.command === undefined ? new ExternalApplication(options) : new ChildApplication(options);
+}
 
 /**
  * Creates a node's application without starting it, and opens the response digest file. Throws an OptionError
@@ -40,7 +46,7 @@ export async function openApplication(
     findSharedFile(pid, (await stat(data_dir)).birthtimeMs);
   // Only the members of a cluster with a managed program write to the log themselves.
   const is_replica = options.members_write === true;
-  const application = new Application({
+  const application = newApplication({
     command,
     version: version === undefined ? undefined : parseAppVersion(version),
     is_guarded: key !== undefined,

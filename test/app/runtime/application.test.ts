@@ -9,7 +9,8 @@ import { withMutant } from '../../../tools/mutants/switches.js';
 import { ApplicationMetadata } from '../../../src/journal/application-metadata.js';
 import { disk } from '../../../src/journal/storage.js';
 import type { ClientConnection } from '../../../src/net/clients/client-listener.js';
-import { Application } from '../../../src/app/runtime/application.js';
+import type { Application } from '../../../src/app/runtime/application.js';
+import { newApplication } from '../../../src/app/runtime/open-application.js';
 import type { Dispatcher } from '../../../src/app/runtime/dispatcher.js';
 import { MemoryLog } from '../../net/app-source.js';
 import type { Event } from '../../../src/core/types/event.js';
@@ -25,7 +26,7 @@ describe('Application', () => {
       [undefined, '2.4.1', '2.4.1'],
       [undefined, undefined, undefined],
     ] as const) {
-      const application = new Application({ ...options, command, version });
+      const application = newApplication({ ...options, command, version });
       await application.check();
       expect(application.version).to.equal(expected);
       expect(application.summary.version).to.equal(expected);
@@ -40,7 +41,7 @@ describe('Application', () => {
       await writeFile(join(directory, 'yarn.lock'), lock_file);
       const note = await ApplicationMetadata.open(disk, directory);
       const command = `node '${directory}/bank.mjs'`;
-      const application = new Application({ command, note, place: 'all', hang_ms: 1, log: () => undefined });
+      const application = newApplication({ command, note, place: 'all', hang_ms: 1, log: () => undefined });
       await application.check();
       const driver = { dispatch: () => undefined } as unknown as Dispatcher;
       const logged = { active_version: { version: released, at: entry(0) }, skips: [] };
@@ -66,8 +67,8 @@ describe('Application', () => {
     ] as const) {
       const codes: string[] = [];
       const log = (_level: string, code: string): void => void codes.push(code);
-      await new Application({ command: 'kvapp', place: 'all', hang_ms: 1, log, pid }).check();
-      await new Application({ command: undefined, place: 'all', hang_ms: 1, log, pid }).check();
+      await newApplication({ command: 'kvapp', place: 'all', hang_ms: 1, log, pid }).check();
+      await newApplication({ command: undefined, place: 'all', hang_ms: 1, log, pid }).check();
       expect(codes).to.deep.equal(expected);
     }
   });
@@ -78,7 +79,7 @@ describe('Application', () => {
     const warnings = (first: number, leads_first: boolean): string[] => {
       const codes: string[] = [];
       const note = (level: string, code: string): void => void codes.push(`${level} ${code}`);
-      const application = new Application({ command: undefined, place: 'all', hang_ms: 1000, log: note });
+      const application = newApplication({ command: undefined, place: 'all', hang_ms: 1000, log: note });
       application.attach(log, driver, () => log.committed());
       if (leads_first) application.lead();
       const connection = { id: connectionId(1), onDrain: () => undefined } as unknown as ClientConnection;
@@ -107,7 +108,7 @@ describe('Application', () => {
     ] as const) {
       const codes: string[] = [];
       const note = (_level: string, code: string): void => void codes.push(code);
-      const application = new Application({ command: undefined, place: 'all', hang_ms: 1000, log: note });
+      const application = newApplication({ command: undefined, place: 'all', hang_ms: 1000, log: note });
       application.attach(
         log,
         driver,
@@ -130,7 +131,7 @@ describe('Application', () => {
   function startedBeside(active_version: string): Application {
     const driver = { dispatch: () => undefined } as unknown as Dispatcher;
     const log = new MemoryLog().add('a');
-    const application = new Application({
+    const application = newApplication({
       ...{ command: 'kvapp', version: 'old', place: 'all', hang_ms: 1000, log: () => undefined },
       run: ({ callbacks }) => {
         const status = { state: 'connected', saves: true, busy: undefined, next: entry(1), done: entry(1) };
@@ -156,7 +157,7 @@ describe('Application', () => {
     };
     const log = new MemoryLog();
     let app!: AppProcessCallbacks;
-    const application = new Application({
+    const application = newApplication({
       ...{ command: 'kvapp', place: 'all', hang_ms: 1000, log: () => undefined, is_replica },
       run: ({ callbacks }) => {
         app = callbacks;
@@ -196,7 +197,7 @@ describe('Application', () => {
   it('gives the replica process minutes to connect', () => {
     const limits = [true, false].map((is_replica) => {
       let limit_ms: number | undefined;
-      const application = new Application({
+      const application = newApplication({
         ...{ command: 'kvapp', place: 'all', hang_ms: 1000, log: () => undefined, is_replica },
         run: ({ timing }) => ((limit_ms = timing?.connect_ms), {} as never),
       });

@@ -11,7 +11,8 @@ import type { Journal } from '../../../../src/journal/journal.js';
 import type { Storage } from '../../../../src/journal/storage.js';
 import type { queryDigests } from '../../../../src/net/agents/queries.js';
 import { ResponseRecorder } from '../../../../src/app/runtime/divergence/response-recorder.js';
-import { Application } from '../../../../src/app/runtime/application.js';
+import type { Application } from '../../../../src/app/runtime/application.js';
+import { ChildApplication } from '../../../../src/app/runtime/child-application.js';
 import { Comparison } from '../../../../src/app/runtime/divergence/comparison.js';
 import { sentDigests } from '../../../../src/app/runtime/divergence/digests.js';
 import { UnansweredIndex } from '../../../../src/app/upgrade/unanswered-index.js';
@@ -109,7 +110,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
     const { is_named = false, leaves_file_open = false } = world.plan.versions ?? {};
     const given = machine.given_version ?? (is_named ? machine.app_version : undefined);
     const run_deps = { core, records, counts: () => this.#counts };
-    return new Application({
+    return new ChildApplication({
       hang_ms: core.state.config.request_timeout_ms,
       states: snapshots.states,
       sent_responses: stored.record,

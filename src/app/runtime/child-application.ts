@@ -1,0 +1,559 @@
+/**
+ * An application that runs as a child process: the user's `--app`, or the replica process of `--keep`
+ * (spec.md, "Applications"). A chosen entry takes this path:
+ *
+ *     wake           the commit index has advanced; a follower passes entries on in batches
+ *     AppProcess     sends the entry to the process, and receives its response
+ *     AppRole        compares the response with the one that clients received, if there was one
+ *     the core       retains the response, and on the leader sends it to the client
+ *
+ * If the process exits, it is restarted, loads a snapshot and replays the log from there. If its version is
+ * not the active one, it runs as a standby, whose responses are only compared (`../upgrade/versions.ts`).
+ *
+ * Invariants:
+ *
+ * - The child process's response to an entry reaches the core only through `AppRole`, which withholds those
+ *   of a standby and of a changed program.
+ * - A standby or a diverged application saves no snapshot (`can_save`), because other nodes would load it.
+ * - A crash of the application does not stop the node, which continues to vote.
+ */
+import type { Condition } from '../../cluster/common/condition.js';
+import type { SavedFile } from '../../cluster/snapshots/snapshot-scheduler.js';
+import type { AppRead } from '../../core/types/effect.js';
+import { entry, type Entry } from '../../core/types/ids.js';
+import type { InvalidResponse } from '../../core/types/invalid-response.js';
+import type { PendingAction } from '../../core/types/pending-action.js';
+import type { LoadFile } from '../../net/log/app-files.js';
+import type { AppSource } from '../../net/log/app-stream.js';
+import type { PendingActions } from '../../net/log/pending-actions.js';
+import type { CommandOptions } from '../../process/app-command.js';
+import { AppFailures } from './app-failures.js';
+import { AppRole } from './app-role.js';
+import {
+  summaryOfProcess,
+  divergenceCondition,
+  progressCondition,
+  REPLICA_CRASH_ADVICE,
+  type AppSummary,
+} from './app-summary.js';
+import { Application, type ApplicationOptions, type AppRunner, type LoggedAppState } from './application.js';
+import { ApplyBatcher, REPLICA_BATCH_INTERVALS } from './apply-batcher.js';
+import { answerEvent, clientCallbacks, type Dispatcher } from './dispatcher.js';
+import { DivergenceHandler } from './divergence/divergence-handler.js';
+import type { Difference } from './divergence/response-check.js';
+import { NO_SENT_RESPONSES } from './divergence/sent-responses.js';
+import { ReadCache } from './read-cache.js';
+import { AppProcess, type AppProcessCallbacks, type AppProcessOptions } from './runner/app-process.js';
+import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
+import { SharedFileGuard } from './shared-files.js';
+import type { SnapshotChecker, SnapshotFault } from './snapshot-check.js';
+import { StartingState } from './starting-state.js';
+
+/**
+ * The replica process always connects, but on a slow disk it may first flush its databases for a long time.
+ */
+const REPLICA_CONNECT_MS = 600_000;
+
+/** An application that lags by more entries counts as replaying the log. */
+const MAX_LACKING_ENTRIES = 4096;
+
+/** Time for an application to exit by itself after its connection is closed. */
+const EXIT_MS = 2000;
+
+export class ChildApplication extends Application {
+  readonly is_child = true;
+  override readonly shared_files: SharedFileGuard | undefined;
+  readonly #starting_state: StartingState;
+  #divergence: DivergenceHandler | undefined;
+  #role: AppRole | undefined;
+  #process: AppRunner | undefined;
+  #source: AppSource | undefined;
+  #is_node_stopping = false;
+  #is_retained = false;
+  /** The result of the last scan by `mayRestart`. */
+  #is_replaced = false;
+  /** The application does not run while this has an element; see `hold`. */
+  readonly #holds = new Set<object>();
+  /** The application receives no entry from this one on; see `stopBefore`. */
+  #limit: Entry | undefined;
+  readonly #batcher: ApplyBatcher;
+  readonly #snapshot_check: SnapshotChecker | undefined;
+  readonly #failures = new AppFailures();
+  /** The primary of a managed program repeats one read, its epoch check, for nearly every response. */
+  readonly #reads = new ReadCache();
+
+  constructor(options: ApplicationOptions) {
+    super(options);
+    this.#batcher = new ApplyBatcher(
+      () => this.#source?.committed() ?? entry(0),
+      () => this.#process?.wake(),
+      options.after,
+      options.is_replica === true ? REPLICA_BATCH_INTERVALS : 1,
+    );
+    this.#starting_state = new StartingState({
+      states: options.states,
+      note: options.note,
+      role: () => {
+        if (this.#role === undefined) throw new Error('the application is not attached to the log');
+        return this.#role;
+      },
+      logStart: () => this.#source?.first() ?? entry(0),
+    });
+    this.#snapshot_check = options.newSnapshotCheck?.(this);
+    this.shared_files =
+      options.findSharedFile &&
+      new SharedFileGuard({
+        standbyPid: () => (this.#role?.is_active === false ? this.pid : undefined),
+        find: options.findSharedFile,
+        hold: () => this.hold(),
+        now_ms: () => performance.now(),
+        log: options.log,
+      });
+  }
+
+  protected onProgramChanged(): void {
+    if (this.updateVersion() && this.#role?.poll() === true) this.#run();
+  }
+
+  override attach(...parts: Parameters<Application['attach']>): void {
+    super.attach(...parts);
+    const [source, driver] = parts;
+    const { command } = this.program;
+    if (command === undefined) throw new Error('a child application needs a command');
+    this.#source = source;
+    this.#role = this.#newRole(driver, this.logged);
+    this.#process = this.#newProcess(command, source, driver, this.#role);
+  }
+
+  #newRole(driver: Dispatcher, logged: LoggedAppState): AppRole {
+    const { log } = this.options;
+    const version = (): string | undefined => this.version;
+    const done = (): Entry | undefined => this.#process?.status.done;
+    const reload = (): void => this.reload();
+    const leads = (): boolean => this.leads;
+    const forget = (entry: Entry): void => this.options.sent_responses?.cut(entry);
+    const divergence = new DivergenceHandler({
+      check: this.answers,
+      driver,
+      leads,
+      version,
+      done,
+      reload,
+      onChanged: () => this.onProgramChanged(),
+      log,
+    });
+    this.#divergence = divergence;
+    return new AppRole({
+      version,
+      divergence,
+      standby: this.standby,
+      driver,
+      done,
+      forget,
+      reload,
+      active_version: () => logged.active_version,
+      skips: () => logged.skips,
+      next: () => this.#process?.status.next,
+    });
+  }
+
+  #newProcess(command: CommandOptions, source: AppSource, driver: Dispatcher, role: AppRole): AppRunner {
+    const { sent_responses = NO_SENT_RESPONSES, log, hang_ms } = this.options;
+    const { run = (options: AppProcessOptions) => new AppProcess(options) } = this.options;
+    return run({
+      command,
+      chooseState: () => this.#chooseState(driver),
+      mustLoad: (first) => this.#starting_state.mustLoad(first),
+      source: {
+        ...source,
+        committed: () => {
+          if (this.#is_withheld) return this.first;
+          // Followers expose entries in batches. Otherwise every response would fetch the few newly chosen
+          // entries.
+          const end = this.leads ? source.committed() : this.#batcher.end;
+          return this.#limit === undefined ? end : entry(Math.min(end, this.#limit));
+        },
+        // Also request the responses that no client can retrieve any more, so that they can be compared.
+        // Without snapshots, the next version is compared with all of them, so missing digests are
+        // recomputed.
+        isRemembered: (at, decree) =>
+          role.is_standby ||
+          this.features.lacks_save === true ||
+          source.isRemembered(at, decree) ||
+          sent_responses.get(at) !== 0,
+      },
+      callbacks: this.#processCallbacks(driver, role),
+      watch: this.program.versions,
+      admit: () => this.shared_files?.admit(),
+      isStandby: () => !role.is_active,
+      crash_advice: this.is_replica ? REPLICA_CRASH_ADVICE : undefined,
+      log,
+      timing: { hang_ms, ...(this.is_replica && { connect_ms: REPLICA_CONNECT_MS }) },
+      ...(this.options.is_guarded && { openListener: openOwnerCheckedListener(this.options.user) }),
+    });
+  }
+
+  async #chooseState(driver: Dispatcher): Promise<LoadFile | undefined> {
+    const state = await this.#starting_state.choose();
+    // The application will not repeat the responses to the entries in the snapshot.
+    if (state !== undefined) driver.dispatch({ type: 'recalled', answers: state.answers });
+    return state;
+  }
+
+  #processCallbacks(driver: Dispatcher, role: AppRole): AppProcessCallbacks {
+    const { states, exchange } = this.options;
+    return {
+      ...clientCallbacks(driver),
+      onAttached: (first, reads, later = false) => {
+        this.#starting_state.onAttached();
+        this.#snapshot_check?.onAttached(first);
+        const saves = this.#process?.status.saves === true;
+        this.features = { ...(!saves && { lacks_save: true }), ...(reads && { serves_reads: true }) };
+        this.beginRun(first, later);
+        role.attached(first, reads);
+      },
+      onDetached: () => {
+        this.#reads.clear();
+        role.detached();
+        // A child process is always restarted, whether it was stopped or crashed.
+        driver.dispatch({ type: 'app-detached', expected: true });
+      },
+      onLoadFailed: (state) => {
+        this.#snapshot_check?.onLoadFailed(state.entry);
+        states?.failed(state);
+      },
+      onDamaged: () => {
+        this.#starting_state.markDamaged();
+        states?.damaged();
+      },
+      onBusy: (busy) => {
+        driver.dispatch({ type: 'app-busy', busy });
+        if (!busy) void exchange?.removeCopy();
+      },
+      onAnswer: (entry, value, actions_digest) => {
+        this.#failures.onProcessed(entry);
+        if (role.passes(entry, value, actions_digest)) {
+          driver.dispatchSoon(answerEvent(entry, value, actions_digest));
+        }
+      },
+      onAnswerTooLarge: (entry) => {
+        if (role.passes(entry, undefined)) {
+          driver.dispatchSoon({ type: 'app-response', entry, value: undefined });
+        }
+      },
+      onInvalidResponse: (invalid) => driver.dispatchSoon({ type: 'app-invalid', ...invalid }),
+      onReadAnswered: (ticket, value) => {
+        if (!this.answers.may_answer || role.is_standby) return;
+        this.#reads.onResponse(ticket, value);
+        driver.dispatchSoon({ type: 'read-answered', ticket, value });
+      },
+      onProblem: (problem) => {
+        if (problem.kind === 'failing' && problem.entry !== undefined && !role.is_active) {
+          this.standby.crashed(problem.entry);
+        }
+        if (this.#failures.isReason(problem, this.leads, this.is_everywhere)) {
+          driver.dispatch({ type: 'app-failed', reason: problem.text });
+        }
+      },
+    };
+  }
+
+  get pending_actions(): PendingActions | undefined {
+    return this.is_standby || !this.answers.may_answer ? undefined : this.#process?.pending_actions;
+  }
+
+  protected get processed(): Entry | undefined {
+    return this.applied;
+  }
+
+  /** The entry that repeatedly crashes the active version, if that version can save its state. */
+  get unsaved_crash(): Entry | undefined {
+    const can_save = this.features.lacks_save !== true && this.answers.difference === undefined;
+    const is_active = this.#role?.is_active === true && !this.is_replica;
+    const { state, failing_entry } = this.#process?.status ?? {};
+    return can_save && is_active && state !== 'stopped' ? failing_entry : undefined;
+  }
+
+  /** Restarts the application and withholds the entries from `limit` on. Undefined releases them. */
+  stopBefore(limit: Entry | undefined): void {
+    if (limit === this.#limit) return;
+    this.#limit = limit;
+    if (limit === undefined) this.#process?.wake();
+    else this.reload();
+  }
+
+  /** Whether the application has executed exactly the entries below the limit of `stopBefore`. */
+  get is_stopped(): boolean {
+    const { next, done, busy, saves } = this.#process?.status ?? {};
+    return saves === true && busy === undefined && !this.is_standby && next === this.#limit && done === next;
+  }
+
+  /** Whether the local application is a standby because another version is active. */
+  get is_standby(): boolean {
+    return this.#role?.is_standby === true;
+  }
+
+  /**
+   * Whether to withhold entries from a standby that has its own state and cannot load a snapshot, because
+   * that state could not be repaired.
+   */
+  get #is_withheld(): boolean {
+    return this.is_standby && this.first > 0 && this.#process?.status.saves === false;
+  }
+
+  /** Whether it has replayed the log as it was when it connected. */
+  get has_started(): boolean {
+    const { done } = this.#process?.status ?? {};
+    return done !== undefined && done >= this.replay_end;
+  }
+
+  /** Set if the application is a changed program whose responses must not reach clients. */
+  get divergence_condition(): Condition | undefined {
+    const entry = this.#divergence?.changed_at;
+    return entry === undefined ? undefined : divergenceCondition(this, entry);
+  }
+
+  get condition(): Condition | undefined {
+    if (this.#process === undefined) return undefined;
+    const is_other = this.#role?.is_active === false;
+    const { replay_to, is_replica } = this;
+    return (
+      this.divergence_condition ??
+      this.time_condition ??
+      progressCondition({ is_other, ...this.#process.status, replay_to, is_replica })
+    );
+  }
+
+  get invalid_response(): InvalidResponse | undefined {
+    return this.#process?.invalid_response;
+  }
+
+  /** Reports a response that differs from the leader's. */
+  differ(difference: Difference): void {
+    this.#divergence?.differ(difference);
+  }
+
+  get summary(): AppSummary {
+    const { version, standby, replay_to, condition } = this;
+    if (this.#process === undefined) return { state: 'none', ...(version !== undefined && { version }) };
+    const differs_at = this.answers.difference?.entry;
+    const state_bytes = this.#starting_state.bytes;
+    const about = { differs_at, state_bytes, version, standby: standby.run, replay_to, condition };
+    return summaryOfProcess(this.#process.status, about);
+  }
+
+  /** Call when the node joins the cluster. */
+  start(): void {
+    this.#run();
+    this.#batcher.now();
+  }
+
+  /**
+   * Starts or stops the process as needed. A standby version also runs on followers, so that it can be
+   * compared.
+   */
+  #run(): void {
+    const is_wanted =
+      this.is_everywhere || this.leads || this.#is_retained || this.#role?.is_active === false;
+    if (is_wanted && this.#holds.size === 0) this.#process?.start();
+    else void this.#process?.stop();
+  }
+
+  /** While set, the application keeps running if this node steps down. */
+  retain(is_retained: boolean): void {
+    if (is_retained === this.#is_retained) return;
+    this.#is_retained = is_retained;
+    if (!is_retained) this.#run();
+  }
+
+  /** Calls `VersionWatch.rescan`, unless a process runs. */
+  async scanFiles(): Promise<boolean> {
+    return this.#process?.status.state === 'stopped' && this.program.versions.rescan();
+  }
+
+  /** Stops the application until the returned function is called. */
+  hold(): () => void {
+    const hold = {};
+    this.#holds.add(hold);
+    this.#run();
+    return () => {
+      if (this.#holds.delete(hold)) this.#run();
+    };
+  }
+
+  /** Call when the node shuts down and accepts no further request, before its final snapshot. */
+  beforeFinalSnapshot(): void {
+    this.#is_node_stopping = true;
+  }
+
+  /**
+   * False if the program's files have been replaced and clients may still need the running version, which
+   * could then not be started again.
+   */
+  async mayRestart(): Promise<boolean> {
+    this.#is_replaced = await this.program.versions.isReplaced();
+    return this.#is_node_stopping || !this.#is_replaced;
+  }
+
+  /**
+   * Closes the application's connection and lets it exit by itself, because a signal would discard its
+   * buffered output. Resolves when it has exited. The next run avoids the snapshot of the entry `doubted`.
+   */
+  async restartWithoutSignal(doubted: Entry): Promise<void> {
+    this.#starting_state.avoid(doubted);
+    const exited = this.#process?.stop(EXIT_MS);
+    // The new files would replay the log, possibly under the old version's name.
+    if (this.#is_replaced) this.#holds.add({});
+    else this.#run();
+    await exited;
+  }
+
+  /** The first process of the current run; undefined if there is none. */
+  get pid(): number | undefined {
+    return this.#process?.status.pid;
+  }
+
+  override lead(): void {
+    super.lead();
+    this.#run();
+    this.#process?.skipRestartDelay();
+    this.#divergence?.reassess();
+    this.#batcher.now();
+  }
+
+  override follow(): void {
+    super.follow();
+    this.#divergence?.reassess();
+    this.#batcher.now();
+    this.#run();
+  }
+
+  override wake(): void {
+    const active_here = this.#role?.was_active === true ? this.version : undefined;
+    if (this.#role?.poll() === true || this.answers.verdict === 'changed') {
+      if (this.updateVersion()) this.#role?.poll();
+      this.replaced_version = active_here;
+      this.#run();
+    }
+    if (this.leads) this.#process?.wake();
+    else this.#batcher.soon();
+    super.wake();
+  }
+
+  /** Whether the application supports snapshots and is close enough to the end of the log to save one now. */
+  get can_save(): boolean {
+    const { state, saves = false, busy, next } = this.#process?.status ?? {};
+    const lacks = (this.#source?.committed() ?? 0) - (next ?? 0);
+    const is_ready = state === 'connected' && busy === undefined && lacks < MAX_LACKING_ENTRIES;
+    return is_ready && saves && this.#has_active_state;
+  }
+
+  /** Any other state must not be saved, because it would reach other nodes. */
+  get #has_active_state(): boolean {
+    return !this.is_standby && this.answers.difference === undefined;
+  }
+
+  /**
+   * Saves the state after all entries below `entry`, which must be the commit index or the limit of
+   * `stopBefore`. Resolves to the alarms and calls that are pending at that point. `has_writes`: those
+   * entries include a client's request.
+   */
+  save(entry: Entry, file: string, has_writes = true): Promise<readonly PendingAction[]> {
+    // The application may have restarted as another version since the caller checked `can_save`.
+    if (!this.#has_active_state) {
+      return Promise.reject(new Error('the application does not have the state of the active version'));
+    }
+    const request = (path: string): Promise<readonly PendingAction[]> => this.#requestSave(entry, path);
+    const saves = (path: string): Promise<readonly PendingAction[]> =>
+      this.#snapshot_check?.save({ entry, file: path, has_writes }, () => request(path)) ?? request(path);
+    const { exchange } = this.options;
+    return exchange === undefined ? saves(file) : exchange.receive(file, saves);
+  }
+
+  /** Like `save` at the current end of the log, for a file that will not be used. */
+  saveUnchecked(file: string): Promise<unknown> {
+    return this.#requestSave(this.#limit ?? this.#source?.committed() ?? entry(0), file);
+  }
+
+  #requestSave(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+    const saved = this.#process?.save(entry, file);
+    this.#batcher.now();
+    return saved ?? Promise.reject(new Error('this node runs no application'));
+  }
+
+  /** Call when the snapshot of the last `save` is complete. */
+  onSaved(saved: SavedFile): void {
+    this.#snapshot_check?.onSaved(saved);
+  }
+
+  /** Why the last snapshot was rejected or may be incomplete; undefined if nothing suggests that. */
+  get snapshot_fault(): SnapshotFault | undefined {
+    return this.#snapshot_check?.fault;
+  }
+
+  /**
+   * Prestarts a process that waits until `reload` chooses its snapshot, so that its startup time does not
+   * delay clients.
+   */
+  refresh(): void {
+    if (this.#starting_state.defer()) this.#process?.restart();
+  }
+
+  /** Whether a prestarted process is connected and waiting. */
+  get is_fresh(): boolean {
+    return this.#starting_state.is_awaited;
+  }
+
+  /** See `StartingState.is_missing`. */
+  get lacks_state(): boolean {
+    return this.#starting_state.is_missing;
+  }
+
+  /**
+   * Restarts the application from the best available snapshot, using the prestarted process if there is one.
+   */
+  reload(): void {
+    if (!this.#starting_state.release()) this.#process?.restart();
+  }
+
+  /** Like `done`, but also while it replays the log. */
+  get applied(): Entry | undefined {
+    return this.#process?.status.done;
+  }
+
+  get is_loading(): boolean {
+    return this.#process?.status.busy === 'loading';
+  }
+
+  /** Restarts the application from a snapshot, because its own state may be damaged. */
+  discardState(): void {
+    this.#starting_state.markDamaged();
+    if (this.leads) {
+      this.driver?.dispatch({ type: 'app-failed', reason: "the application's state is damaged" });
+    }
+    this.reload();
+  }
+
+  read(index: Entry, reads: readonly AppRead[]): void {
+    if (this.#respondFromCache(index, reads)) return;
+    this.#process?.read(index, reads);
+    if (!this.leads) this.#batcher.want(index);
+  }
+
+  #respondFromCache(index: Entry, reads: readonly AppRead[]): boolean {
+    const [read] = reads;
+    // Watches evaluate their reads without the core.
+    if (!this.is_replica || read === undefined || reads.length > 1 || 'answered' in read) return false;
+    const value = this.answers.may_answer && !this.is_standby ? this.#reads.lookUp(index, read) : undefined;
+    if (value !== undefined) this.driver?.dispatch({ type: 'read-answered', ticket: read.ticket, value });
+    return value !== undefined;
+  }
+
+  override async end(): Promise<void> {
+    // This hold is never released, so that the release of another cannot start the process again.
+    this.#holds.add({});
+    this.#batcher.stop();
+    await Promise.all([super.end(), this.#process?.stop()]);
+    await this.options.exchange?.close();
+  }
+}
