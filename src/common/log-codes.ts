@@ -79,7 +79,7 @@ export const LOG_CODES = {
   'call-output': 'A line from the standard error of a call command.',
   'call-unnamed': 'The application requested a call that has no `--call` target.',
   'calls-omitted':
-    'No calls are made for requests to which an earlier version may have responded before the first use of `later`.',
+    'Calls get the outcome `unknown`, because an earlier version may have responded to their requests before the first use of `later`.',
   certificate: 'The `--tls-cert` certificate was reloaded, is about to expire or is invalid.',
   'client-*': "A client's input was rejected, with the error code as the suffix.",
   committed: 'The commit index advanced.',
@@ -250,9 +250,9 @@ export const LOG_CODES = {
   'snapshot-test':
     'The application is restarted once, to test whether a snapshot file that it may have left open is complete.',
   'snapshot-unreadable': 'A snapshot could not be opened or read. It is left unchanged.',
-  'snapshot-wait': 'A stopping node waits for its final snapshot, which is making progress.',
+  'snapshot-wait': 'A stopping node waits for its final snapshot.',
   started: 'The node is listening.',
-  'state-not-copied': 'A snapshot could not be copied for the standby version.',
+  'state-not-copied': 'A snapshot could not be copied for the standby version, or before a stop.',
   'state-not-saved': 'The final snapshot before shutdown could not be saved.',
   stop: 'The node is stopping.',
   stopped: 'The node has stopped.',

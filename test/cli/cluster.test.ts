@@ -110,6 +110,66 @@ describe('paxosd cluster', function () {
     expect(cluster.stdout).to.include(' stopped.').and.include('All nodes have exited.');
   });
 
+  describe('after a crash and a change of the application', () => {
+    const ledger = (limit: number): string[] => [
+      '--app',
+      `'${process.execPath}' '${PROJECT}dist/test/support/deposits-app.js' ${limit} saves`,
+    ];
+
+    async function request(value: string): Promise<string> {
+      const client = new Client({ servers: [`${LOOPBACK}:${base}`] });
+      return (await client.request(value).finally(() => client.close())).value;
+    }
+
+    /** Returns the blocked cluster, and the arguments of the commands that it prints. */
+    async function blocked(): Promise<{ cluster: Program; commands: string[][] }> {
+      args = clusterArgs(1);
+      const first = await running(...ledger(9999));
+      await request('ann 900');
+      await eventually('a version', async () => {
+        const response = await fetch(`http://${LOOPBACK}:${base + 3}/status`);
+        return ((await response.json()) as { deciding?: string | null }).deciding ?? undefined;
+      });
+      await request('ann 1');
+      process.kill(nodesOf(first)[0]!.pid, 'SIGKILL');
+      await first.ended;
+      const cluster = launch([...args, ...ledger(5000)]);
+      await waitForOutput(cluster, /rm -r .*\n/);
+      expect(cluster.stdout)
+        .to.include('The cluster cannot serve requests')
+        .and.not.include('Try in another');
+      return {
+        cluster,
+        commands: [...cluster.stdout.matchAll(/^ {7}(\S.*)$/gm)].map(([, line]) => splitWords(line!)),
+      };
+    }
+
+    /** The words that follow the script's path. */
+    const argumentsOf = (words: readonly string[]): string[] =>
+      words.slice(words.findIndex((word) => word.endsWith('paxosd.js')) + 1);
+
+    it('prints the remedies instead of the examples, and serves after the printed rewrite', async () => {
+      const { cluster, commands } = await blocked();
+      expect((await run(...argumentsOf(commands[2]!))).code).to.equal(0);
+      await waitForOutput(cluster, /Try in another terminal/);
+      expect(await request('ann 0')).to.equal('ann has 901');
+    });
+
+    for (const [title, step, balance] of [
+      ["under the old version's name", 1, 901],
+      ['without its data', 3, 0],
+    ] as const) {
+      itSlow(`serves after the printed command that restarts it ${title}`, async () => {
+        const { cluster, commands } = await blocked();
+        const words = commands[step]!;
+        await cluster.end('SIGINT');
+        if (words[0] === 'rm') expect((await runToEnd(words.slice(0, words.indexOf('&&')))).code).to.equal(0);
+        await waitForOutput(launch(argumentsOf(words)), /Try in another terminal/);
+        expect(await request('ann 0')).to.equal(`ann has ${balance}`);
+      });
+    }
+  });
+
   itSlow('lets a node wait for a slow call on Ctrl-C', async () => {
     args = clusterArgs(1);
     const app = `'${process.execPath}' '${PROJECT}dist/test/support/orders-app.js'`;

@@ -432,6 +432,22 @@ export const PROTOCOL_MUTANTS = {
     'A stopping leader makes clients wait for a snapshot although a successor stays.',
     ['app/upgrade/stop', 'if (stop.transferred_in === round', '$& || $on'],
   ],
+  done_saves_nothing: [
+    'A node exits on Done without closing the active version.',
+    ['server/leave', "if (request === 'done')", "if ($on && request === 'done') return; $&"],
+  ],
+  named_files_unscanned: [
+    'With --app-version, the snapshot test restarts the application although its files were replaced.',
+    ['app/runtime/runner/version-watch', 'return digest === undefined ||', 'if ($on) return false; $&'],
+  ],
+  calls_in_doubt_omitted: [
+    'The calls of requests in doubt get no outcome.',
+    ['app/time/timekeeper', 'const elsewhere =', 'if ($on) return inheritedEnd(term); $&'],
+  ],
+  calls_in_doubt_made: [
+    'The calls of requests in doubt are made.',
+    ['app/time/timekeeper', 'return classify(entry, 0, frontier)', 'if ($on) return false; $&'],
+  ],
   releases_unasked: [
     'A leader opens the large-value transport without checking that all members support it.',
     ['driver/large-value-transport', '? undefined : whyNotAll', '|| $on $&'],

@@ -7,6 +7,8 @@ import type { Greeting } from '../../../src/core/types/message.js';
 import { systemEntryOf } from '../../../src/core/types/system-entry.js';
 import { Timekeeper } from '../../../src/app/time/timekeeper.js';
 import { ask, hello } from '../../support/make.js';
+import { withMutant } from '../../../tools/mutants/switches.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 import { OneAgent } from '../../support/one-agent.js';
 
 const OLD = '127.0.0.1:7002 runs an older release; update it';
@@ -121,6 +123,15 @@ describe('logging the time (spec.md, "Time")', () => {
       expect(one.logged.join()).to.match(/^calls-omitted: .* entries 1 to 2 .* "unknown"/);
       one.know({ began_ms: one.submitted[0]!, now_ms: 0 });
       expect([2, 3].map((at) => one.timekeeper.mayHaveResponded(at))).to.eql([true, false]);
+    });
+
+    itWithMutants('reveals the mutants that omit or make a call in doubt', () => {
+      expect(withMutant('calls_in_doubt_omitted', () => systemEntryOf(inherit(9).last!))).to.include({
+        calls_from: 3,
+      });
+      expect(withMutant('calls_in_doubt_made', () => inherit(9).timekeeper.mayHaveResponded(2))).to.equal(
+        false,
+      );
     });
 
     it('doubts every earlier entry if another leader has logged the first time', () => {
@@ -288,3 +299,5 @@ describe('logging the time (spec.md, "Time")', () => {
     expect(one.submitted).to.deep.equal([1_000_500]);
   });
 });
+
+await loadMutantTests(import.meta.url);

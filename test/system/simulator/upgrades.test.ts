@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { withMutantAsync } from '../../../tools/mutants/switches.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 import { EVERY } from '../../support/depth.js';
 import { generateUpgradePlan } from './generate-upgrades.js';
 import { simulate } from './simulation.js';
@@ -32,4 +34,16 @@ describe('simulated stops and application upgrades', function () {
       );
     }
   });
+
+  for (const [mutant, seed, kind] of [
+    ['done_saves_nothing', 33, 'outage'],
+    ['named_files_unscanned', 252, '7 applied'],
+  ] as const) {
+    itWithMutants(`reveal the mutant ${mutant}`, async () => {
+      const { failure } = await withMutantAsync(mutant, () => simulate(generateUpgradePlan(seed)));
+      expect(failure?.kind).to.equal(kind);
+    });
+  }
 });
+
+await loadMutantTests(import.meta.url);
