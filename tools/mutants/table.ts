@@ -369,7 +369,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   unknown_is_alike: [
     'If the responses that clients received are unknown, another version is assumed to match them.',
-    ['app/runtime/divergence/evidence', 'entry >= (frontier ?? Infinity)', '$& || $on'],
+    ['app/common/evidence', 'entry >= (frontier ?? Infinity)', '$& || $on'],
   ],
   state_on_one_disk: [
     'A version becomes active as soon as one member has its starting state.',
@@ -377,15 +377,15 @@ export const PROTOCOL_MUTANTS = {
   ],
   absent_report_counts: [
     'The last report of an unreachable voter limits the responses that it has sent.',
-    ['app/runtime/divergence/evidence', 'if (!is_reachable', '$& && !$on'],
+    ['app/common/evidence', 'if (!is_reachable', '$& && !$on'],
   ],
   earlier_report_counts: [
     'So does a report from an earlier term.',
-    ['app/runtime/divergence/evidence', 'if (!is_current', '$& && !$on'],
+    ['app/common/evidence', 'if (!is_current', '$& && !$on'],
   ],
   replay_confirms_reads: [
     'A replay with matching responses to writes is assumed to leave reads unchanged.',
-    ['app/runtime/divergence/evidence', 'loads && reads', '!$on && $&'],
+    ['app/common/evidence', 'loads && reads', '!$on && $&'],
   ],
   follower_exits_early: [
     'A stopping follower exits before the leader has closed the active version.',

@@ -10,7 +10,7 @@ import type { Peers } from '../../cluster/members/peers.js';
 import { nextConfiguration } from '../../cluster/members/plan.js';
 import type { Application } from '../runtime/application.js';
 import type { SentResponses } from '../runtime/divergence/sent-responses.js';
-import { classify, frontierOf } from '../runtime/divergence/evidence.js';
+import { classify, frontierOf } from '../common/evidence.js';
 import { MAX_WAIT_MS } from './cutover.js';
 import { commandTimeout, type CommandTimeout } from '../../cluster/common/command-timeout.js';
 

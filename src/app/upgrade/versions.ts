@@ -41,7 +41,7 @@ import type { Application } from '../runtime/application.js';
 import type { ActiveVersionView } from '../runtime/shared-files.js';
 import { StandbyReloader, wantedStates, type SavedState, type SnapshotFilter } from './standby-reloader.js';
 import type { UnansweredIndex } from './unanswered-index.js';
-import { firstUnconfirmedRead, frontierOf, type ResponseReport } from '../runtime/divergence/evidence.js';
+import { firstUnconfirmedRead, frontierOf, type ResponseReport } from '../common/evidence.js';
 import { describe, type Divergence } from '../runtime/divergence/standby.js';
 import { failureOf, subjectOf } from '../runtime/app-summary.js';
 import { MAX_WAIT_MS, RETRY_MS } from './cutover.js';

@@ -95,12 +95,12 @@ export class PendingActions {
   }
 
   /**
-   * The actions for a snapshot. A run that loads it cannot tell which entries precede the first time entry,
-   * so their unstarted calls are stored as possibly made.
+   * The actions for a snapshot. A run that starts after the first time entry cannot tell which entries
+   * precede that, so their unstarted calls are stored as possibly made.
    */
   get stored(): PendingAction[] {
     return [...this.#open.values()].map((action) => {
-      const is_in_doubt = this.is_enabled && !isAlarm(action) && this.precedesTime(action.key);
+      const is_in_doubt = this.#first_time < Infinity && !isAlarm(action) && this.precedesTime(action.key);
       return is_in_doubt ? { ...action, begun: action.begun ?? BEGUN_BEFORE } : action;
     });
   }

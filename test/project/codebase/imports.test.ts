@@ -87,7 +87,7 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/wire': ['codec', 'bytes', 'stream'],
   'src/cluster': ['common', 'members', 'tiebreaker', 'snapshots'],
-  'src/app': ['time', 'runtime', 'upgrade', 'calls'],
+  'src/app': ['common', 'time', 'runtime', 'upgrade', 'calls'],
   'src/server': ['backup', 'monitoring', 'http', 'recorder'],
   'src/pages': ['common', 'live'],
   'tools/conform': ['common', 'harness', 'clients', 'apps', 'agents'],

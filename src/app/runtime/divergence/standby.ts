@@ -17,7 +17,7 @@ import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
 import type { Value } from '../../../core/types/value.js';
 import { printable } from '../../../common/logging.js';
 import { digestOf, TOO_LARGE } from './digests.js';
-import { classify } from './evidence.js';
+import { classify } from '../../common/evidence.js';
 import { differenceAt, type Difference } from './response-check.js';
 import { type SentResponses } from './sent-responses.js';
 

@@ -4,10 +4,10 @@ import {
   firstUnconfirmedRead,
   frontierOf,
   type ResponseReport,
-} from '../../../../src/app/runtime/divergence/evidence.js';
-import { entry } from '../../../../src/core/types/ids.js';
-import { withMutant } from '../../../../tools/mutants/switches.js';
-import { itWithMutants, loadMutantTests } from '../../../support/mutants.js';
+} from '../../../src/app/common/evidence.js';
+import { entry } from '../../../src/core/types/ids.js';
+import { withMutant } from '../../../tools/mutants/switches.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 const report = (from: number, more: Partial<ResponseReport> = {}): ResponseReport => ({
   ...{ unanswered_from: entry(from), is_reachable: true, is_current: true, may_respond: false },

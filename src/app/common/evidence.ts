@@ -1,11 +1,11 @@
 /**
- * Determines which entries clients may have received a response to (spec.md, "Entries without a
- * client-visible response"). The log does not record that, so the voters report it.
+ * Determines which entries clients may have received a response to (spec.md, "Application
+ * versions"). The log does not record that, so the voters report it.
  *
  * Activating a version without its predecessor, the first use of calls, and `paxosd skip` all depend on the
  * answer. These functions are pure and never wait: a missing report puts more entries in doubt.
  */
-import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
+import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 
 /** A voter's statement about its own responses. */
 export interface ResponseReport {
