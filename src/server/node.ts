@@ -687,7 +687,7 @@ export class Node implements StatusSource {
       handover,
       unanswered_index,
       explain,
-      has_tiebreaker: this.#tiebreaker !== undefined,
+      hasTiebreaker: () => this.#tiebreaker?.report.problem === '',
       fetchDigests: (member, end) => this.#comparison.fetchDigests(member, end),
       // The application writes a snapshot, and this process verifies and flushes it.
       watchProgress: () => watchActivity(process.pid),

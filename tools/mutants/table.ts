@@ -406,7 +406,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   step_down_ends_save: [
     'A step-down ends the application during its final save.',
-    ['app/upgrade/state-machine', "phase.name === 'saving' && !has_successor", '!$on && $&'],
+    ['app/upgrade/state-machine', 'is_needed && !isSuperseded(view)', '!$on && $&'],
   ],
   stop_without_limit: [
     'A stopping node waits for a crashed peer beyond its time limit.',

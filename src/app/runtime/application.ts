@@ -361,6 +361,7 @@ export abstract class Application {
   /* --- Snapshots and versions, which only a child supports. `ChildApplication` describes each member. ------ */
 
   abstract readonly is_standby: boolean;
+  abstract readonly has_process: boolean;
   abstract readonly has_started: boolean;
   abstract readonly applied: Entry | undefined;
   abstract readonly is_loading: boolean;

@@ -301,6 +301,13 @@ export class ChildApplication extends Application {
     return this.is_standby && this.first > 0 && this.#process?.status.saves === false;
   }
 
+  /** Whether a process runs, and `version` is known to be its version. */
+  get has_process(): boolean {
+    const { state, pid, done } = this.#process?.status ?? {};
+    const is_scanned = pid !== undefined && this.program.versions.scanning === undefined;
+    return state !== 'stopped' && (is_scanned || done !== undefined);
+  }
+
   /** Whether it has replayed the log as it was when it connected. */
   get has_started(): boolean {
     const { done } = this.#process?.status ?? {};

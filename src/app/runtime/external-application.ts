@@ -14,6 +14,7 @@ import { Application } from './application.js';
 export class ExternalApplication extends Application {
   readonly is_child = false;
   readonly is_standby = false;
+  readonly has_process = false;
   readonly has_started = false;
   readonly applied = undefined;
   readonly is_loading = false;

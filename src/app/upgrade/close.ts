@@ -11,6 +11,7 @@
  * A close that cannot drain or save still reaches `closed`, so that no other node waits for it. The members
  * then fetch the newest snapshot that there is, and the digests of the later responses.
  */
+import { isActiveVersion } from '../../core/types/app-version.js';
 import type { Entry } from '../../core/types/ids.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import {
@@ -51,6 +52,13 @@ export function isServiceEnding(view: View): boolean {
   return is_announced && staying(view).length < view.needed_voters;
 }
 
+/** Whether this node's process is no longer needed, because another leader has one or the version has changed. */
+export function isSuperseded({ voters, leader, self, active, app }: View): boolean {
+  const other = voters.find(({ index }) => index === leader && index !== self);
+  const has_successor = other?.has_process === true && isActiveVersion(active, other.version);
+  return has_successor || !isActiveVersion(active, app.version);
+}
+
 export function beginClose(state: UpgradeState, view: View, round: number): Transition {
   const progress = { at_ms: view.now_ms, applied: view.app.applied };
   const phase: Draining = { purpose: 'stop', name: 'draining', round, is_paused: false, progress };
@@ -64,24 +72,30 @@ export function stepClose(
   event: UpgradeEvent,
   view: View,
 ): Transition {
-  if (state.stop === undefined && staying(view).length >= view.needed_voters) return backToServing(state);
-  // A new term admits requests again. A node that has only lost its term still has a result to offer.
+  // A node that has only lost its term may still have the last process, and so continues.
+  const is_relieved = view.round === undefined && (!view.closes || isSuperseded(view));
+  const is_needless = state.stop === undefined && staying(view).length >= view.needed_voters;
+  if (is_needless && (view.round !== undefined || is_relieved)) return backToServing(state);
+  // A new term admits requests again.
   const is_reelected = view.round !== undefined && view.round !== phase.round;
   switch (phase.name) {
     case 'draining':
-      return view.round === phase.round ? drain(state, phase, view) : backToServing(state);
+      return is_reelected || is_relieved ? backToServing(state) : drain(state, phase, view);
     case 'saving':
       if (event.type === 'save-failed') return giveUp(state, phase, view, event.reason);
       return event.type === 'saved' ? distribute(state, phase, view) : unchanged(state);
     case 'distributing':
       return is_reelected ? backToServing(state) : awaitCopies(state, phase, phase.end, view);
-    case 'closed': {
-      // A failed leadership transfer makes the core admit requests again.
-      const is_reopened = view.round !== undefined && !view.is_transferring && view.committed > phase.end;
-      const has_other_leader = view.leader !== undefined && view.leader !== view.self;
-      return is_reelected || is_reopened || has_other_leader ? backToServing(state) : unchanged(state);
-    }
+    case 'closed':
+      return is_reelected || isReopened(state, phase.end, view) ? backToServing(state) : unchanged(state);
   }
+}
+
+/** Whether this or another leader may have admitted requests since the close. */
+function isReopened({ stop }: UpgradeState, end: Entry, view: View): boolean {
+  // A failed leadership transfer makes the core admit requests again.
+  if (view.round !== undefined) return !view.is_transferring && view.committed > end;
+  return view.leader !== undefined && (stop !== undefined || isSuperseded(view));
 }
 
 function drain(state: UpgradeState, phase: Draining, view: View): Transition {
@@ -105,8 +119,9 @@ function finishDraining(state: UpgradeState, phase: Draining, view: View): Trans
   const { now_ms, app, closes } = view;
   if (app.ability === 'unable') return distribute(state, phase, view);
   const is_stalled = now_ms - phase.progress.at_ms >= (closes ? DRAIN_STALL_MS : UNAIDED_DRAIN_MS);
-  // Without a quorum, the pending requests are never chosen.
-  const is_drained = view.is_quiesced || !hasQuorum(view) || (is_stalled && !closes);
+  // Without a quorum or a term, the pending requests get no response from this node.
+  const cannot_respond = !hasQuorum(view) || view.round === undefined;
+  const is_drained = view.is_quiesced || cannot_respond || (is_stalled && !closes);
   if (is_drained && (app.ability === 'lacks-save' || app.saved >= view.committed)) {
     return distribute(state, phase, view);
   }
@@ -118,7 +133,7 @@ function finishDraining(state: UpgradeState, phase: Draining, view: View): Trans
   }
   if (!is_stalled) return unchanged(state);
   if (app.ability === 'lacks-save' || !closes) return distribute(state, phase, view);
-  return giveUp(state, phase, view, 'the application has not completed the pending requests');
+  return giveUp(state, phase, view, 'the application has not started, or has not completed its requests');
 }
 
 export function notSaved(reason: string): UpgradeEffect {

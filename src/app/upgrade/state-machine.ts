@@ -14,14 +14,14 @@
  *
  * - A stopping node exits only by the effect `exit`, which follows within the limit of its `stop` event.
  * - The leader admits no request while it knows that fewer than a majority intend to stay.
- * - A step-down does not end a process that is saving (`retainsProcess`).
+ * - A step-down does not end a process that is saving or closing (`retainsProcess`).
  * - Time limits decide only when to give up. That can leave another version waiting for the operator, but
  *   never lets it change a response.
  */
 import type { NextVersion } from '../../cluster/members/peer-state.js';
 import { isActiveVersion } from '../../core/types/app-version.js';
 import type { Entry } from '../../core/types/ids.js';
-import { beginClose, followClose, isServiceEnding, notSaved, stepClose } from './close.js';
+import { beginClose, followClose, isServiceEnding, isSuperseded, notSaved, stepClose } from './close.js';
 import { beginCutover, isPending, stepCutover } from './cutover.js';
 import {
   backToServing,
@@ -162,10 +162,9 @@ export function entryLimit({ phase }: UpgradeState): Entry | undefined {
  * Whether the application keeps running even if this node does not lead. It must not run beside the same
  * version on another leader, because with leader-only placement the two may use the same files.
  */
-export function retainsProcess({ phase }: UpgradeState, { voters, leader, self, active }: View): boolean {
-  const other = voters.find(({ index }) => index === leader && index !== self);
-  const has_successor = other !== undefined && isActiveVersion(active, other.version);
-  return phase.name === 'saving' && !has_successor;
+export function retainsProcess({ phase }: UpgradeState, view: View): boolean {
+  const is_needed = phase.name === 'saving' || (phase.purpose === 'stop' && view.app.ability !== 'failed');
+  return is_needed && !isSuperseded(view);
 }
 
 /** This node's part in a close, for its greetings. */

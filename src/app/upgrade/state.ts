@@ -23,6 +23,8 @@ export interface Voter extends VoterVersion {
    * node is `unchecked` until it has scanned its files.
    */
   readonly files: 'checked' | 'unchecked' | 'replaced';
+  /** Whether it has started the version that it reports. A new leader may not have scanned its files yet. */
+  readonly has_process: boolean;
   /** The entry of its newest snapshot; 0 if it has none. */
   readonly saved: Entry;
   /** Undefined if it takes no part in a close, like a node of release 0.8.0 or one with `--keep`. */
@@ -46,6 +48,7 @@ export interface View {
   /** The number of voters that must stay for the service to continue: a majority, or one with a tiebreaker. */
   readonly needed_voters: number;
   readonly leader: AgentIndex | undefined;
+  readonly leader_timeout_ms: number;
   /** The round in which this node leads; undefined if it does not. */
   readonly round: number | undefined;
   /** Whether this leader has applied the entries that it inherited, one of which may change the version. */

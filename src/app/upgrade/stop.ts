@@ -24,7 +24,7 @@ import {
 /** How long a stopping node waits for the others to reply to its announcement. */
 const REPLY_MS = 1_500;
 
-/** How long a follower waits for a close to begin, which may need an election first. */
+/** How long a follower waits at least for a close to begin, which may need an election first. */
 const CLOSE_BEGIN_MS = 3_000;
 
 export const EXITED = { purpose: 'none', name: 'exited' } as const;
@@ -91,7 +91,8 @@ function stopFollower(state: UpgradeState, stop: Stop, view: View): Transition {
     if (is_closing && stop.expected_ms !== now_ms) {
       return transition(state, { stop: { ...stop, expected_ms: now_ms } });
     }
-    if (now_ms - stop.expected_ms < CLOSE_BEGIN_MS) return unchanged(state);
+    if (now_ms - stop.expected_ms < Math.max(CLOSE_BEGIN_MS, 3 * view.leader_timeout_ms))
+      return unchanged(state);
   }
   if (!is_replaceable && state.copy?.is_over === false) return unchanged(state);
   if (stop.has_saved || app.ability !== 'can-save' || app.saved >= view.committed) return exit(state);

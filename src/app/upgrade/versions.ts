@@ -77,6 +77,7 @@ export interface VersionsOptions extends Omit<UpgradeRunnerOptions, 'view' | 'co
       Application,
       | 'is_replica'
       | 'is_child'
+      | 'has_process'
       | 'is_everywhere'
       | 'standby'
       | 'is_fresh'
@@ -96,7 +97,7 @@ export interface VersionsOptions extends Omit<UpgradeRunnerOptions, 'view' | 'co
   readonly handover: UpgradeRunnerOptions['handover'] &
     Pick<Handover, 'is_in_progress' | 'isEligible' | 'announceStop'>;
   /** Whether a tiebreaker lets one of two voters continue alone. */
-  readonly has_tiebreaker?: boolean;
+  readonly hasTiebreaker?: () => boolean;
   readonly unanswered_index: UnansweredIndex;
   /** Fetches the request at an entry and the response that clients received. */
   readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
@@ -187,7 +188,7 @@ export class Versions {
   }
 
   get #view(): Omit<View, 'now_ms'> {
-    const { state, application, snapshots, peers, handover, has_tiebreaker = false } = this.#options;
+    const { state, application, snapshots, peers, handover, hasTiebreaker } = this.#options;
     const { config, learner, proposer } = state;
     const voters = this.#voters;
     const may_activate =
@@ -195,8 +196,9 @@ export class Versions {
     return {
       self: config.self,
       voters,
-      needed_voters: has_tiebreaker && voters.length === 2 ? 1 : quorumSize(voters.length),
+      needed_voters: voters.length === 2 && hasTiebreaker?.() === true ? 1 : quorumSize(voters.length),
       leader: knownLeader(state),
+      leader_timeout_ms: config.leader_timeout_ms,
       round: proposer.term?.round,
       knows_version: knowsVersion(state),
       is_quiesced: isQuiesced(state),
@@ -383,10 +385,18 @@ export class Versions {
     this.#was_ready = is_ready;
     application.shared_files?.poll(this.#active_version_view);
     this.#runner.poll();
+    this.#scanIfClosing();
     this.#prepare();
     this.#reloader.poll();
     this.#waiter.poll();
     this.#report();
+  }
+
+  /** After a close, an idle follower may be elected, and must not admit requests under an outdated version. */
+  #scanIfClosing(): void {
+    const is_closing = this.#runner.state.phase.purpose === 'stop' && this.closes;
+    const leads = this.#options.state.proposer.term !== undefined;
+    if (is_closing && leads && this.successor_scan.report.scan === 0) this.successor_scan.request();
   }
 
   get #active_version_view(): ActiveVersionView {
@@ -494,6 +504,7 @@ export class Versions {
     const close = {
       is_closing,
       closed: closed === undefined ? 0 : closed + 1,
+      has_process: application.has_process,
       ...this.successor_scan.report,
     };
     const { from } = unanswered_index;
@@ -559,6 +570,7 @@ export class Versions {
       version: application.version,
       standby: this.#standby_report,
       files: 'checked',
+      has_process: application.has_process,
       saved: snapshots.newest,
       close: this.closes ? closeReport(this.#runner.state) : undefined,
     };
@@ -580,6 +592,7 @@ export class Versions {
       lacks_save,
       serves_reads,
       files: this.successor_scan.filesOf(peer),
+      has_process: close?.has_process ?? true,
       saved: peer.saved ?? entryOf(0),
       close: close && { is_closing: close.is_closing, closed: entryBefore(close.closed) },
     };

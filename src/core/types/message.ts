@@ -103,6 +103,8 @@ const CLOSE = {
   scanned: counter(),
   /** That scan found other files than those for which `--app-version` was given. */
   is_replaced: FLAG,
+  /** The sender has a process of the version that it reports. */
+  has_process: FLAG,
 };
 
 /** The rollout state of a node whose version is not the active one (spec.md, "Rollout states"). */

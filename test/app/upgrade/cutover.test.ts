@@ -79,7 +79,14 @@ class Harness {
     const ability = this.saves ? 'can-save' : 'lacks-save';
     return {
       ...{ self: agent(0), leader: agent(0), round: state.proposer.term?.round, voters: this.#voters },
-      ...{ committed, active, needed_voters: 2, knows_version: true, unsupported: undefined },
+      ...{
+        committed,
+        active,
+        needed_voters: 2,
+        leader_timeout_ms: 400,
+        knows_version: true,
+        unsupported: undefined,
+      },
       ...{ is_quiesced: isQuiesced(state), is_pausing: false, is_transferring: false },
       ...{ closes: true, is_everywhere: true },
       app: {
@@ -129,7 +136,7 @@ class Harness {
       return {
         ...{ index: agent(i), is_here: true, is_ineligible: false, version, standby: standby_report },
         ...{ is_stopping: false, is_informed: false, is_eligible: false, files: 'checked' },
-        ...{ saved: entry(0), close: undefined },
+        ...{ saved: entry(0), close: undefined, has_process: true },
       };
     });
     this.#voters = all;

@@ -60,6 +60,36 @@ describe('integration: editing an application and restarting it', function () {
     expect(await request(all)).to.equal('place 2');
   });
 
+  it('continues if a follower restarts with replaced files while a member is down', async () => {
+    const all = await start(3);
+    const { leader, followers } = await all.roles();
+    await followers[0]!.kill();
+    edit('place');
+    followers[1]!.process.signal('SIGTERM');
+    await followers[1]!.process.over('the exit');
+    await leader.process.logged('abdicated');
+    // The request waits for the next leader, which must not admit it without a process that can respond.
+    const response = all.client().request('next', { timeout_ms: TEST_TIMEOUT_MS });
+    await followers[1]!.start();
+    expect((await response).value).to.equal('seat 2');
+  });
+
+  itSlow('continues if the leader is deposed while the cluster stops', async () => {
+    const all = await start(3);
+    const { leader, followers } = await all.roles();
+    edit('place');
+    leader.process.signal('SIGTERM');
+    await leader.process.logged('stop');
+    await followers[0]!.until('the scan', ({ rollout }) => rollout !== undefined);
+    leader.process.signal('SIGSTOP');
+    for (const node of followers) node.process.signal('SIGTERM');
+    await Promise.all(followers.map((node) => node.process.over('the exit')));
+    leader.process.signal('SIGCONT');
+    await leader.process.over('the exit');
+    await Promise.all(all.nodes.map((node) => node.start()));
+    expect(await request(all)).to.equal('place 2');
+  });
+
   /** Kills a node, and restarts it with a comment added. Returns the reason in `/readyz`. */
   async function blockAfterCrash(): Promise<{ all: Cluster; reason: string }> {
     const all = await start(1);

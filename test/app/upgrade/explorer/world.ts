@@ -120,6 +120,7 @@ function voterOf(cluster: Cluster, setting: Setting, self: number, index: number
     standby: undefined,
     is_eligible: index !== self && !is_stopping && machine.version === OLD,
     files: is_checked ? 'checked' : 'unchecked',
+    has_process: machine.has_process,
     saved: entry(machine.saved),
     close: closeReport(machine.state),
   };
@@ -134,6 +135,7 @@ export function viewOf(cluster: Cluster, setting: Setting, self: number, now_ms 
     now_ms,
     self: agentIndex(self),
     needed_voters: MAJORITY,
+    leader_timeout_ms: 400,
     voters: VOTERS.map((index) => voterOf(cluster, setting, self, index)),
     leader: leader < 0 ? undefined : agentIndex(leader),
     round: leads ? round : undefined,
