@@ -1,6 +1,7 @@
 import { constants, writeFileSync } from 'node:fs';
 import { open, realpath, unlink, writeFile } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
+import { quote } from 'shlex';
 import writeFileAtomic from 'write-file-atomic';
 import { readFully } from '../common/file-io.js';
 import {
@@ -44,7 +45,7 @@ export async function readKeyText(path: string): Promise<string> {
     const found = await file.stat();
     if (!found.isFile()) throw new KeyFileError(`${path} is not a file`);
     if ((found.mode & OTHERS) !== 0) {
-      throw new KeyFileError(`${path} is accessible to every user of this machine; run: chmod o= ${path}`);
+      throw new KeyFileError(`${path} is accessible to every user of this machine; run: chmod o= ${quote(path)}`);
     }
     const buffer = Buffer.alloc(MAX_FILE_BYTES + 1);
     const length = await readFully(file.fd, buffer, 0);

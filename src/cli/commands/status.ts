@@ -5,7 +5,7 @@ import { standardError } from '../../cluster/common/output.js';
 import { Exit } from '../terminal/failure.js';
 import { fetchStatus, fetchView, type StatusResponse } from './http-status.js';
 import { print } from '../terminal/print.js';
-import { asTyped } from '../terminal/shell.js';
+import { asTyped, commandLine } from '../terminal/shell.js';
 import { paragraph } from '../terminal/columns.js';
 import { detailsText, warningsOf, type ShownView, type Typist } from '../terminal/status-details.js';
 import { summaryText } from '../terminal/status-summary.js';
@@ -60,7 +60,7 @@ export function addStatus(program: Command): void {
     if (targets.length === 0 && config !== undefined) {
       throw new OptionError(
         `${config} has no "http" setting, which the status needs. ` +
-          `Add "http: 127.0.0.1:8001" and restart the node, or run "paxosd members --config ${config}"`,
+          `Add "http: 127.0.0.1:8001" and restart the node, or run "paxosd members --config ${commandLine([config])}"`,
       );
     }
     if (targets.length === 0) {

@@ -1,3 +1,4 @@
+import { quote } from 'shlex';
 import { byGroup, type Flag, type Kind, type Outline, type Positional } from './outline.js';
 
 /** The `_arguments` action for each kind. A single space displays the placeholder and completes nothing. */
@@ -81,8 +82,4 @@ function action(kind: Kind): string {
 
 function withoutColons(text: string): string {
   return text.replaceAll(':', '\\:');
-}
-
-function quote(text: string): string {
-  return `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -3,18 +3,13 @@ import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } fro
 import { CLIENT_VARIABLE } from '../../keys/credentials.js';
 import { packageDirectory } from '../../cluster/common/version.js';
 import { IS_SELF_CONTAINED, SELF_CONTAINED_COMMAND } from '../../common/utilities.js';
+import { joinWords } from '../../process/shell-words.js';
 
 /** Path of the built executable, to be run with `process.execPath`. */
 export const SCRIPT = join(packageDirectory(), 'dist/src/cli/paxosd.js');
 
 /** Joins arguments into a quoted shell command. */
-export function commandLine(words: readonly string[]): string {
-  return words.map(quote).join(' ');
-}
-
-function quote(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
-}
+export const commandLine = joinWords;
 
 /** Returns the command that runs this installation of paxosd from the current directory. */
 export function ownCommand(): string[] {
@@ -38,8 +33,8 @@ export function suggestConfig(path: string | undefined, has_key_variable = false
  * replaced by `as`, or dropped if the environment names a credentials file.
  */
 export function asTyped(text: string, as: string | undefined, env = process.env): string {
-  const config = config_path === undefined ? '' : ` --config ${quote(config_path)}`;
-  const known = as === undefined ? config : ` --as ${quote(as)}`;
+  const config = config_path === undefined ? '' : ` --config ${joinWords([config_path])}`;
+  const known = as === undefined ? config : ` --as ${joinWords([as])}`;
   const is_known = known !== '' || is_key_in_environment || (env[CLIENT_VARIABLE] ?? '') !== '';
   return text.replaceAll(/"paxosd ([^"]*)"/g, (_, words: string) => {
     // The program's supervisor does not know whether the cluster has a key.

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { writeFullySync } from '../../common/file-io.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Log } from '../../common/logging.js';
+import { joinWords } from '../../process/shell-words.js';
 import { json, type Routes } from '../http/routes.js';
 import { Recorder } from './recorder.js';
 
@@ -68,7 +69,8 @@ export class FlightRecorder {
       const older = readdirSync(directory).filter((name) => name.endsWith('.jsonl'));
       for (const name of older.sort().slice(0, 1 - MAX_FILES)) rmSync(join(directory, name));
       write(path, this.#recorder.text(why, made));
-      log('error', 'recorded', `flight recording saved to ${path}; replay it with "paxosd replay ${path}"`);
+      const replay = joinWords(['paxosd', 'replay', path]);
+      log('error', 'recorded', `flight recording saved to ${path}; replay it with "${replay}"`);
     } catch (error) {
       log(
         'warn',
