@@ -13,6 +13,8 @@ cd "$(dirname "$0")/.."
 readonly NODE_MAJOR=26
 # Earlier releases of paxosd were packaged with this line, whose archives remain usable.
 readonly PREVIOUS_NODE_MAJOR=24
+# The first release of each line with the security fixes that SECURITY.md names.
+declare -rA FIXED_NODE=([26]=26.13.1 [24]=24.22.3)
 readonly CHECKSUMS=packaging/node-archives.txt
 readonly OUTPUT=${PACKAGE_DIR:-build}
 # Debian policy requires an email address. The project has none, so the builder of a package supplies it.
@@ -51,6 +53,16 @@ verify_archive() {
   [ "${actual%% *}" = "$expected" ] || fail "$name does not match its checksum in $list. Download it again."
 }
 
+# warn_if_unfixed ARCH PREFIX: warns if the Node.js that is installed in PREFIX has known vulnerabilities.
+warn_if_unfixed() {
+  local release fixed
+  release=$(sed -nE 's/^#define NODE_(MAJOR|MINOR|PATCH)_VERSION //p' "$2/include/node/node_version.h" | paste -sd .)
+  fixed=${FIXED_NODE[${release%%.*}]}
+  printf '%s\n' "$fixed" "$release" | sort --version-sort --check=quiet ||
+    echo "warning: the $1 packages bundle Node.js $release, which lacks the security fixes of $fixed." \
+      "Pass an official archive of the latest release; see SECURITY.md." >&2
+}
+
 # Unpacks an official archive as the runtime of its architecture.
 unpack_runtime() {
   local archive=$1 unpacked arch major
@@ -69,6 +81,7 @@ unpack_runtime() {
   major=$(sed -n 's/^#define NODE_MAJOR_VERSION //p' "$unpacked/include/node/node_version.h")
   [ "$major" = "$NODE_MAJOR" ] || [ "$major" = "$PREVIOUS_NODE_MAJOR" ] || fail "$1 contains Node.js $major. $remedy"
   [ ! -e "$work/$arch" ] || fail "$1 is the second archive for $arch. Pass one for each architecture."
+  warn_if_unfixed "$arch" "$unpacked"
   install -D "$unpacked/bin/node" "$work/$arch/runtime/bin/node"
   licenses=$work/$arch/licenses add_license "Node.js, from ${archive##*/}" "$unpacked/LICENSE"
 }
@@ -92,6 +105,7 @@ install_runtime() {
   micromamba create --quiet --yes --no-deps --override-channels --channel conda-forge --platform "${CONDA_PLATFORM[$arch]}" \
     --prefix "$prefix" --relocate-prefix /usr/lib/paxosd/runtime --file "packaging/runtime-$arch.txt" ||
     fail "micromamba could not install packaging/runtime-$arch.txt. Retry, or pass an official Node.js archive for $arch."
+  warn_if_unfixed "$arch" "$prefix"
   install -D "$prefix/bin/node" "$work/$arch/runtime/bin/node"
   copy_libraries "$prefix/bin/node" "$prefix/lib" "$work/$arch/runtime/lib"
   local licenses=$work/$arch/licenses record
@@ -105,13 +119,14 @@ install_runtime() {
 }
 
 # Makes a script run with the bundled runtime, wherever the package is unpacked. The second line is a command for the
-# shell and a comment for Node.js. PATH is unchanged, so a replicated program never sees this runtime.
+# shell and a comment for Node.js. PATH is unchanged, so a replicated program never sees this runtime. It
+# is not searched either, because it may be that program's and lack the system's directories.
 link_command() {
   local name=$1 script=$2 root=$3
   {
     echo '#!/bin/sh'
     # shellcheck disable=SC2016 # expanded when the command runs
-    echo '":" //; self=$(readlink -f "$0"); exec "${self%/dist/*}/runtime/bin/node" -- "$0" "$@"'
+    echo '":" //; self=$(command -p readlink -f "$0"); exec "${self%/dist/*}/runtime/bin/node" -- "$0" "$@"'
     tail --lines=+2 "$script"
   } | install -D /dev/stdin "$root/lib/paxosd/$script"
   ln -s "../lib/paxosd/$script" "$root/bin/$name"

@@ -5,6 +5,8 @@
  */
 import { accessSync, constants } from 'node:fs';
 import { tmpdir } from 'node:os';
+import { delimiter, resolve } from 'node:path';
+import { isAccessible } from './path-errors.js';
 
 const BUNDLED_DIRECTORY = '/paxosd/lib/paxosd/system/bin';
 
@@ -17,11 +19,20 @@ export const IS_SELF_CONTAINED = process.execPath === `${BUNDLED_DIRECTORY}/node
 export const SHELL = IS_SELF_CONTAINED ? `${BUNDLED_DIRECTORY}/sh` : '/bin/sh';
 export const SHELL_PATH = IS_SELF_CONTAINED ? BUNDLED_DIRECTORY : '/usr/bin:/bin';
 
-/** Returns the file to execute for a utility. */
+/**
+ * Returns the file to execute for a utility. PATH may lack the system's directories, as in a unit that names
+ * only a Python virtual environment.
+ */
 export function utility(
   name: 'env' | 'id' | 'mkfifo' | 'nsenter' | 'script' | 'stty' | 'sync' | 'unshare',
 ): string {
-  return IS_SELF_CONTAINED ? `${BUNDLED_DIRECTORY}/${name}` : name;
+  if (IS_SELF_CONTAINED) return `${BUNDLED_DIRECTORY}/${name}`;
+  const directories = [process.env['PATH'] ?? SHELL_PATH, SHELL_PATH].flatMap((path) =>
+    path.split(delimiter),
+  );
+  return (
+    directories.map((directory) => resolve('/', directory, name)).find((file) => isAccessible(file)) ?? name
+  );
 }
 
 /** An image may have no `/tmp`, or a read-only one, but every container engine mounts `/dev/shm`. */
