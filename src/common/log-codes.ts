@@ -137,6 +137,8 @@ export const LOG_CODES = {
   'keep-failover':
     'This node has promoted a new primary. The line has the cause, and how long the former one had stalled.',
   'keep-follows': 'Another node is the primary, and this node has a replica.',
+  'keep-bypassed':
+    "A remote client has connected to the program's own port, where responses do not wait for replication.",
   'keep-foreign': "Another process listens on the program's port. Stop it.",
   'keep-full':
     'The volume of `--keep` or of the data directory is full. The program fails over if another node has space.',

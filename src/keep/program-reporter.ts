@@ -4,7 +4,7 @@
  * event. The decisions on which a failover depends are in `primary/own-report.ts`.
  */
 import { conditionIf, type Condition } from '../cluster/common/condition.js';
-import type { ProgramReport } from '../cluster/members/program-status.js';
+import type { Exposure, ProgramReport } from '../cluster/members/program-status.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import type { PrimaryEpoch } from './primary/epoch.js';
@@ -182,6 +182,10 @@ export class ProgramReporter {
     return cluster?.peers.members.some(({ is_present, is_failing }) => is_present && !is_failing) === true;
   }
 
+  get #exposure(): Exposure | undefined {
+    return this.#view().epoch?.health?.exposed.report;
+  }
+
   get report(): ProgramReport {
     const { replica_dir, run, directory, supervision, fronts } = this.#options;
     const { state, cluster, epoch, grace_ms } = this.#view();
@@ -208,6 +212,7 @@ export class ProgramReporter {
       wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),
       unkept: [...(epoch?.mode === 'databases' && migration ? [migration] : []), ...unreplicated.lines],
       unreplicated: unreplicated.paths,
+      exposed: this.#exposure,
       not_ready:
         epoch?.problem ??
         (ineligible && `this node cannot be the primary: ${ineligible.text}`) ??

@@ -45,7 +45,9 @@ export async function readKeyText(path: string): Promise<string> {
     const found = await file.stat();
     if (!found.isFile()) throw new KeyFileError(`${path} is not a file`);
     if ((found.mode & OTHERS) !== 0) {
-      throw new KeyFileError(`${path} is accessible to every user of this machine; run: chmod o= ${quote(path)}`);
+      throw new KeyFileError(
+        `${path} is accessible to every user of this machine; run: chmod o= ${quote(path)}`,
+      );
     }
     const buffer = Buffer.alloc(MAX_FILE_BYTES + 1);
     const length = await readFully(file.fd, buffer, 0);

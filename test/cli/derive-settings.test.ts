@@ -1,12 +1,13 @@
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { expect } from 'chai';
-import { parseSettings, readSettings } from '../../src/cli/config/config-file.js';
+import { readSettings, settingsIn } from '../../src/cli/config/config-file.js';
 import { nodeConfig, openDecisions } from '../../src/cli/derive/node-config.js';
 import { overrideFile } from '../../src/cli/derive/override.js';
 import { serviceOf, type Service } from '../../src/cli/derive/service.js';
 import { undecidedSettings } from '../../src/cli/derive/unit-settings.js';
-import { assignmentsIn, type Unit, type UnitCommand } from '../../src/cli/derive/unit.js';
+import { assignmentsIn } from '../../src/cli/derive/unit-file.js';
+import type { Unit, UnitCommand } from '../../src/cli/derive/unit.js';
 import { splitWords } from '../../src/process/shell-words.js';
 import { MAIN, unitWith } from './services.js';
 import { useSandbox } from './support.js';
@@ -136,9 +137,13 @@ describe('the settings of a unit in config derive', () => {
     const { text } = await configOf(preparedBy(command(['/bin/a'])));
     const own = 'pre-start: migrate\n';
     for (const edited of [text + own, own + text]) {
-      const settings = (await parseSettings(edited, 'node.yaml')).filter(({ name }) => name === 'pre-start');
+      const settings = (await settingsIn(Buffer.from(edited), 'node.yaml')).filter(
+        ({ name }) => name === 'pre-start',
+      );
       expect(settings.map(({ values }) => values[0]?.text)).to.eql(['migrate']);
     }
-    expect(await parseSettings(text + own + own, 'node.yaml').catch(String)).to.include('is already set');
+    expect(await settingsIn(Buffer.from(text + own + own), 'node.yaml').catch(String)).to.include(
+      'is already set',
+    );
   });
 });

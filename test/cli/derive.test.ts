@@ -16,7 +16,7 @@ import { redactCommand } from '../../src/cli/derive/redaction.js';
 import { readProcess } from '../../src/cli/derive/running-process.js';
 import { findService, problemIn, serviceOf } from '../../src/cli/derive/service.js';
 import { SANDBOX_FILTERS, SANDBOX_SWITCHES } from '../../src/cli/derive/unit-settings.js';
-import { assignmentsIn } from '../../src/cli/derive/unit.js';
+import { assignmentsIn } from '../../src/cli/derive/unit-file.js';
 import { splitWords } from '../../src/process/shell-words.js';
 import { readText } from '../project/docs/markdown.js';
 import { useDiskSweeps } from '../journal/disk-sweep.js';
@@ -245,7 +245,7 @@ describe('paxosd config derive', function () {
       'CapabilityBoundingSet',
     ]);
     for (const [name, value] of Object.entries(SANDBOX_FILTERS)) {
-      expect(assignments).to.deep.include({ name, value });
+      expect(assignments).to.deep.include({ name, value, section: 'Service' });
     }
   });
 

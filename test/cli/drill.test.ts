@@ -114,7 +114,7 @@ describe('a drill', () => {
     expect(result).to.deep.include({
       result: 'passed',
       primary: 2,
-      limits: ['other-data', 'machine-failure', 'command-delay'],
+      limits: ['other-data', 'direct-clients', 'machine-failure', 'command-delay'],
     });
     expect(resultText(result)).to.match(/^3 +10\.0\.0\.3:7001 +0\.3 s +passed: 3 of 3 writes found$/m);
   });

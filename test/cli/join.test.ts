@@ -5,7 +5,7 @@ import { createServer } from 'node:net';
 import { expect } from 'chai';
 import { Command } from 'commander';
 import { split } from 'shlex';
-import { ownAddress, type LocalNetwork } from '../../src/cli/commands/own-address.js';
+import { ownAddress, withOwnFronts, type LocalNetwork } from '../../src/cli/commands/own-address.js';
 import { sharedStartFlags, startArguments } from '../../src/cli/commands/start-line.js';
 import { addStart } from '../../src/cli/commands/start.js';
 import { createProgram } from '../../src/cli/program.js';
@@ -21,6 +21,7 @@ describe('the address of a node that joins', () => {
     'db-1': ['10.0.0.1'],
     'db-2': ['10.0.0.2'],
     'db-9': [],
+    debian: ['127.0.1.1'],
   };
   const network: LocalNetwork = {
     resolve: (host) => Promise.resolve(HOSTS[host] ?? [host]),
@@ -42,6 +43,9 @@ describe('the address of a node that joins', () => {
     ['10.0.0.1:7005', '0.0.0.0:7006', '10.0.0.2:7006 on 0.0.0.0:7006 via 10.0.0.1:7005'],
     ['db-1:7001,db-2:7001,db-9:7001', '0.0.0.0:7001', 'db-2:7001 on 0.0.0.0:7001 via db-1:7001,db-9:7001'],
     ['db-1:7001,db-2:7001', '10.0.0.2:7001', '10.0.0.2:7001 on 10.0.0.2:7001 via db-1:7001'],
+    ['debian:7001,db-1:7001', undefined, 'debian:7001 on 0.0.0.0:7001 via db-1:7001'],
+    ['debian:7001,[2001:db8::1]:7001', undefined, 'debian:7001 on [::]:7001'],
+    ['debian:7001', undefined, 'debian:7001 on debian:7001'],
     ['db-1:7001,db-9:7001', undefined, 'cannot resolve db-9, which may be this machine'],
     ['192.0.2.1:7001', undefined, 'there is no route to 192.0.2.1:7001'],
     ['127.0.0.1:7001,127.0.0.1:7002', undefined, 'are all on this machine'],
@@ -49,6 +53,19 @@ describe('the address of a node that joins', () => {
   for (const [join, listen, expected] of CASES) {
     it(`with --join ${join} and --listen ${listen ?? 'unset'}: ${expected}`, async () => {
       expect(await chosen(join, listen)).to.include(expected);
+    });
+  }
+
+  for (const [join, host, expected] of [
+    ['10.0.0.1:7001,10.0.0.2:7001', '10.0.0.1', '10.0.0.2'],
+    ['db-1:7001,db-2:7001', 'db-2', 'db-2'],
+    ['debian:7001,db-1:7001', 'debian', '10.0.0.2'],
+    ['db-1:7001,db-2:7001', '10.0.0.100', '10.0.0.100'],
+    ['127.0.0.1:7001,db-2:7001', '127.0.0.1', '127.0.0.1'],
+  ] as const) {
+    it(`with --join ${join}: a proxy on ${host} listens on ${expected}`, async () => {
+      const flags = { join: join.split(',').map(at), front: [{ listen: at(`${host}:5222`), port: 5222 }] };
+      expect((await withOwnFronts(flags, network)).front[0]!.listen).to.eql(at(`${expected}:5222`));
     });
   }
 });

@@ -19,6 +19,10 @@ export const MAIN: RunningProcess = {
 };
 
 export function unitWith(properties: Properties, command = ['/bin/shop']): Unit {
-  const assignments = Object.entries(properties).map(([name, value]) => ({ name, value }));
+  const assignments = Object.entries(properties).map(([name, value]) => ({
+    name,
+    value,
+    section: 'Service',
+  }));
   return { id: 'shop.service', properties, command, environment: [], start_pre: [], assignments };
 }

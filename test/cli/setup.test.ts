@@ -49,6 +49,7 @@ const CHOICES: Choices = {
   ],
   proxy_ports: [8002],
   omit: [],
+  allows_exposed: false,
 };
 
 const PROGRAM = installationOfProgram('shop', CHOICES, [8001]);
@@ -60,6 +61,8 @@ const NEW_MACHINE: Machine = {
   files: new Map(),
   owners: new Map(),
   users: new Set(),
+  has_group: false,
+  is_unreachable: false,
   data_directory: 'empty',
   keep: CHOICES.keep,
   is_keep_empty: false,
@@ -74,6 +77,7 @@ const RUNNING: OriginalUnit = {
   id: 'shop.service',
   is_running: true,
   is_local: false,
+  link: undefined,
   is_retired: false,
   dependents: [],
   starters: [],
@@ -82,8 +86,10 @@ const WITH_SERVICE = { users: new Set(['shop']), original: RUNNING };
 const WITH_FILES = { files: new Map(PROGRAM.files.map(({ path, text }) => [path, text])) };
 
 const INIT = `paxosd init --config ${PATHS.config} --bootstrap`;
-const START = ['systemctl daemon-reload', 'sync', 'systemctl start --no-block paxosd@shop'];
+const SYNC = 'sync -f /etc /var/lib';
+const START = ['systemctl daemon-reload', SYNC, 'systemctl start --no-block paxosd@shop'];
 const ENABLE = ['systemctl enable paxosd@shop', ...START];
+const ENABLE_WITH_HOME = ENABLE.map((step) => (step === SYNC ? `${SYNC} /srv/shop` : step));
 
 function plan(purpose: Purpose, installation: Installation, machine: Partial<Machine> = {}): string[] {
   return planOf(purpose, installation, { ...NEW_MACHINE, ...machine }).map(describeStep);
@@ -112,7 +118,7 @@ describe('paxosd setup', function () {
         'chown -R shop: /srv/shop/',
         `create ${PATHS.config}`,
         INIT,
-        ...ENABLE,
+        ...ENABLE_WITH_HOME,
       ]);
       expect(PROGRAM.files[0]!.text).to.include('front-retry: reads\n').and.include('http: 0.0.0.0:8003\n');
     });
@@ -137,14 +143,19 @@ describe('paxosd setup', function () {
     it('the retirement of a service before its cluster exists', () => {
       expect(plan('create', SERVICE, WITH_SERVICE)).to.eql([
         `create ${PATHS.config}`,
+        "run the node's checks as its user, in the sandbox of paxosd@shop",
         'systemctl stop shop.service',
         'systemctl mask shop.service',
-        'sync',
+        SYNC,
         INIT,
         ...ENABLE,
       ]);
       const local = { ...WITH_SERVICE, original: { ...RUNNING, is_local: true } };
       expect(plan('create', SERVICE, local)).to.include('systemctl disable shop.service');
+      const linked = { ...local, original: { ...local.original, link: '/opt/shop.service' } };
+      expect(plan('create', SERVICE, linked).join()).to.include(
+        'disable shop.service && ln -sfT /opt/shop.service',
+      );
     });
 
     it('no cluster on a further machine, and the configuration as the last file', () => {
@@ -152,7 +163,7 @@ describe('paxosd setup', function () {
       expect(steps.slice(-ENABLE.length - 2)).to.eql([
         `create ${PATHS.key}`,
         `create ${PATHS.config}`,
-        ...ENABLE,
+        ...ENABLE_WITH_HOME,
       ]);
     });
 
@@ -175,6 +186,7 @@ describe('paxosd setup', function () {
       ['No node responds over TCP at 10.0.0.2:7001', 'join', PROGRAM, {}],
       ['belongs to an earlier node', 'create', PROGRAM, { data_directory: 'initialized' }],
       ['is not the data directory of a node', 'create', PROGRAM, { data_directory: 'other-files' }],
+      ['The group shop exists without such a user', 'create', PROGRAM, { has_group: true }],
       ['The user shop does not exist', 'join', SERVICE, { running_peers: [PEER] }],
       [
         '/var/lib/shop belongs to ann',
@@ -278,6 +290,7 @@ describe('paxosd setup', function () {
       ['../shop --export', 'not a valid name'],
       ['shop --join 7001', 'write shop.service'],
       ['shop --join 7001,7002 --app kvapp', 'List each machine once'],
+      ['shop --join 7001,192.0.2.1:7001 --app kvapp', 'cannot reach the loopback address'],
       ['shop --join 7001 --run shop --keep data', 'absolute path'],
       ['shop --import - --app kvapp', 'cannot be used with'],
       ['shop --import /etc/passwd', 'is not the complete output'],
@@ -307,7 +320,7 @@ describe('paxosd setup', function () {
       [withFile('/etc/paxosd/other.key'), 'not the complete output'],
       [withFile('/etc/systemd/system/paxosd@shop.service.d/../other.conf'), 'not the complete output'],
       [encodeInstallation({ ...installation, name: 'other' }), 'is not for shop'],
-      [text.replace('"paxosd_setup":1', '"paxosd_setup":2'), 'later release'],
+      [text.replace('"paxosd_setup":1', '"paxosd_setup":3'), 'later release'],
     ] as const) {
       expect(await errorOf(() => decodeInstallation('shop', input)))
         .to.include(expected)
@@ -360,10 +373,13 @@ describe('paxosd setup', function () {
     const [node, listen] = (await freePorts(2)).map((free) => ({ address: '127.0.0.1', port: `${free}` }));
     const flags: StartFlags = { dataDir: '', front: [{ listen: listen!, port }] };
     try {
-      expect((await portsInUse(node!, flags, false)).join()).to.include('If the program is running, stop it');
-      expect(await portsInUse(node!, flags, true)).to.eql([]);
+      expect((await portsInUse(node!, flags, undefined)).join()).to.include(
+        'If the program is running, stop it',
+      );
+      expect(await portsInUse(node!, flags, [port])).to.eql([]);
       const used = { ...node!, port: `${port}` };
-      expect((await portsInUse(used, flags, true)).join()).to.include(`another process uses port ${port}`);
+      expect(await portsInUse(node!, { ...flags, front: [{ listen: used, port: 1 }] }, [port])).to.eql([]);
+      expect((await portsInUse(used, flags, [port])).join()).to.include(`another process uses port ${port}`);
     } finally {
       server.close();
     }

@@ -151,6 +151,7 @@ describe('the status summary', () => {
       [{ kept: { ...KEPT, member: 1 } }, 'See the notes|Yes|Yes'],
       [{ troubles: [{ code: 'directory-empty', text: '', advice: '' }] }, 'No|No|Yes'],
       [{ troubles: [{ code: 'database-unreplicated', text: '', advice: '' }] }, 'No|No|Yes'],
+      [{ troubles: [{ code: 'proxy-bypassed', text: '', advice: '' }] }, 'Not for all clients|Yes|Yes'],
       [{ backup_state: { ...backup_state, is_healthy: false } }, 'Yes|Yes|Unhealthy'],
       [
         { backup_state: { ...backup_state, placement: 'same-device' } },
@@ -237,6 +238,11 @@ describe('the status summary', () => {
     ]);
     expect(summaryOf({}, nodes.slice(0, 1))).to.include('Not yet. s3://b/notes is not restorable yet.');
     expect(summaryOf({}, nodes)).to.include('Yes. s3://b/notes is 4 s behind, verified 3 h ago.');
+  });
+
+  it('shows an exposed port as a note', () => {
+    const kept = { ...KEPT, member: 1, unkept: [], exposed: { addresses: ['0.0.0.0:5222'], clients: [] } };
+    expect(summaryOf({ kept })).to.include('Notes:\n- The program listens on 0.0.0.0:5222');
   });
 
   it('shows the advice on --front-retry as a note', () => {

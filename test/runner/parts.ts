@@ -54,6 +54,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   'keep/directory/kept-directory': 'quick',
   'keep/directory/readiness': 'quick',
   'keep/directory/unusual-files': 'quick',
+  'keep/exposed-ports': 'quick',
   'keep/health-check': 'quick',
   'keep/idle-primary': 'quick',
   'keep/local-failures': 'quick',

@@ -6,8 +6,11 @@ import { formatAddress, OptionError, parseAddress, type AgentOptions } from '../
 import { unsupportedPlatform } from '../../journal/native-lock.js';
 import { unescapePattern, whyInvalidPatterns } from '../../keep/program/paths/ignore-flag.js';
 import { removeFence } from '../../keep/legacy/fence.js';
+import { LOOPBACK_HOSTS } from '../../keep/program/health/port-owner.js';
 import { classifyKeepPaths } from '../../keep/program/paths/keep-paths.js';
 import { ProgramManager, type ProxyPorts } from '../../keep/program-manager.js';
+import type { Supervision } from '../../keep/program/process/supervision.js';
+import { isWildcard } from '../../net/common/hosts.js';
 import { joinWords } from '../../process/shell-words.js';
 import type { NodeFlags } from './node-flags.js';
 import {
@@ -29,6 +32,7 @@ import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../cluster/common/descriptors.js';
 import { joinsLocalCluster } from './local-cluster.js';
 import { DEFAULT_GRACE_MS } from '../../keep/primary/primary-monitor.js';
+import { readRunEnvironment } from './run-environment.js';
 import { wholeNumber } from './values.js';
 
 /**
@@ -42,6 +46,7 @@ const RECORD_BYTES = 4 * 1024 * 1024;
 export interface KeepFlags extends ProxyFlags, SupervisionFlags {
   readonly keep?: readonly string[];
   readonly run?: string;
+  readonly runEnvironment?: string;
   readonly front?: readonly ProxyPorts[];
   readonly frontMaxConnections?: number;
   readonly startTimeoutMs?: number;
@@ -62,7 +67,7 @@ const MAX_GRACE_MS = 600_000;
 const MAX_PORT = 65_535;
 
 const DEFAULT_PROXY_CONNECTIONS = 10_000;
-const DEFAULT_START_TIMEOUT_MS = 120_000;
+export const DEFAULT_START_TIMEOUT_MS = 120_000;
 
 export function addKeepFlags(command: Command): Command {
   command
@@ -131,9 +136,12 @@ function readFront(text: string): ProxyPorts {
     throw new OptionError(`--front: "${text}" is not HOST:PORT=PORT, such as 0.0.0.0:8090=8000`);
   }
   const listen = parseAddress(/^\d+$/.test(outer) ? `127.0.0.1:${outer}` : outer, '--front');
-  if (listen.port === port) {
+  // The program needs its port on a loopback address, which a wildcard includes.
+  const takes_loopback = isWildcard(listen) || ['localhost', ...LOOPBACK_HOSTS].includes(listen.address);
+  if (listen.port === port && takes_loopback) {
     throw new OptionError(
-      `--front: ${text} uses port ${port} twice; the proxy and the program need different ports`,
+      `--front: ${text} uses port ${port} twice on the loopback address. For clients to keep that port, move the ` +
+        `program to another one, or give the proxy this machine's address, as in 10.0.0.1:${port}=${port}`,
     );
   }
   return { listen, port: Number(port) };
@@ -151,6 +159,9 @@ export function checkKeepFlags(
     .filter(([, value]) => value === undefined)
     .map(([flag]) => flag);
   if (missing.length === 3) {
+    if (flags.runEnvironment !== undefined) {
+      throw new OptionError('--run-environment: has no effect without --run');
+    }
     if (flags.failoverGraceMs === undefined && flags.lastResort === undefined) return;
     const flag = flags.lastResort ? '--last-resort' : '--failover-grace-ms';
     throw new OptionError(`${flag}: has no effect without --run, --keep and --front`);
@@ -207,6 +218,13 @@ function replicaDirectory(data_dir: string): string {
   return resolve(data_dir, 'kept');
 }
 
+/** Reads the file of `--run-environment`, so it fails if this machine lacks that. */
+export function programSupervision(flags: KeepFlags): Supervision {
+  const { runEnvironment: path } = flags;
+  const variables = path === undefined ? undefined : readRunEnvironment(path);
+  return { ...supervisionFrom(flags, proxySettings(flags).modes), variables };
+}
+
 /**
  * `own_directories` are those that the node writes besides `data_dir`, and must not report as unreplicated
  * data.
@@ -245,7 +263,7 @@ export function programManagerFrom(
     start_timeout_ms: startTimeoutMs,
     grace_ms: flags.failoverGraceMs,
     is_last_resort: flags.lastResort === true,
-    supervision: supervisionFrom(flags, proxySettings(flags).modes),
+    supervision: programSupervision(flags),
     data_dir,
     log,
   });

@@ -1,9 +1,10 @@
-import type { Command, Option } from 'commander';
+import { Option, type Command } from 'commander';
 import { checkPaths } from '../arguments/literal-paths.js';
 import { KEY_VARIABLE } from '../arguments/node-flags.js';
 import { applyFile, nodeOptions } from '../config/config-flag.js';
 import { print } from '../terminal/print.js';
 import { addDerive } from './config-derive.js';
+import { checkMachine } from './machine-check.js';
 import { startOptions, type StartFlags } from './start.js';
 
 const EXAMPLES = `
@@ -42,13 +43,16 @@ export function addConfig(program: Command, start: Command): void {
       'Validate a configuration file as "paxosd start --config" does. Files, programs and ports are checked at startup.',
     )
     .argument('<file>', 'configuration file')
-    .action(async (file: string) => {
+    // `paxosd setup` passes this in a copy of the node's unit.
+    .addOption(new Option('--machine').hideHelp())
+    .action(async (file: string, { machine }: { readonly machine?: true }) => {
       await applyFile(program, start, file);
       // Many units pass this flag on the command line, and no check here depends on its value.
       if (start.getOptionValue('dataDir') === undefined) start.setOptionValue('dataDir', 'data');
       if (start.getOptionValue('key') === undefined) start.setOptionValue('key', process.env[KEY_VARIABLE]);
       for (const warning of checkPaths(start)) print(`warning: ${warning}\n`);
       await startOptions(start.opts<StartFlags>());
+      if (machine) await checkMachine(start.opts<StartFlags>());
       print(`${file} is valid\n`);
     });
 }

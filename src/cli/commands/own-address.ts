@@ -1,6 +1,8 @@
 import { lookup } from 'node:dns/promises';
+import { isIPv6 } from 'node:net';
 import { sameAddress } from '../../core/types/address.js';
 import { formatAddress, OptionError, type Address } from '../../index.js';
+import type { ProxyPorts } from '../../keep/program-manager.js';
 import { isLinkLocal, isLoopback, isWildcard } from '../../net/common/hosts.js';
 import { requireReachable } from '../arguments/values.js';
 import { hasAddress, sourceAddress } from '../../net/common/local-address.js';
@@ -61,7 +63,9 @@ export async function ownAddress(flags: AddressFlags, network = SYSTEM): Promise
       `--join: ${local.map(formatAddress).join(' and ')} are all on this machine; select this node's address with --listen`,
     );
   }
-  if (self !== undefined) return { self, listen: listen ?? self, others: join.filter((at) => at !== self) };
+  if (self !== undefined) {
+    return { self, listen: listen ?? listenAddress(self, entries), others: join.filter((at) => at !== self) };
+  }
   // An unresolved name may be this machine's, which must then be advertised instead of an IP address.
   const unknown = entries.find(({ hosts }) => hosts.length === 0);
   if (unknown !== undefined) {
@@ -78,6 +82,57 @@ export async function ownAddress(flags: AddressFlags, network = SYSTEM): Promise
   return `there is no route to ${join.map(formatAddress).join(', ')}`;
 }
 
+/**
+ * Debian and Ubuntu map a machine's own name to 127.0.1.1, where the other machines cannot reach it. They
+ * resolve the name to one of its real addresses, so the node listens on all.
+ */
+function listenAddress(
+  self: Address,
+  entries: readonly { at: Address; hosts: readonly string[] }[],
+): Address {
+  const own_hosts = entries.filter(({ at }) => at === self).flatMap(({ hosts }) => hosts);
+  const others = entries.filter(({ at }) => at !== self);
+  if (isLoopback(self) || !own_hosts.every(isLoopbackHost) || others.length === 0) return self;
+  const has_ipv6 = others.some(({ hosts }) => hosts.some((host) => isIPv6(host)));
+  return { address: has_ipv6 ? '::' : '0.0.0.0', port: self.port };
+}
+
+function isLoopbackHost(host: string): boolean {
+  return isLoopback({ address: host, port: '' });
+}
+
+/**
+ * All machines share one configuration, but a proxy on the program's own port needs a specific address.
+ * The host of any `--join` entry therefore stands for this machine's address in `--front`.
+ */
+export async function withOwnFronts<Flags extends AddressFlags & { readonly front?: readonly ProxyPorts[] }>(
+  flags: Flags,
+  network = SYSTEM,
+): Promise<Flags> {
+  const { join = [], front } = flags;
+  const localize = async (one: ProxyPorts): Promise<ProxyPorts> => {
+    const { address, port } = one.listen;
+    const names_member = !isLoopback(one.listen) && join.some((at) => at.address === address);
+    if (!names_member || (await reachableAddressOf(address, network)) !== undefined) return one;
+    return { ...one, listen: { address: (await memberHost(join, network)) ?? address, port } };
+  };
+  return front === undefined ? flags : { ...flags, front: await Promise.all(front.map(localize)) };
+}
+
+/** Returns an address of `name` that this machine has, and that others can reach. */
+async function reachableAddressOf(name: string, network: LocalNetwork): Promise<string | undefined> {
+  const hosts = (await network.resolve(name)).filter((host) => !isLoopbackHost(host) && !isLinkLocal(host));
+  return [...(await localAmong(hosts, network))][0];
+}
+
+/** Returns this machine's address in `join`, or else that of the interface which leads to the members. */
+async function memberHost(join: readonly Address[], network: LocalNetwork): Promise<string | undefined> {
+  const listed = await Promise.all(join.map(({ address }) => reachableAddressOf(address, network)));
+  const hosts = (await Promise.all(join.map(({ address }) => network.resolve(address)))).flat();
+  const routed = await Promise.all(hosts.filter((host) => !isLoopbackHost(host)).map(network.sourceFor));
+  return [...listed, ...routed].find((host) => host !== undefined && !isLinkLocal(host));
+}
+
 /** Whether `host`, a name or an IP address, refers to this machine. */
 export async function isThisMachine(host: string, network = SYSTEM): Promise<boolean> {
   return (await localAmong(await network.resolve(host), network)).size > 0;
@@ -86,7 +141,7 @@ export async function isThisMachine(host: string, network = SYSTEM): Promise<boo
 async function localAmong(hosts: readonly string[], network: LocalNetwork): Promise<Set<string>> {
   const local = new Set<string>();
   for (const host of hosts) {
-    if (isLoopback({ address: host, port: '' }) || (await network.hasAddress(host))) local.add(host);
+    if (isLoopbackHost(host) || (await network.hasAddress(host))) local.add(host);
   }
   return local;
 }

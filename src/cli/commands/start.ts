@@ -49,6 +49,7 @@ import { onClusterGone, reportToCluster, reportVersion, stopWait_ms } from '../c
 import { addressOf, targetsOf } from '../arguments/values.js';
 import { autoInit, checkAutoInit, type AutoInitFlags } from './auto-init.js';
 import { joinCluster } from './join.js';
+import { withOwnFronts } from './own-address.js';
 import { prepareBackup, protectCredentials } from './start-backup.js';
 import { sharedStartFlags } from './start-line.js';
 import { addPairFlags, pairOptionsFrom, type PairFlags } from '../arguments/pair-flags.js';
@@ -120,6 +121,10 @@ export function addStart(program: Command): Command {
     .option(
       '--last-resort',
       'make this node the primary only if no other can run the program; for a distant or weak machine',
+    )
+    .option(
+      '--run-environment <file>',
+      'variables for the program and its commands, but not for the node, in the format of "env -0"',
     )
     .option('--http-requests', 'accept client requests over HTTP; without a key they are not authenticated');
   return (
@@ -218,7 +223,7 @@ async function start(
     onRecovery: (done_bytes, total_bytes) => progress.update(recovery(done_bytes, total_bytes)),
   });
   running.agent = agent;
-  const program = programManagerFrom(flags, data_dir, backupDirectories(flags), log);
+  const program = programManagerFrom(await withOwnFronts(flags), data_dir, backupDirectories(flags), log);
   const ended = endOf(agent);
   if (process.pid === 1 && flags.app !== undefined) {
     log(

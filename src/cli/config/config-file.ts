@@ -47,6 +47,11 @@ export async function readSettings(path: string): Promise<Setting[]> {
     const code = errorCode(error as Error);
     throw new OptionError(`--config: cannot read ${path}: ${code === 'ENOENT' ? 'no such file' : code}`);
   });
+  return settingsIn(bytes, path);
+}
+
+/** Parses the contents of the configuration file `path`, which need not exist yet. */
+export async function settingsIn(bytes: Buffer, path: string): Promise<Setting[]> {
   if (bytes.length > MAX_FILE_BYTES) throw new OptionError(`${path} is too large for a configuration file`);
   if (isUtf16(bytes)) throw new OptionError(`${path} ${UTF16_ERROR}`);
   for (const [i, line] of bytes
@@ -71,7 +76,7 @@ function faultOfLine(bytes: Buffer): string | undefined {
   return code && `the line contains the invisible character U+${code}; retype it`;
 }
 
-export async function parseSettings(text: string, path: string): Promise<Setting[]> {
+async function parseSettings(text: string, path: string): Promise<Setting[]> {
   // Loaded on demand, because most commands read no configuration file.
   const { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } = await import('yaml');
   const lineCounter = new LineCounter();

@@ -4,8 +4,9 @@ import { formatAddress } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
 import { whyUnsupported } from '../../keep/program/paths/keep-paths.js';
 import { namedDirectories, writablePaths } from './data-directory.js';
-import { variablesOf } from './environment.js';
+import { usesUnitVariables } from './environment.js';
 import { pathsFor } from './files.js';
+import { exposedAddresses } from './ports.js';
 import { preparationOf } from './preparation.js';
 import type { Service } from './service.js';
 import { omittedSettings } from './unit-settings.js';
@@ -13,8 +14,11 @@ import { dependentsOf, environmentFilesOf } from './unit.js';
 
 const MAX_LISTED_PATHS = 10;
 
-/** Variables that also affect the node, from which the program inherits them. */
-const SHARED_VARIABLE = /^(LOG_LEVEL|NODE_OPTIONS|LD_\w+|AWS_\w+)$/;
+/** The differences that every program has under a node. */
+const SUPERVISION =
+  'The program gains the variables PAXOSD_KEPT and PAXOSD_KEPT_RUN and, unless it sets them, PWD and PYTHONUNBUFFERED. ' +
+  'It loses NOTIFY_SOCKET, WATCHDOG_PID, WATCHDOG_USEC, PIDFILE and the credentials of paxosd. ' +
+  'SIGPIPE is not ignored, and both limits on open files are LimitNOFILE of the node.';
 
 const DURABILITY =
   'Unknown: whether the program writes to its files before it responds. If it saves later, a failover loses acknowledged writes.';
@@ -31,6 +35,7 @@ export function caveatsOf(service: Service, keep: string | undefined): string[] 
     is_redis ? `${DURABILITY} ${REDIS_DURABILITY}` : DURABILITY,
     ...fileCaveats(service, keep),
     ...networkCaveats(service),
+    SUPERVISION,
     ...launchCaveats(service),
     ...unitCaveats(service),
   ];
@@ -72,9 +77,7 @@ function networkCaveats({ main }: Service): string[] {
     'Unknown: the clients. Point them, or your reverse proxy, at the address before "=" in "front". Responses on the ' +
       "program's own port do not wait for replication.",
   ];
-  const exposed = main.listeners
-    .filter(({ host }) => host !== '127.0.0.1' && host !== '::1')
-    .map(({ host, port }) => formatAddress({ address: host, port: String(port) }));
+  const exposed = exposedAddresses(main).map(formatAddress);
   if (exposed.length > 0) {
     caveats.push(
       `The program listens on ${exposed.join(', ')}, where clients bypass the proxy. Bind it to 127.0.0.1.`,
@@ -102,14 +105,11 @@ function launchCaveats(service: Service): string[] {
   }
   if (launch.environment === undefined) {
     caveats.push(
-      'Unknown: the environment, which the process has overwritten. Add its variables to the override.',
+      'Unknown: the environment, which the process has overwritten. Only the variables of its unit, if any, were copied.',
     );
   }
-  const shared = [...variablesOf(service).keys()].filter((name) => SHARED_VARIABLE.test(name));
-  if (shared.length > 0) {
-    caveats.push(
-      `The node also reads ${shared.join(', ')}. To set one only for the program, start "run" with env NAME=VALUE.`,
-    );
+  if (launch.is_from_unit && unit?.process_name !== undefined && unit.process_name !== unit.command[0]) {
+    caveats.push(`The program's zeroth argument becomes ${unit.command[0]}.`);
   }
   const omitted = unit === undefined ? [] : omittedSettings(unit);
   if (omitted.length > 0) {
@@ -129,8 +129,14 @@ function launchCaveats(service: Service): string[] {
   return caveats;
 }
 
-function unitCaveats({ name, unit, launch }: Service): string[] {
+function unitCaveats(service: Service): string[] {
+  const { name, unit, launch } = service;
   const caveats: string[] = [];
+  if (unit?.properties['NeedDaemonReload'] === 'yes') {
+    caveats.push(
+      `The files of ${unit.id} have changed since systemd loaded them. Reload systemd, and restart the unit.`,
+    );
+  }
   const dependents = dependentsOf(unit);
   if (dependents.length > 0) {
     caveats.push(
@@ -138,11 +144,13 @@ function unitCaveats({ name, unit, launch }: Service): string[] {
         'or it may not start again.',
     );
   }
-  const replaced = launch.is_from_unit ? [] : environmentFilesOf(unit).map((path) => path.replace(/^-/, ''));
+  const replaced = usesUnitVariables(service)
+    ? []
+    : environmentFilesOf(unit).map((path) => path.replace(/^-/, ''));
   if (replaced.length > 0) {
     caveats.push(
       `Later changes to ${replaced.join(', ')} have no effect, because the command and the variables were copied from ` +
-        `${launch.source}. Change "run" or ${pathsFor(name).environment} instead.`,
+        `${launch.source}. Change "run" or ${pathsFor(name).variables} instead.`,
     );
   }
   return caveats;

@@ -19,11 +19,14 @@ export interface DerivedFile {
 /** The paths that belong to the unit `paxosd@NAME`. */
 export function pathsFor(
   name: string,
-): Record<'config' | 'key' | 'environment' | 'override' | 'data', string> {
+): Record<'config' | 'key' | 'environment' | 'variables' | 'run_environment' | 'override' | 'data', string> {
   return {
     config: `/etc/paxosd/${name}.yaml`,
     key: `/etc/paxosd/${name}.key`,
+    // The node's variables, such as S3 credentials. Release 0.8.0 put those of the program there too.
     environment: `/etc/paxosd/${name}.env`,
+    variables: `/etc/paxosd/${name}.program.env`,
+    run_environment: `/run/paxosd-${name}.environment`,
     override: `/etc/systemd/system/paxosd@${name}.service.d/derived.conf`,
     data: `/var/lib/paxosd-${name}`,
   };

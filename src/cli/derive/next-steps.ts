@@ -4,16 +4,17 @@
  * this machine's data.
  */
 import { statSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { dirname } from 'node:path';
 import { pathExists } from '../../common/file-io.js';
 import type { Address } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
 import { commandLine } from '../terminal/shell.js';
 import { stateDirectories } from './data-directory.js';
 import { pathsFor } from './files.js';
+import { linkOf, localPath, retirementCommand } from './retirement.js';
 import { nameOf } from './running-process.js';
 import type { Service } from './service.js';
-import { dependentsOf, type Unit } from './unit.js';
+import { dependentsOf, workingDirectoryOf, type Unit } from './unit.js';
 
 export async function nextSteps(
   service: Service,
@@ -35,7 +36,7 @@ export async function nextSteps(
   ];
   // systemd no longer creates the unit's state directories.
   const state = stateDirectories(unit).filter((path) => pathExists(path) && path !== keep);
-  const directories = [...state, ...(keep === undefined ? [] : directoriesToCreate(keep, service))];
+  const directories = [...state, ...(keep === undefined ? [] : await directoriesToCreate(keep, service))];
   return [
     ...dependentSteps(service),
     step('On this machine, create the cluster and replace the running program:', [
@@ -78,25 +79,18 @@ function dependentSteps({ name, unit }: Service): string[] {
  * systemd enters the working directory before the node has replicated it. `install` sets the owner only of a
  * path that it is given.
  */
-function directoriesToCreate(keep: string, { launch }: Service): string[] {
-  const working_directory = resolve('/', launch.working_directory.replace(/^-/, ''));
+async function directoriesToCreate(keep: string, { launch }: Service): Promise<string[]> {
+  const working_directory = await workingDirectoryOf(launch.working_directory, launch.user);
   if (!isWithin(working_directory, keep) || !pathExists(working_directory)) return [keep];
   const below: string[] = [];
   for (let path = working_directory; path.length > keep.length; path = dirname(path)) below.unshift(path);
   return [keep, ...below];
 }
 
-/**
- * A dependency or a package upgrade can start a disabled unit. A mask prevents that, but needs the name in
- * /etc.
- */
 function retire({ id, properties }: Unit): string[][] {
-  const is_local = properties['FragmentPath'] === `/etc/systemd/system/${id}`;
+  const is_local = properties['FragmentPath'] === localPath(id);
   // A masked unit has no ExecStop, so it is stopped first.
-  return [
-    ['systemctl', 'stop', id],
-    ['systemctl', is_local ? 'disable' : 'mask', id],
-  ];
+  return [['systemctl', 'stop', id], retirementCommand(id, is_local, linkOf(id))];
 }
 
 async function createDirectory(path: string): Promise<string[]> {

@@ -6,6 +6,7 @@ import { joinWords } from '../../process/shell-words.js';
 import { REPLACEABLE } from '../config/config-file.js';
 import { caveatsOf } from './caveats.js';
 import { pidFilesIn, type DataDirectory } from './data-directory.js';
+import { hasVariables } from './environment.js';
 import { comment, pathsFor, section, type DerivedFile } from './files.js';
 import { allocatePort, proxiedPorts, type ProxiedPort } from './ports.js';
 import { preparationOf, preStartCommand } from './preparation.js';
@@ -51,6 +52,7 @@ export async function nodeConfig(
   const needs_probe = probes && valuesOf(typed, 'front-mode').length === 0;
   const derived = [
     runSetting(service),
+    ...environmentSettings(service),
     ...preStartSettings(service),
     ...keepSettings(data, main.pid),
     ...proxySettings(await proxiedPorts({ ...main, listeners }, used, needs_probe)),
@@ -148,9 +150,11 @@ function format({ name, evidence, is_replaceable }: Setting, value: Setting['val
   return section(evidence, `${name}: ${text}${is_replaceable ? ` # ${REPLACEABLE}` : ''}`);
 }
 
-/** A JSON string is a valid YAML scalar. */
+/** A JSON string is a valid YAML scalar. The file's reader refuses invisible characters unless they are escaped. */
 function scalar(text: string): string {
-  return /^[\w/][\w/.=:<> -]*$/.test(text) && !/: |[: ]$/.test(text) ? text : JSON.stringify(text);
+  if (/^[\w/][\w/.=:<> -]*$/.test(text) && !/: |[: ]$/.test(text)) return text;
+  const escape = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return JSON.stringify(text).replaceAll(/[\u007F-\u00A0\u200B\u2028\u2029\u202F\uFEFF]/g, escape);
 }
 
 function runSetting({ main, launch }: Service): Setting {
@@ -164,6 +168,12 @@ function runSetting({ main, launch }: Service): Setting {
   const shown = redactCommand(command, main);
   const origin = `${is_from_unit ? 'ExecStart' : 'The command line'} of ${source}.`;
   return { name: 'run', evidence: origin + redactionNote(shown), value: joinWords(command), shown };
+}
+
+function environmentSettings(service: Service): Setting[] {
+  if (!hasVariables(service)) return [];
+  const evidence = "The program's variables. The override writes this file before each start of the node.";
+  return [{ name: 'run-environment', value: pathsFor(service.name).run_environment, evidence }];
 }
 
 function redactionNote(shown: string): string {

@@ -4,16 +4,27 @@
 import { isWithin } from '../../keep/fs/paths.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { stateDirectories, writablePaths } from './data-directory.js';
-import { environmentFile, variablesOf } from './environment.js';
+import {
+  environmentFile,
+  evaluationCommands,
+  privilegedPrefix,
+  unsetVariables,
+  userSetting,
+  variablesOf,
+} from './environment.js';
 import { comment, pathsFor, section, type DerivedFile } from './files.js';
-import { preparationOf, privilegedCommand } from './preparation.js';
+import { prefixed, preparationOf, privilegedCommand } from './preparation.js';
 import { redactCommand } from './redaction.js';
 import type { Service } from './service.js';
 import { copiedSettings, SANDBOX_FILTERS, SANDBOX_SWITCHES } from './unit-settings.js';
-import { declaredIn, environmentFilesOf, type Assignment, type Unit, type UnitCommand } from './unit.js';
+import type { Assignment } from './unit-file.js';
+import { declaredIn, type Unit, type UnitCommand } from './unit.js';
 
 /** `LimitNOFILE` in the template. */
 const TEMPLATE_OPEN_FILES = 65_536;
+
+/** The node notifies systemd with these, and removes them from the program's environment itself. */
+const NOTIFICATION_VARIABLE = /^(NOTIFY_SOCKET|WATCHDOG_\w+)$/;
 
 /** Names the unit that the node replaces, for `paxosd setup`. systemd ignores settings that start with X-. */
 export const REPLACES = 'X-Replaces';
@@ -29,16 +40,19 @@ export function unitFiles(service: Service, keep: string | undefined): DerivedFi
   );
   return [
     override,
-    { path: paths.environment, mode: 0o600, text: environmentFile(variables), shown: `${names}\n` },
+    { path: paths.variables, mode: 0o600, text: environmentFile(variables), shown: `${names}\n` },
   ];
 }
 
 export function overrideFile(service: Service, keep: string | undefined): DerivedFile {
-  const redacted = ({ words }: UnitCommand): string => `+${redactCommand(words, service.main)}`;
+  const prefix = privilegedPrefix(service, service.launch.umask);
+  const complete = (command: UnitCommand): string => privilegedCommand(prefixed(prefix, command));
+  const redacted = ({ words }: UnitCommand): string =>
+    `+${[...prefix, redactCommand(words, service.main)].join(' ')}`;
   return {
     path: pathsFor(service.name).override,
     mode: 0o644,
-    text: overrideText(service, keep, privilegedCommand),
+    text: overrideText(service, keep, complete),
     shown: overrideText(service, keep, redacted),
   };
 }
@@ -61,7 +75,7 @@ function overrideText(
     '\n[Service]\n',
     section(
       `The user and the working directory of ${launch.source}.`,
-      setting('User', launch.user),
+      setting('User', userSetting(service)),
       ...(launch.group === '' ? [] : [setting('Group', launch.group)]),
       setting('WorkingDirectory', launch.working_directory),
     ),
@@ -72,16 +86,20 @@ function overrideText(
       setting('ExecStartPre', `+chgrp ${quoted(main.group)} ${config}`),
     ),
     section(
+      `Evaluates the variables of ${launch.source} for "run-environment". Only the program and its commands get them.`,
+      ...evaluationCommands(service).map(evaluationSetting),
+    ),
+    section(
       `The privileged commands of ${unit?.id}. They now run on every machine, before the node starts.`,
       ...preparationOf(service).before_node.map((command) => `ExecStartPre=${formatCommand(command)}`),
     ),
     section(`Copied from ${unit?.id}.`, ...copied.service.map(lineOf)),
     section(
-      `As in process ${main.pid}.`,
-      setting('UMask', main.umask),
+      `As in ${launch.source}.`,
+      setting('UMask', launch.umask),
       ...(has_higher_limit ? [`LimitNOFILE=${main.max_open_files}`] : []),
     ),
-    section(`The environment of ${launch.source}.`, ...environmentSettings(service)),
+    section(`The variables that systemd sets, as for ${launch.source}.`, ...environmentSettings(service)),
     section(
       'The replicated directory, and any paths that the unit declares as writable.',
       ...writeAccess(unit, keep),
@@ -94,15 +112,17 @@ function overrideText(
   ].join('');
 }
 
+function evaluationSetting(words: readonly string[]): string {
+  const command = { words, ignores_failure: false, expands_variables: false, is_privileged: true };
+  return `ExecStartPre=${privilegedCommand(command).replaceAll(/ (?="?--property=)/g, ' \\\n  ')}`;
+}
+
 function environmentSettings(service: Service): string[] {
-  const { name, unit, launch } = service;
-  const own = variablesOf(service).size > 0 ? [pathsFor(name).environment] : [];
-  // The environment of a process already includes these files.
-  const files = launch.is_from_unit ? environmentFilesOf(unit) : [];
+  const unset = unsetVariables(service).filter((name) => !NOTIFICATION_VARIABLE.test(name));
   // Otherwise this variable would lead the program to the node's data directory.
-  const state = stateDirectories(unit).join(':');
+  const state = stateDirectories(service.unit).join(':');
   return [
-    ...[...own, ...files].map((path) => setting('EnvironmentFile', path)),
+    ...unset.map((name) => setting('UnsetEnvironment', quoted(name))),
     state === ''
       ? 'UnsetEnvironment=STATE_DIRECTORY'
       : setting('Environment', quoted(`STATE_DIRECTORY=${state}`)),

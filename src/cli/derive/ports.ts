@@ -1,5 +1,7 @@
 /** Chooses a proxy port and a proxy mode for each port of the program. */
 import { connect } from 'node:net';
+import type { Address } from '../../index.js';
+import { isLoopback } from '../../net/common/hosts.js';
 import type { Listener, RunningProcess } from './running-process.js';
 
 /** Makes the proxy's port recognizable, as 15432 for 5432. */
@@ -35,6 +37,13 @@ export function allocatePort(preferred: number, used: Set<number>): number {
   while (used.has(port)) port++;
   used.add(port);
   return port;
+}
+
+/** Returns the addresses at which other machines can reach the program without the proxy. */
+export function exposedAddresses({ listeners }: RunningProcess): Address[] {
+  return listeners
+    .map(({ host, port }) => ({ address: host, port: String(port) }))
+    .filter((address) => !isLoopback(address));
 }
 
 export function proxiedPorts(

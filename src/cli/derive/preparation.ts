@@ -20,7 +20,8 @@ const NONE: Preparation = { before_node: [], before_program: [] };
 
 const BY_HAND = `Put the commands into "pre-start", or those that need root into the node's unit`;
 
-export function preparationOf({ unit, launch }: Service): Preparation {
+export function preparationOf(service: Service): Preparation {
+  const { unit, launch } = service;
   if (unit === undefined || !declaredIn(unit).includes('ExecStartPre')) return NONE;
   const { start_pre: commands, properties } = unit;
   if (commands === undefined) return { ...NONE, problem: `systemd did not report its words. ${BY_HAND}` };
@@ -34,7 +35,23 @@ export function preparationOf({ unit, launch }: Service): Preparation {
   if (before_node.some((command, i) => command !== commands[i])) {
     return { ...NONE, problem: `A privileged command follows one that runs on the primary only. ${BY_HAND}` };
   }
-  return { before_node, before_program: commands.slice(before_node.length) };
+  const before_program = commands.slice(before_node.length);
+  const variable = quotedVariable(before_program, service);
+  if (variable !== undefined) {
+    const problem = `systemd interprets the quotes in the value of ${variable}, and a shell would not. ${BY_HAND}`;
+    return { ...NONE, problem };
+  }
+  return { before_node, before_program };
+}
+
+/** Returns a word `$NAME` whose value has quotes or backslashes, which affect how systemd splits it. */
+function quotedVariable(commands: readonly UnitCommand[], { main, unit }: Service): string | undefined {
+  const assignments = main.environment ?? unit?.environment ?? [];
+  const hasQuotes = (name: string): boolean =>
+    assignments.some((assignment) => assignment.startsWith(`${name}=`) && /["'\\]/.test(assignment));
+  return commands
+    .flatMap(({ words, expands_variables }) => (expands_variables ? words : []))
+    .find((word) => word.startsWith('$') && hasQuotes(word.slice(1)));
 }
 
 /** `systemctl show` omits this deprecated setting. */
@@ -63,6 +80,15 @@ function shellWord(word: string): string {
     return /^\$\{[A-Za-z_]\w*\}$/.test(part) ? `"${part}"` : joinWords([part]);
   };
   return parts.map(quote).join('');
+}
+
+/** Returns `command` as an argument of the words in `prefix`, which pass it to systemd once more. */
+export function prefixed(prefix: readonly string[], command: UnitCommand): UnitCommand {
+  if (prefix.length === 0) return command;
+  // Each pass replaces "$$" with "$", and only the last may insert the values of variables.
+  const dollar = command.expands_variables ? '$$' : '$$$$';
+  const words = command.words.map((word) => word.replaceAll('$', () => dollar));
+  return { ...command, words: [...prefix, ...words], expands_variables: true };
 }
 
 /** Returns the value of `ExecStartPre` that runs `command` with full privileges. */

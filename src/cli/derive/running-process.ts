@@ -1,12 +1,10 @@
 /** Reads a running program and its descendants from `/proc`. Nothing here signals, traces or changes it. */
 import { constants, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
-import { SocketAddress } from 'node:net';
 import { basename, resolve } from 'node:path';
 import { hasCode } from '../../common/errors.js';
 import { unlessInaccessible } from '../../common/path-errors.js';
 import { linesOf } from '../../keep/common/lines.js';
-import { listeningIn } from '../../keep/program/health/port-owner.js';
-import { plainHost } from '../../net/common/hosts.js';
+import { endpointIn, listeningSockets } from '../../keep/program/health/port-owner.js';
 import { allProcesses, processInfo } from '../../process/processes.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { outputOf } from './unit.js';
@@ -198,7 +196,7 @@ function socketsAmong(
     .filter((row) => isOwn(row[UNIX.inode]) && row[UNIX.flags] === UNIX_LISTENING)
     .map((row) => `the Unix socket ${row.slice(UNIX.path).join(' ')}`);
   return {
-    listeners: tcpListeners()
+    listeners: listeningSockets()
       .filter((row) => isOwn(row[INET.inode]))
       .map(localAddress),
     other_sockets: [...new Set([...udp, ...unix])],
@@ -206,20 +204,11 @@ function socketsAmong(
   };
 }
 
-function tcpListeners(): (readonly string[])[] {
-  return ['tcp', 'tcp6'].flatMap((table) => Array.from(listeningIn(linesOf(`/proc/self/net/${table}`))));
-}
-
 /** Returns the TCP ports on which any process of this machine listens. */
 export function usedPorts(): number[] {
-  return tcpListeners().map((row) => localAddress(row).port);
+  return listeningSockets().map((row) => localAddress(row).port);
 }
 
-/** `/proc` prints an address as 32-bit words, which are little-endian on all supported machines. */
 function localAddress(row: readonly string[]): Listener {
-  const [words = '', port = ''] = row[INET.local]?.split(':') ?? [];
-  const bytes = Buffer.from(words, 'hex').swap32();
-  const address = bytes.toString('hex').replaceAll(/.{4}(?=.)/g, '$&:');
-  const host = bytes.length === 4 ? bytes.join('.') : new SocketAddress({ address, family: 'ipv6' }).address;
-  return { host: plainHost(host), port: Number.parseInt(port, 16) };
+  return endpointIn(row[INET.local]);
 }

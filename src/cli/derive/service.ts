@@ -5,6 +5,7 @@ import { OptionError } from '../../index.js';
 import { markOf } from '../../process/process-tags.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { readProcess, type RunningProcess } from './running-process.js';
+import { isApplied } from './unit-settings.js';
 import { enclosingUnit, listIn, readProperties, readUnit, type Properties, type Unit } from './unit.js';
 
 export interface Service {
@@ -18,7 +19,7 @@ export interface Service {
 /** The facts that reproduce the program. They depend on each other, so all come from one source. */
 interface Launch extends Pick<
   RunningProcess,
-  'command' | 'environment' | 'user' | 'group' | 'working_directory'
+  'command' | 'environment' | 'user' | 'group' | 'working_directory' | 'umask'
 > {
   /** The unit or the process, as it is named in comments. */
   readonly source: string;
@@ -56,7 +57,9 @@ async function fromUnit(properties: Properties): Promise<Service> {
   if (isNodeUnit(id)) throw alreadyReplicated(id);
   const problem = problemIn(properties);
   if (problem !== undefined) throw new CommandFailure(`cannot derive a configuration: ${id} ${problem}`);
-  return serviceOf(await readProcess(Number(pid)), await readUnit(properties));
+  const main = await readProcess(Number(pid));
+  const unit = await readUnit(properties);
+  return serviceOf(main, { ...unit, assignments: unit.assignments.filter(isApplied) });
 }
 
 export function problemIn(properties: Properties): string | undefined {
@@ -109,7 +112,7 @@ function launchOf(main: RunningProcess, unit: Unit | undefined): Launch {
   if (unit === undefined || unit.properties['Type'] === 'forking' || unit.command.join().includes('$')) {
     return { ...main, source: `process ${main.pid}`, is_from_unit: false };
   }
-  const { User, Group = '', WorkingDirectory } = unit.properties;
+  const { User, Group = '', WorkingDirectory, UMask = main.umask } = unit.properties;
   return {
     source: unit.id,
     is_from_unit: true,
@@ -117,6 +120,7 @@ function launchOf(main: RunningProcess, unit: Unit | undefined): Launch {
     environment: unit.environment,
     user: User || 'root',
     group: Group,
+    umask: UMask,
     // systemctl marks an optional directory with "!", and a unit file with "-".
     working_directory: WorkingDirectory?.replace(/^!/, '-') || '/',
   };

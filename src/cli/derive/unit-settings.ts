@@ -9,7 +9,8 @@
 import { isWithin } from '../../keep/fs/paths.js';
 import { preparationOf } from './preparation.js';
 import type { Service } from './service.js';
-import { declaredIn, listIn, type Assignment, type Unit } from './unit.js';
+import type { Assignment } from './unit-file.js';
+import { declaredIn, listIn, type Unit } from './unit.js';
 
 /** The restrictions that the template enables, and that `no` disables. */
 export const SANDBOX_SWITCHES = [
@@ -49,7 +50,7 @@ function names(...lists: readonly string[]): RegExp {
 const TRANSLATED = names(
   'Description Documentation WantedBy Alias Type ExecStart ExecStartPre PermissionsStartOnly PIDFile Restart RestartSec',
   'User Group UMask WorkingDirectory Environment EnvironmentFile LimitNOFILE StateDirectory StateDirectoryMode',
-  'ReadWritePaths ReadWriteDirectories CapabilityBoundingSet',
+  'ReadWritePaths ReadWriteDirectories CapabilityBoundingSet PassEnvironment UnsetEnvironment',
   ...SANDBOX_SWITCHES,
   ...Object.keys(SANDBOX_FILTERS),
 );
@@ -61,10 +62,23 @@ const COPIED_TO_UNIT = names(
 );
 
 const COPIED_TO_SERVICE = names(
-  'SupplementaryGroups AmbientCapabilities SecureBits KeyringMode DeviceAllow Delegate PassEnvironment UnsetEnvironment',
+  'SupplementaryGroups AmbientCapabilities SecureBits KeyringMode DeviceAllow Delegate',
   'RuntimeDirectory* LogsDirectory* CacheDirectory* ConfigurationDirectory*',
   'LimitMEMLOCK LimitMSGQUEUE LimitNICE LimitRTPRIO LimitSTACK LimitSIGPENDING LimitNPROC TasksMax',
 );
+
+/** The translated settings that belong in another section than `Service`. */
+const DESCRIPTIVE = names('Description Documentation WantedBy Alias');
+
+/**
+ * Whether systemd applies an assignment. It ignores one in the wrong section. That matters only for the
+ * settings that are carried over, so any other is assumed to apply.
+ */
+export function isApplied({ name, section }: Assignment): boolean {
+  if (COPIED_TO_UNIT.test(name)) return section === 'Unit';
+  const is_of_service = COPIED_TO_SERVICE.test(name) || (TRANSLATED.test(name) && !DESCRIPTIVE.test(name));
+  return is_of_service ? section === 'Service' : ['Unit', 'Service', 'Install'].includes(section);
+}
 
 /** The node's own threads count towards these, so a value below `MIN_TASKS` is a restriction to omit. */
 const TASK_LIMITS = names('LimitSIGPENDING LimitNPROC TasksMax');
@@ -127,7 +141,7 @@ function whyUndecided(
 ): string | undefined {
   const values = valuesOf(unit, name);
   if (values.length === 0) return undefined;
-  if (name === 'ExecStart') return whyLauncherMatters(service, unit);
+  if (name === 'ExecStart') return whyPrivileged(service, unit) ?? whyLauncherMatters(service, unit);
   if (name === 'ExecStartPre') return preparationOf(service).problem;
   if (name === 'StandardInput' && values.at(-1) === 'null') return undefined;
   if (TRANSLATED.test(name) || NOT_NEEDED_TO_START.test(name)) return undefined;
@@ -139,6 +153,14 @@ function whyUndecided(
 function valuesOf({ assignments }: Unit, name: string): string[] {
   const values = assignments.filter((one) => one.name === name).map(({ value }) => value);
   return values.slice(values.lastIndexOf('') + 1);
+}
+
+function whyPrivileged({ launch }: Service, { is_privileged }: Unit): string | undefined {
+  if (is_privileged !== true || !launch.is_from_unit) return undefined;
+  return (
+    `Its prefix starts the program as root, but the node starts it as ${launch.user}, in its sandbox. ` +
+    "If it needs more privileges, grant them in the node's unit"
+  );
 }
 
 function whyLauncherMatters({ launch }: Service, { command: [launcher = ''] }: Unit): string | undefined {
@@ -186,7 +208,7 @@ function linkedDependencies(unit: Unit): Assignment[] {
     const declared = valuesOf(unit, name).flatMap((value) => value.split(/\s+/));
     return listIn(unit.properties, name)
       .filter((other) => other.endsWith('.service') && !declared.includes(other))
-      .map((value) => ({ name, value }));
+      .map((value) => ({ name, value, section: 'Unit' }));
   });
 }
 

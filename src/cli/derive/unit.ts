@@ -1,11 +1,17 @@
 /** Reads a service from systemd, which has already merged its drop-ins and expanded its specifiers. */
 import { execFile } from 'node:child_process';
+import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { describeError } from '../../common/errors.js';
-import { readWholeText } from '../../common/file-io.js';
+import { pathExists, readWholeText } from '../../common/file-io.js';
 import { printable } from '../../common/logging.js';
+import { findProgram } from '../../process/app-command.js';
 import { splitWords } from '../../process/shell-words.js';
 import { CommandFailure } from '../terminal/failure.js';
+import { assignmentsIn, type Assignment } from './unit-file.js';
+
+/** The PATH that systemd gives a service. */
+export const SYSTEM_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
 /** Longer than the 25 s after which a D-Bus call fails with a message of its own. */
 const TOOL_TIMEOUT_MS = 30_000;
@@ -18,17 +24,15 @@ export interface Unit {
   readonly properties: Properties;
   /** The words of `ExecStart`, in which variables are not expanded. */
   readonly command: readonly string[];
+  /** The zeroth argument of that command, and whether it has the prefix `+` or `!`. */
+  readonly process_name?: string | undefined;
+  readonly is_privileged?: boolean;
   /** The assignments of `Environment`. */
   readonly environment: readonly string[];
   /** The commands of `ExecStartPre`; undefined if systemd is too old to report their prefixes. */
   readonly start_pre: readonly UnitCommand[] | undefined;
-  /** The settings in the unit's files, in order. Only the specifiers for the unit's name are expanded. */
+  /** The settings in the unit's files, in order. */
   readonly assignments: readonly Assignment[];
-}
-
-export interface Assignment {
-  readonly name: string;
-  readonly value: string;
 }
 
 export interface UnitCommand {
@@ -90,52 +94,70 @@ export function environmentFilesOf(unit: Pick<Unit, 'properties'> | undefined): 
 export async function readUnit(properties: Properties): Promise<Unit> {
   const id = properties['Id'] ?? '';
   const [start] = await exactProperty<[path: string, argv: string[]][]>(id, 'ExecStart');
-  const command = start === undefined ? [] : [start[0], ...start[1].slice(1)];
-  const environment = await exactProperty<string[]>(id, 'Environment');
-  const files = await askSystemd(id, 'systemctl', 'cat', '--', id);
-  const start_pre = await startPreCommands(id).catch(() => undefined);
-  return { id, properties, command, environment, start_pre, assignments: assignmentsIn(files, id) };
+  const command = start === undefined ? [] : [await locate(start[0]), ...start[1].slice(1)];
+  const [details] = await commandsOf(id, 'ExecStartEx').catch(() => []);
+  return {
+    id,
+    properties,
+    command,
+    process_name: start?.[1][0],
+    is_privileged: details?.is_privileged === true,
+    environment: await exactProperty<string[]>(id, 'Environment'),
+    start_pre: await startPreCommands(id).catch(() => undefined),
+    assignments: await readAssignments(id),
+  };
 }
 
-async function startPreCommands(id: string): Promise<UnitCommand[]> {
-  const commands = await exactProperty<[path: string, argv: string[], flags: string[]][]>(
-    id,
-    'ExecStartPreEx',
+/** Each file starts outside any section, so they are parsed separately. */
+async function readAssignments(id: string): Promise<Assignment[]> {
+  const fragment = await exactProperty<string>(id, 'FragmentPath', 'Unit');
+  const drop_ins = await exactProperty<string[]>(id, 'DropInPaths', 'Unit');
+  const texts = await Promise.all(
+    [fragment, ...drop_ins].filter((path) => pathExists(path)).map((path) => readWholeText(path)),
   );
-  return commands.map(([path, argv, flags]) => ({
-    words: [path, ...argv.slice(1)],
-    ignores_failure: flags.includes('ignore-failure'),
-    expands_variables: !flags.includes('no-env-expand'),
-    is_privileged: flags.includes('privileged') || flags.includes('no-setuid'),
-  }));
+  return texts.flatMap((text) => assignmentsIn(text, id));
+}
+
+/** systemd finds a program on its own fixed path, whereas the node would search the program's `PATH`. */
+async function locate(program: string): Promise<string> {
+  if (program.includes('/')) return program;
+  const found = await findProgram(program, { command: program, ownCommands: {}, env: { PATH: SYSTEM_PATH } });
+  return typeof found === 'string' ? program : (found[0] ?? program);
+}
+
+export function startPreCommands(id: string): Promise<UnitCommand[]> {
+  return commandsOf(id, 'ExecStartPreEx');
+}
+
+async function commandsOf(id: string, property: string): Promise<UnitCommand[]> {
+  const commands = await exactProperty<[path: string, argv: string[], flags: string[]][]>(id, property);
+  return Promise.all(
+    commands.map(async ([path, argv, flags]) => ({
+      words: [await locate(path), ...argv.slice(1)],
+      ignores_failure: flags.includes('ignore-failure'),
+      expands_variables: !flags.includes('no-env-expand'),
+      is_privileged: flags.includes('privileged') || flags.includes('no-setuid'),
+    })),
+  );
+}
+
+/** Resolves the value of `WorkingDirectory`, as a unit file or `systemctl show` spells it. */
+export async function workingDirectoryOf(value: string, user: string): Promise<string> {
+  const path = value.replace(/^[-!]/, '');
+  if (path !== '~') return resolve('/', path);
+  const entry = await outputOf('getent', 'passwd', user).catch(() => '');
+  const home = entry.split(':')[5];
+  if (home) return resolve('/', home);
+  throw new CommandFailure(`cannot resolve WorkingDirectory=~: the user ${user} has no home directory`);
 }
 
 /** `systemctl show` does not preserve the boundaries between a command's words, and D-Bus does. */
-async function exactProperty<T>(id: string, name: string): Promise<T> {
+async function exactProperty<T>(id: string, name: string, section = 'Service'): Promise<T> {
   const label = id.replaceAll(/^\d|[^A-Za-z\d]/g, (character) => `_${character.charCodeAt(0).toString(16)}`);
   const object = ['org.freedesktop.systemd1', `/org/freedesktop/systemd1/unit/${label}`];
-  const property = [...object, 'org.freedesktop.systemd1.Service', name];
+  const property = [...object, `org.freedesktop.systemd1.${section}`, name];
   const text = await askSystemd(id, 'busctl', '--json=short', 'get-property', ...property);
   return (JSON.parse(text) as { data: T }).data;
-}
-
-/** Parses the files of the unit `id`. A continuation line is part of a value, which may be a secret. */
-export function assignmentsIn(text: string, id: string): Assignment[] {
-  const lines = text.replaceAll(/^\s*[#;].*\n/gm, '').replaceAll(/\\\r?\n/g, ' ');
-  return [...lines.matchAll(/^\s*(\w+)[ \t]*=(.*)$/gm)].map(([, name = '', value = '']) => ({
-    name,
-    value: expandNameSpecifiers(value.trim(), id),
-  }));
-}
-
-function expandNameSpecifiers(value: string, id: string): string {
-  const full_name = id.replace(/\.service$/, '');
-  const [prefix = '', instance = ''] = full_name.split('@');
-  const unescaped = instance
-    .replaceAll('-', '/')
-    .replaceAll(/\\x([\da-f]{2})/g, (_, hex: string) => String.fromCodePoint(Number.parseInt(hex, 16)));
-  const values: Record<string, string> = { n: id, N: full_name, p: prefix, i: instance, I: unescaped };
-  return value.replaceAll(/%(.)/g, (specifier, letter: string) => values[letter] ?? specifier);
 }
 
 /** Returns the system service in whose cgroup the process runs, if any. */

@@ -357,7 +357,7 @@ export class Drill {
 }
 
 function limitsOf(survey: Survey, targets: readonly MemberStatus[], { is_manual }: Probe): Limit[] {
-  const limits: Limit[] = ['other-data', 'machine-failure'];
+  const limits: Limit[] = ['other-data', 'direct-clients', 'machine-failure'];
   if (targets.length === 1 || sharesMachine(survey)) limits.push('shared-machine');
   limits.push(is_manual ? 'manual-delay' : 'command-delay');
   return limits;

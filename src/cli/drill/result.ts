@@ -49,6 +49,9 @@ export interface DrillResult {
 
 const LIMIT_TEXTS = {
   'other-data': 'Kinds of data that the drill did not write, such as uploads beside a database.',
+  'direct-clients':
+    "Clients that connect to the program's own port. Their writes do not wait for replication, and they do not " +
+    'follow a failover. Bind the program to 127.0.0.1.',
   'machine-failure':
     'The failure or reboot of a machine. Only the program was killed, so a real outage can be longer by the ' +
     'grace period. Reboot each machine once, and repeat the drill.',

@@ -24,7 +24,7 @@ export const FLAG_GROUPS: Groups = {
   'Continuous backup':
     'backup-to backup-key backup-every backup-retain backup-ping backup-sync restore-if-empty',
   'Program supervision':
-    'pre-start health-url health-host health-command health-interval-ms health-timeout-ms health-failures ' +
+    'run-environment pre-start health-url health-host health-command health-interval-ms health-timeout-ms health-failures ' +
     'start-timeout-ms stop-timeout-ms',
   Proxy:
     'front-mode front-retry front-trust front-accept-proxy front-drain-ms front-wait-ms ' +

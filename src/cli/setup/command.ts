@@ -3,22 +3,27 @@
  *
  * Every form of the command obtains an `Installation`: from its flags, from a running service, from another
  * machine, or from the files of an earlier attempt. The rest is common: inspect the machine, plan, ask,
- * execute, and wait for the member. The result is the same as that of the manual steps, so the command stores
- * no state of its own.
+ * execute, and wait for the member. If that fails on the first machine, a replaced service is restored. The
+ * result is the same as that of the manual steps, so the command stores no state of its own.
  */
 import assert from 'node:assert';
+import { createReadStream } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
-import { text as textOf } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { isatty } from 'node:tty';
 import { Option, type Command } from 'commander';
 import { describeError } from '../../common/errors.js';
-import { pathExists, readWholeText } from '../../common/file-io.js';
+import { pathExists } from '../../common/file-io.js';
+import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
 import { readAddress } from '../../core/types/address.js';
 import { formatAddress, OptionError, type Address } from '../../index.js';
 import { ownCredentials } from '../../keys/credentials.js';
 import { readKeyring } from '../../keys/key-file.js';
+import { isWildcard } from '../../net/common/hosts.js';
+import { DEFAULT_START_TIMEOUT_MS } from '../arguments/keep-flags.js';
 import { hideOutput } from '../commands/key.js';
 import { hasIdentity } from '../commands/join.js';
+import type { StartFlags } from '../commands/start.js';
 import { OWN_FLAGS } from '../commands/start-line.js';
 import { connectable } from '../config/admin-config.js';
 import { pathsFor } from '../derive/files.js';
@@ -27,6 +32,7 @@ import { paragraph } from '../terminal/columns.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { asTyped, commandLine, suggestConfig } from '../terminal/shell.js';
+import { onStopSignals } from '../terminal/signals.js';
 import type { ShownView } from '../terminal/status-details.js';
 import { summaryText } from '../terminal/status-summary.js';
 import { parseConfiguration } from './configuration.js';
@@ -34,9 +40,10 @@ import { execute, planText, requireConsent } from './execution.js';
 import { firstInstallation, nameFor } from './first-machine.js';
 import type { Installation } from './installation.js';
 import { inspectMachine, requireSystemd, type Machine } from './machine.js';
-import { planOf, type Purpose } from './plan.js';
+import { planOf, type Purpose, type Step } from './plan.js';
 import { awaitMember } from './readiness.js';
 import { decodeInstallation, encodeInstallation, readInstallation } from './transfer.js';
+import { Undo } from './undo.js';
 
 const EXAMPLES = `
 Examples:
@@ -67,6 +74,7 @@ const REPEATABLE: ReadonlySet<string> = new Set(['keep-ignore', 'front', 'front-
 
 interface SetupFlags {
   readonly omit?: readonly string[];
+  readonly allowExposed?: true;
   readonly export?: true;
   readonly import?: string;
   readonly yes?: true;
@@ -85,12 +93,16 @@ export function addSetup(program: Command, start: Command): void {
     start.options.filter((model) => model.name() === name).map(settingOption),
   );
   for (const option of options) setup.addOption(option);
-  const first_only = [...options.map((option) => option.attributeName()), 'omit'];
+  const first_only = [...options.map((option) => option.attributeName()), 'omit', 'allowExposed'];
   setup
     .option(
       '--omit <setting>',
       'setting of the service to drop, if the command asks for a decision on it; repeatable',
       (name: string, before?: readonly string[]) => [...(before ?? []), name],
+    )
+    .option(
+      '--allow-exposed',
+      'accept a service that listens beyond loopback, where clients would bypass the proxy',
     )
     .addOption(
       new Option(
@@ -121,7 +133,10 @@ export function addSetup(program: Command, start: Command): void {
       return install(
         program,
         'create',
-        await firstInstallation(program, target, typed, flags.omit ?? []),
+        await firstInstallation(program, target, typed, {
+          omit: flags.omit ?? [],
+          allows_exposed: flags.allowExposed === true,
+        }),
         flags,
       );
     });
@@ -150,9 +165,13 @@ async function readInput(file: string): Promise<string> {
       '--import: standard input is a terminal. Pipe the output of --export into this command',
     );
   }
-  return (file === '-' ? textOf(process.stdin) : readWholeText(file)).catch((error: unknown) => {
-    throw new OptionError(`--import: cannot read ${file}: ${describeError(error)}`);
-  });
+  const bytes = await buffer(file === '-' ? process.stdin : createReadStream(file)).catch(
+    (error: unknown) => {
+      throw new OptionError(`--import: cannot read ${file}: ${describeError(error)}`);
+    },
+  );
+  if (isUtf16(bytes)) throw new OptionError(`--import: the input ${UTF16_ERROR}`);
+  return decodeTextFile(bytes);
 }
 
 async function exportInstallation(program: Command, name: string): Promise<void> {
@@ -168,10 +187,11 @@ async function exportInstallation(program: Command, name: string): Promise<void>
       `cannot export ${name}: this machine has no such node. Set up the first machine first`,
     );
   }
-  const { settings, flags } = await parseConfiguration(program, name, await readWholeText(config));
+  const { settings, flags } = await parseConfiguration(program, name);
+  const shared = ['--join', '--auto-init', ...(flags.listen && isWildcard(flags.listen) ? ['--listen'] : [])];
   const own = settings.find(
     ({ option: { long = '' }, value }) =>
-      value !== undefined && OWN_FLAGS.has(long) && long !== '--join' && long !== '--auto-init',
+      value !== undefined && OWN_FLAGS.has(long) && !shared.includes(long),
   );
   if (own !== undefined) {
     throw new CommandFailure(
@@ -191,7 +211,7 @@ async function install(
   { yes }: SetupFlags,
 ): Promise<void> {
   const { name, files } = installation;
-  const { config, key } = pathsFor(name);
+  const { config } = pathsFor(name);
   const { flags } = await parseConfiguration(
     program,
     name,
@@ -201,18 +221,50 @@ async function install(
   const steps = planOf(purpose, installation, machine);
   print(planText(paragraph(summaryOf(purpose, machine)), steps));
   if (yes === undefined) await requireConsent();
-  await execute(steps);
 
-  const { http, join = [] } = flags;
-  assert(http !== undefined, 'parseConfiguration requires "http"');
-  print(`Started paxosd@${name}. Waiting until it is a usable member; Ctrl-C ends only the wait.\n`);
-  const credentials = ownCredentials(await readKeyring(key), 'operate');
-  const view = await awaitMember(`paxosd@${name}`, connectable(http), credentials);
+  const { original } = machine;
+  const undo = purpose === 'create' && original ? new Undo(installation, machine, original) : undefined;
+  const view = await startMember(name, flags, steps, undo !== undefined).catch(async (error: unknown) => {
+    const outcome =
+      (await undo?.run()) ?? 'Fix the cause, and repeat this command. It continues where it has stopped.';
+    throw new CommandFailure(
+      `${error instanceof Error ? error.message : String(error)}\n${outcome.trimEnd()}`,
+    );
+  });
   suggestConfig(config);
-  print(`\n${summaryText(view, [], (text) => asTyped(text, undefined))}\n${conclusionOf(name, join, view)}`);
+  const conclusion = conclusionOf(name, flags.join ?? [], view);
+  print(`\n${summaryText(view, [], (text) => asTyped(text, undefined))}\n${conclusion}`);
 }
 
-export function summaryOf(purpose: Purpose, { data_directory, keep, original, is_enabled }: Machine): string {
+/** With `can_undo`, a signal rejects the promise, and later ones are ignored so that the undoing completes. */
+async function startMember(
+  name: string,
+  flags: StartFlags,
+  steps: readonly Step[],
+  can_undo: boolean,
+): Promise<ShownView> {
+  const { http, startTimeoutMs: start_timeout_ms = DEFAULT_START_TIMEOUT_MS } = flags;
+  assert(http !== undefined, 'parseConfiguration requires "http"');
+  const controller = new AbortController();
+  const interrupt = (signal: string): void =>
+    controller.abort(new CommandFailure(`the set-up was interrupted by ${signal}`));
+  if (can_undo) {
+    onStopSignals(interrupt, () => undefined);
+    process.on('SIGHUP', interrupt);
+  }
+  await execute(steps, controller.signal);
+  const effect = can_undo ? 'restores the service, unless the program has started' : 'ends only the wait';
+  print(paragraph(`Started paxosd@${name}. Waiting until it is a usable member; Ctrl-C ${effect}.`));
+  return awaitMember(`paxosd@${name}`, {
+    http: connectable(http),
+    credentials: ownCredentials(await readKeyring(pathsFor(name).key), 'operate'),
+    start_timeout_ms,
+    interruption: controller.signal,
+  });
+}
+
+export function summaryOf(purpose: Purpose, machine: Machine): string {
+  const { data_directory, keep, original, is_enabled, is_unreachable } = machine;
   if (data_directory === 'initialized') {
     const changes =
       keep === undefined || is_enabled
@@ -227,8 +279,13 @@ export function summaryOf(purpose: Purpose, { data_directory, keep, original, is
   }
   const data = keep === undefined ? '' : ` with the data in ${keep}`;
   const outage =
-    original === undefined ? '' : ` The service is unavailable until the node has copied that data.`;
-  return `Create a cluster${data}.${outage}`;
+    original === undefined
+      ? ''
+      : ' The service is unavailable until the node has copied that data, and is restored if the program then does not start.';
+  const alone = is_unreachable
+    ? ' Its address is a loopback address here, so no other machine can join.'
+    : '';
+  return `Create a cluster${data}.${alone}${outage}`;
 }
 
 function conclusionOf(name: string, join: readonly Address[], { asked, members, kept }: ShownView): string {

@@ -1,7 +1,7 @@
 /** Parses the settings of a node with the flags of `paxosd start`, before the file exists. */
 import type { Command } from 'commander';
 import { startOptions, type StartFlags } from '../commands/start.js';
-import { parseSettings } from '../config/config-file.js';
+import { readSettings, settingsIn } from '../config/config-file.js';
 import { nodeOptions } from '../config/config-flag.js';
 import { flagsOf, parseValues, type ParsedSetting } from '../config/settings.js';
 import { pathsFor } from '../derive/files.js';
@@ -25,14 +25,18 @@ export function parseTyped(program: Command, typed: readonly Setting[]): Configu
   return { settings, flags: flagsOf(settings) as StartFlags };
 }
 
-/** Validates a configuration as `paxosd start` does, and for its use on every machine. */
+/**
+ * Validates a configuration as `paxosd start` does, and for its use on every machine. Without `text`, it reads
+ * the installed file.
+ */
 export async function parseConfiguration(
   program: Command,
   name: string,
-  text: string,
+  text?: string,
 ): Promise<Configuration> {
   const { config, key, data } = pathsFor(name);
-  const settings = parseValues(await parseSettings(text, config), nodeOptions(program));
+  const written = await (text === undefined ? readSettings(config) : settingsIn(Buffer.from(text), config));
+  const settings = parseValues(written, nodeOptions(program));
   const flags = flagsOf(settings) as StartFlags;
   if (flags.key !== key || flags.dataDir !== data || flags.join === undefined || flags.http === undefined) {
     throw new CommandFailure(

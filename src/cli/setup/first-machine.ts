@@ -3,7 +3,8 @@ import { resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Command } from 'commander';
 import { pathExists, readWholeText } from '../../common/file-io.js';
-import { OptionError, type Address } from '../../index.js';
+import { formatAddress, OptionError, type Address } from '../../index.js';
+import { isLoopback } from '../../net/common/hosts.js';
 import { ownAddress } from '../commands/own-address.js';
 import { startOptions, type StartFlags } from '../commands/start.js';
 import { pathsFor } from '../derive/files.js';
@@ -41,7 +42,7 @@ export async function firstInstallation(
   program: Command,
   target: string,
   typed: readonly Setting[],
-  omit: readonly string[],
+  { omit, allows_exposed }: Pick<Choices, 'omit' | 'allows_exposed'>,
 ): Promise<Installation> {
   const name = nameFor(target);
   const given = parseTyped(program, typed);
@@ -53,6 +54,9 @@ export async function firstInstallation(
   }
   if (isService(target)) checkServiceFlags(given.flags);
   else await checkProgramFlags(name, given.flags, omit);
+  if (allows_exposed && !isService(target)) {
+    throw new OptionError(`--allow-exposed: applies only to a service, such as ${name}.service`);
+  }
   await requireFirst(join);
   await requireSystemd(name);
   if (pathExists(pathsFor(name).config)) return earlierInstallation(program, target, given, omit);
@@ -62,6 +66,7 @@ export async function firstInstallation(
     settings: typed.filter((setting) => setting.name !== 'join'),
     proxy_ports: front.map(({ listen }) => Number(listen.port)),
     omit,
+    allows_exposed,
   };
   if (!isService(target)) return installationOfProgram(name, choices, usedPorts());
   return installationOfService({ ...(await findService(target)), name }, choices);
@@ -93,7 +98,13 @@ async function requireFirst(join: readonly Address[]): Promise<void> {
     if (!(error instanceof OptionError)) throw error;
     throw new OptionError('--join: several addresses belong to this machine. List each machine once');
   });
-  if (typeof own !== 'string' && own.self === join[0]) return;
+  if (typeof own !== 'string' && own.self === join[0]) {
+    if (!isLoopback(own.self) || own.others.length === 0) return;
+    throw new OptionError(
+      `--join: the other machines cannot reach the loopback address ${formatAddress(own.self)}. ` +
+        'List this machine by the address or the name that they use for it',
+    );
+  }
   throw new OptionError(
     '--join: the first address must be that of this machine, whose data the cluster starts with. ' +
       'On the other machines, use --import',
@@ -117,7 +128,7 @@ async function earlierInstallation(
         `Decide on it, and then add --omit ${undecided}`,
     );
   }
-  const stored = await parseConfiguration(program, name, text);
+  const stored = await parseConfiguration(program, name);
   const changed = given.settings.find(({ option, value }) => {
     const stored_value = stored.settings.find((setting) => setting.option === option)?.value;
     // A derived file adds the program's pid files.

@@ -1,8 +1,8 @@
 /** Describes what `paxosd setup` installs, and creates that description on the first machine. */
 import { realpathSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { dirname } from 'node:path';
 import { pathExists } from '../../common/file-io.js';
-import { OptionError, type Address } from '../../index.js';
+import { formatAddress, OptionError, type Address } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
 import { isDirectory } from '../../keep/program/paths/keep-paths.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
@@ -10,9 +10,11 @@ import { findDataDirectory, isDedicated } from '../derive/data-directory.js';
 import { pathsFor, section, type DerivedFile } from '../derive/files.js';
 import { newConfig, nodeConfig, type Setting } from '../derive/node-config.js';
 import { quoted, setting, unitFiles } from '../derive/override.js';
+import { exposedAddresses } from '../derive/ports.js';
 import { preparationOf } from '../derive/preparation.js';
 import type { Service } from '../derive/service.js';
 import { undecidedSettings } from '../derive/unit-settings.js';
+import { workingDirectoryOf } from '../derive/unit.js';
 import { paragraph } from '../terminal/columns.js';
 
 /** The files and the facts that make a machine a node of one cluster. They are the same on all machines. */
@@ -49,12 +51,14 @@ export interface Choices {
   readonly proxy_ports: readonly number[];
   /** The settings of the unit that the user has decided to drop. */
   readonly omit: readonly string[];
+  /** The user has decided that the program may listen beyond loopback. */
+  readonly allows_exposed: boolean;
 }
 
 const FIRST_UNPRIVILEGED_PORT = 1_024;
 
 /** The template denies access to these, or replaces them with temporary ones. */
-const HIDDEN_BY_SANDBOX = /^\/(home|root|tmp|var\/tmp)(\/|$)/;
+export const HIDDEN_BY_SANDBOX = /^\/(home|root|tmp|var\/tmp)(\/|$)/;
 
 /** The working directory that `paxosd@.service` gives the instance. */
 export function homeOf(name: string): string {
@@ -114,6 +118,7 @@ export async function installationOfService(found: Service, choices: Choices): P
     ...undecidedSettings(service, path).map(
       ({ name, reason }) => `Decide on ${name}, and then add --omit ${name}. ${reason}.`,
     ),
+    ...exposureQuestions(service, choices),
   ];
   if (settings.some(({ name }) => name === 'pre-start') && preparationOf(service).before_program.length > 0) {
     questions.push('Add --omit ExecStartPre, because --pre-start replaces those commands of the unit.');
@@ -128,11 +133,24 @@ export async function installationOfService(found: Service, choices: Choices): P
     name: service.name,
     files: [config, ...unitFiles(service, path), ...accessFiles(service.name, undefined, proxy_ports)],
     user: service.launch.user,
-    working_directory: resolve('/', service.launch.working_directory.replace(/^-/, '')),
+    working_directory: await workingDirectoryOf(service.launch.working_directory, service.launch.user),
     directories: [],
     required_files: [],
     replaces: service.unit?.id,
   };
+}
+
+/** A port that the proxy takes over needs no decision: the program cannot start on it, and the set-up is undone. */
+function exposureQuestions({ main }: Service, { proxy_ports, allows_exposed }: Choices): string[] {
+  const exposed = exposedAddresses(main).filter(({ port }) => !proxy_ports.includes(Number(port)));
+  const port = exposed[0]?.port;
+  if (port === undefined || allows_exposed) return [];
+  return [
+    `Decide on ${exposed.map(formatAddress).join(', ')}, where the program listens: its clients would bypass replication. ` +
+      `For them to keep their port, set the program's configuration to a free port on 127.0.0.1, and add ` +
+      `"--front 0.0.0.0:${port}=NEW_PORT". If no other machine can reach that address, add --allow-exposed. ` +
+      `See "Keeping the clients' port" in docs/guides/existing-service.md.`,
+  ];
 }
 
 function existingDirectory(path: string): string {

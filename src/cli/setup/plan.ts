@@ -6,12 +6,14 @@
  *   therefore the rest of the original plan.
  * - The configuration is the last file. If it exists, so do the others, and the set-up can continue although
  *   the service from which they were derived has stopped.
+ * - A running service is stopped only after the node's checks have passed in its unit.
  * - A replaced service is durably retired before the data directory exists. If the service is back beside
  *   that directory, the user has returned to it, and the node's data is outdated.
  */
 import { formatAddress } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
 import { pathsFor, type DerivedFile } from '../derive/files.js';
+import { retirementCommand } from '../derive/retirement.js';
 import { paragraph } from '../terminal/columns.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { commandLine } from '../terminal/shell.js';
@@ -23,11 +25,15 @@ export type Purpose = 'create' | 'join';
 
 export type Step =
   | { readonly kind: 'command'; readonly words: readonly string[] }
-  | { readonly kind: 'file'; readonly file: DerivedFile };
+  | { readonly kind: 'file'; readonly file: DerivedFile }
+  | { readonly kind: 'check'; readonly name: string };
 
 const command = (...words: string[]): Step => ({ kind: 'command', words });
 
 export function describeStep(step: Step): string {
+  if (step.kind === 'check') {
+    return `run the node's checks as its user, in the sandbox of paxosd@${step.name}`;
+  }
   return step.kind === 'command' ? commandLine(step.words) : `create ${step.file.path}`;
 }
 
@@ -53,13 +59,21 @@ export function planOf(purpose: Purpose, installation: Installation, machine: Ma
   return [
     ...(is_new ? userSteps(installation, machine) : []),
     ...files.map((file): Step => ({ kind: 'file', file })),
-    ...retirementSteps(machine.original),
+    ...retirementSteps(name, machine.original),
     ...(is_new && purpose === 'create' ? [command('paxosd', 'init', '--config', config, '--bootstrap')] : []),
     ...(machine.is_enabled ? [] : [command('systemctl', 'enable', unit)]),
     command('systemctl', 'daemon-reload'),
-    command('sync'),
+    syncStep(is_new ? installation.directories : []),
     command('systemctl', 'start', '--no-block', unit),
   ];
+}
+
+/** A plain `sync` would wait for every file system, while the service is stopped. */
+function syncStep(directories: readonly Directory[]): Step {
+  const outermost = directories
+    .map(({ path }) => path)
+    .filter((path, _, all) => !all.some((other) => other !== path && isWithin(path, other)));
+  return command('sync', '-f', '/etc', '/var/lib', ...outermost);
 }
 
 /** Whether the node has the user and the directory of `paxosd@.service`, which no package creates. */
@@ -92,14 +106,14 @@ function directoryStep({ path, user, group, mode }: Directory): Step {
   return command('install', '-d', '-o', user, '-g', group ?? user, '-m', mode.toString(8), path);
 }
 
-/** A dependency or a package upgrade can start a disabled unit, but not a masked one. */
-function retirementSteps(original: OriginalUnit | undefined): Step[] {
+function retirementSteps(name: string, original: OriginalUnit | undefined): Step[] {
   if (original === undefined) return [];
-  const { id, is_running, is_local, is_retired } = original;
+  const { id, is_running, is_local, link, is_retired } = original;
+  const check: Step = { kind: 'check', name };
   return [
     // A masked unit has no ExecStop, so it is stopped first.
-    ...(is_running ? [command('systemctl', 'stop', id)] : []),
-    ...(is_retired ? [] : [command('systemctl', is_local ? 'disable' : 'mask', id), command('sync')]),
+    ...(is_running ? [check, command('systemctl', 'stop', id)] : []),
+    ...(is_retired ? [] : [command(...retirementCommand(id, is_local, link)), syncStep([])]),
   ];
 }
 
@@ -144,6 +158,12 @@ function ownerObstacles(installation: Installation, machine: Machine): string[] 
   const obstacles = [...new Set(needed)]
     .filter((one) => !users.has(one) && !(has_defaults && one === user))
     .map((one) => `The user ${one} does not exist. Install the program's package, or create the user.`);
+  if (has_defaults && !users.has(user) && machine.has_group) {
+    obstacles.push(
+      `The group ${user} exists without such a user, and its members could read the data. Choose another name, or run ` +
+        `"useradd --system --gid ${user} --home-dir ${home} ${user}".`,
+    );
+  }
   const wanted = directories.find(({ path }) => path === keep);
   if (wanted === undefined || (has_defaults && isWithin(wanted.path, home))) return obstacles;
   const owner = owners.get(wanted.path) ?? wanted.user;

@@ -39,13 +39,24 @@ interface Observation {
   readonly bytes: number;
 }
 
-/** Resolves to the view of the usable member. `http` is its status address. */
-export async function awaitMember(unit: string, http: Address, credentials: Credentials): Promise<ShownView> {
+export interface WaitOptions {
+  /** The node's status address. */
+  readonly http: Address;
+  readonly credentials: Credentials;
+  /** The node's own limit for a start of the program. */
+  readonly start_timeout_ms: number;
+  readonly interruption: AbortSignal;
+}
+
+/** Resolves to the view of the usable member. */
+export async function awaitMember(unit: string, options: WaitOptions): Promise<ShownView> {
+  const { http, credentials, start_timeout_ms, interruption } = options;
   const first_restarts = Number((await readProperties(unit))['NRestarts']);
   let progress = { bytes: 0, at_ms: performance.now() };
   let state = { obstacle: '' as string | undefined, since_ms: performance.now() };
   let reported: string | undefined;
   for (;;) {
+    interruption.throwIfAborted();
     const failure = whyNotRunning(await readProperties(unit), first_restarts);
     if (failure !== undefined) throw await withLog(unit, failure);
     const { view, obstacle, bytes } = await observe(http, credentials);
@@ -55,7 +66,7 @@ export async function awaitMember(unit: string, http: Address, credentials: Cred
     const lasted_ms = now_ms - state.since_ms;
     if (obstacle === undefined) {
       if (view !== undefined && lasted_ms >= CONFIRMATION_MS) return view;
-    } else if (now_ms - progress.at_ms >= PATIENCE_MS) {
+    } else if (now_ms - progress.at_ms >= patience_ms(view, start_timeout_ms)) {
       throw await withLog(unit, obstacle);
     } else if (lasted_ms >= REPORT_AFTER_MS && obstacle !== reported) {
       print(paragraph(obstacle, 'Waiting: '));
@@ -63,6 +74,13 @@ export async function awaitMember(unit: string, http: Address, credentials: Cred
     }
     await pause(POLL_MS);
   }
+}
+
+/** A first start that is merely slow must not count as a failure, or the set-up could never succeed. */
+export function patience_ms(view: ShownView | undefined, start_timeout_ms: number): number {
+  const { health, starts = 0 } = view?.kept ?? {};
+  const is_first_start = starts <= 1 && (health === 'pre-start' || health === 'starting');
+  return is_first_start ? Math.max(PATIENCE_MS, start_timeout_ms) : PATIENCE_MS;
 }
 
 /** `first_restarts` is the unit's `NRestarts` at the beginning of the wait. */
@@ -145,8 +163,10 @@ async function withLog(unit: string, obstacle: string): Promise<CommandFailure> 
   const log = await outputOf('journalctl', ...journal).catch(() => '');
   const lines = log.split('\n').filter((line) => line !== '');
   return new CommandFailure(
-    `${unit} is installed, but is not a usable member.\n${paragraph(obstacle, '- ')}` +
-      `The end of "journalctl -u ${unit}":\n${lines.map((line) => paragraph(line, '  ')).join('')}` +
-      'Fix the cause, and repeat this command. It continues where it has stopped.',
+    `${unit} has not become a usable member.\n${paragraph(obstacle, '- ')}` +
+      `The end of "journalctl -u ${unit}":\n${lines
+        .map((line) => paragraph(line, '  '))
+        .join('')
+        .trimEnd()}`,
   );
 }

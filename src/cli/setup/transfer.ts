@@ -17,26 +17,44 @@ import { isIncidental } from '../derive/data-directory.js';
 import { pathsFor, type DerivedFile } from '../derive/files.js';
 import { REPLACES } from '../derive/override.js';
 import { nameOf } from '../derive/running-process.js';
-import { environmentFilesOf, listIn, readProperties, type Properties } from '../derive/unit.js';
+import {
+  environmentFilesOf,
+  listIn,
+  readProperties,
+  startPreCommands,
+  workingDirectoryOf,
+  type Properties,
+} from '../derive/unit.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { newDirectory, pathsDownTo, type Directory, type Installation } from './installation.js';
 
-/** Raise it if an earlier release would install a document incompletely. */
-const FORMAT = 1;
+/**
+ * Raise it if an earlier release would install a document incompletely. Release 0.8.0 reads format 1, which
+ * lacks only `run-environment`.
+ */
+const FORMAT = 2;
+const FORMAT_WITHOUT_VARIABLES = 1;
 
 /** Reads the files of the instance `name`, whose configuration has the settings `flags`. */
 export async function readInstallation(name: string, flags: StartFlags): Promise<Installation> {
-  const { config, key, environment, override } = pathsFor(name);
+  const { config, key, environment, variables, override } = pathsFor(name);
   const drop_ins = pathExists(dirname(override)) ? readdirSync(dirname(override)) : [];
-  const paths = [config, key, environment, ...drop_ins.map((file) => `${dirname(override)}/${file}`)];
+  const paths = [
+    config,
+    key,
+    environment,
+    variables,
+    ...drop_ins.map((file) => `${dirname(override)}/${file}`),
+  ];
   const files = await Promise.all(
     paths.filter((path) => belongsTo(name, path) && pathExists(path)).map(readFile),
   );
   const unit = await readProperties(`paxosd@${name}.service`);
   const user = unit['User'] || 'root';
-  const working_directory = resolve('/', unit['WorkingDirectory']?.replace(/^!/, '') ?? '');
+  const working_directory = await workingDirectoryOf(unit['WorkingDirectory'] ?? '', user);
   const keep = keepDirectoryOf(flags, working_directory);
-  const required_files = requiredFiles(flags, unit, working_directory).filter(
+  const evaluated = flags.runEnvironment === undefined ? [] : await programEnvironmentFiles(name);
+  const required_files = [...requiredFiles(flags, unit, working_directory), ...evaluated].filter(
     (path) => !paths.includes(path) && (keep === undefined || !isWithin(path, keep)),
   );
   const derived = files.find(({ path }) => path === override)?.text ?? '';
@@ -53,10 +71,16 @@ export async function readInstallation(name: string, flags: StartFlags): Promise
   };
 }
 
+/** Returns the files without which the override cannot evaluate the program's variables. */
+async function programEnvironmentFiles(name: string): Promise<string[]> {
+  const words = (await startPreCommands(`paxosd@${name}.service`)).flatMap((command) => command.words);
+  return [...new Set(words.flatMap((word) => /^--property=EnvironmentFile=(\/.*)/.exec(word)?.[1] ?? []))];
+}
+
 function belongsTo(name: string, path: string): boolean {
-  const { config, key, environment, override } = pathsFor(name);
+  const { config, key, environment, variables, override } = pathsFor(name);
   const is_drop_in = path === `${dirname(override)}/${basename(path)}` && path.endsWith('.conf');
-  return is_drop_in || [config, key, environment].includes(path);
+  return is_drop_in || [config, key, environment, variables].includes(path);
 }
 
 async function readFile(path: string): Promise<DerivedFile> {
@@ -120,7 +144,9 @@ function wordsOf(command: string): string[] {
 
 export function encodeInstallation(installation: Installation): string {
   const files = installation.files.map(({ path, mode, text }) => ({ path, mode, text }));
-  return `${JSON.stringify({ paxosd_setup: FORMAT, release: VERSION, ...installation, files })}\n`;
+  const { run_environment } = pathsFor(installation.name);
+  const format = files.some(({ text }) => text.includes(run_environment)) ? FORMAT : FORMAT_WITHOUT_VARIABLES;
+  return `${JSON.stringify({ paxosd_setup: format, release: VERSION, ...installation, files })}\n`;
 }
 
 /** Validates the output of `--export`. No message quotes it, because it contains secrets. */
@@ -135,12 +161,13 @@ export function decodeInstallation(name: string, text: string): Installation {
   if (typeof format === 'number' && format > FORMAT) {
     throw new OptionError('--import: the input is from a later release of paxosd. Install that release here');
   }
-  if (format === FORMAT && document['name'] !== name) {
+  const is_known = format === FORMAT || format === FORMAT_WITHOUT_VARIABLES;
+  if (is_known && document['name'] !== name) {
     throw new OptionError(
       `--import: the input is not for ${name}. Use the same name with --export and --import`,
     );
   }
-  if (format !== FORMAT || !isInstallation(name, document)) {
+  if (!is_known || !isInstallation(name, document)) {
     throw new OptionError(
       `--import: the input is not the complete output of "paxosd setup NAME --export". Export it again, and ` +
         'check that the remote shell prints nothing else',

@@ -5,7 +5,7 @@ import type { KeptView, Problem } from '../../server/monitoring/cluster-view.js'
 import { conditionText } from '../../cluster/members/program-status.js';
 import { printable } from '../../common/logging.js';
 import { remarkOf } from '../../pages/live/member-role.js';
-import { notesOnFiles, overviewOf } from '../../pages/live/overview.js';
+import { notesOnFiles, notesOnPorts, overviewOf } from '../../pages/live/overview.js';
 import { verdictOf } from '../../pages/live/verdict.js';
 import { paragraph, table } from './columns.js';
 import { MEMBER_HEADINGS, memberRow } from './member-row.js';
@@ -114,7 +114,7 @@ function notesOf(view: ShownView, nodes: readonly AgentStatus[]): string[] {
       const remark = remarkOf(member, kept);
       return remark !== '' && member.report?.ready === true ? [`${member.address}: ${remark}`] : [];
     }),
-    ...(kept ? notesOnFiles(kept) : []),
+    ...(kept ? [...notesOnFiles(kept), ...notesOnPorts(kept)] : []),
     ...(kept?.placement === undefined ? [] : [kept.placement]),
     ...(kept?.untried === undefined ? [] : [kept.untried]),
     ...(kept?.default_retry === undefined ? [] : [kept.default_retry]),

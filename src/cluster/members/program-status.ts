@@ -113,6 +113,8 @@ export interface ProgramReport {
   readonly unkept: readonly string[];
   /** The files that those lines name. Absent if there are none, and in releases up to 0.5.0. */
   readonly unreplicated?: UnreplicatedPaths | undefined;
+  /** Absent if the program listens only on loopback addresses, and in releases up to 0.8.0. */
+  readonly exposed?: Exposure | undefined;
   /** The time that output was buffered on this node: for all of it, and for the recent responses. */
   readonly held_back: Durations;
   readonly lately: HeldBack | null;
@@ -152,6 +154,14 @@ export interface ProgramReport {
 export interface UnreplicatedPaths {
   readonly databases: readonly string[];
   readonly files: readonly string[];
+}
+
+/** The ways to the program that bypass the proxy. */
+export interface Exposure {
+  /** The addresses on which the program accepts connections from other machines. */
+  readonly addresses: readonly string[];
+  /** Examples of the remote hosts that have recently connected to those. */
+  readonly clients: readonly string[];
 }
 
 /** The procedure to which messages about such files refer. */
@@ -383,12 +393,13 @@ export function keptStatus(
 /** These describe the local run of the program, so they are outdated on a former primary. */
 function primaryFields(
   report: ProgramReport,
-): Pick<KeptStatus, 'unkept' | 'unreplicated' | 'held_back' | 'response_time'> {
-  const { unreplicated, lately, response_time } = report;
+): Pick<KeptStatus, 'unkept' | 'unreplicated' | 'exposed' | 'held_back' | 'response_time'> {
+  const { unreplicated, exposed, lately, response_time } = report;
   return {
     unkept: report.unkept,
     held_back: lately,
     ...(unreplicated && { unreplicated }),
+    ...(exposed && { exposed }),
     ...(response_time && { response_time }),
   };
 }

@@ -48,7 +48,7 @@ export type Admission =
   | NotPrimary;
 
 export interface ExecHost {
-  readonly program: Pick<Program, 'startCommand' | 'stop_timeout_ms' | 'working_directory'>;
+  readonly program: Pick<Program, 'inContext' | 'startCommand' | 'stop_timeout_ms' | 'working_directory'>;
   readonly admission: () => Admission;
   /** See `PrimaryEpoch.beginCommand`. */
   readonly beginCommand: () => CommandEnd | undefined;
@@ -136,10 +136,10 @@ export class ExecSession {
     const [name = '', ...args] = (request.as ?? request).words;
     const user = request.as && permittedUser(request.as.user);
     const { program, admission, gate, log } = this.#host;
-    const found = await findProgram(name, commandOptions(name, 'exec', program.working_directory));
+    const found = await findProgram(name, program.inContext(commandOptions(name, 'exec')));
     if (typeof found === 'string') {
       throw new Error(
-        `${found}. Commands run with the node's PATH, in ${program.working_directory ?? process.cwd()}`,
+        `${found}. Commands run with the program's PATH, in ${program.working_directory ?? process.cwd()}`,
       );
     }
     const pipes = await AppPipes.open(log, { take: (stream, type) => this.#forward(stream, type) });

@@ -9,7 +9,7 @@ import { Plot } from './plot.js';
 import { Program } from './program.js';
 import { SignIn } from './sign-in.js';
 import { ago, number } from './format.js';
-import { notesOnFiles, overviewOf } from './overview.js';
+import { notesOnFiles, notesOnPorts, overviewOf } from './overview.js';
 import { UseTls } from './use-tls.js';
 import { verdictOf } from './verdict.js';
 
@@ -68,7 +68,7 @@ function Overview({ view }: { view: ClusterView }): JSX.Element {
 
 /** Shows the findings that do not change the verdict. */
 function Notes({ view: { kept } }: { view: ClusterView }): JSX.Element | null {
-  const notes = kept ? [...notesOnFiles(kept), ...(kept.costly ?? [])] : [];
+  const notes = kept ? [...notesOnFiles(kept), ...notesOnPorts(kept), ...(kept.costly ?? [])] : [];
   if (notes.length === 0) return null;
   return (
     <section aria-labelledby="notes">

@@ -72,6 +72,9 @@ function assessReplication(view: OverviewInputs): Assessment {
   if (!kept) return { severity: 'good', answer: 'Yes', detail: `Every acknowledged write ${copies}` };
   // The node cannot know whether the program acknowledges data that it saves later, or somewhere else.
   const detail = `Every change that the program saves in ${kept.file} ${copies}`;
+  if (hasProblem(view, 'proxy-bypassed')) {
+    return { severity: 'bad', answer: 'Not for all clients', detail: 'Some clients bypass the proxy.' };
+  }
   if (kept.unkept.length === 0) return { severity: 'good', answer: 'Yes', detail };
   const answer = kept.unreplicated === undefined ? 'See the notes' : 'Except for the files in the notes';
   return { severity: 'fair', answer, detail };
@@ -178,4 +181,13 @@ function assessLatency({ median_ms }: Plots): Assessment {
 export function notesOnFiles(kept: KeptView): string[] {
   const databases = kept.unreplicated?.databases ?? [];
   return kept.unkept.filter((line) => !databases.some((path) => line.startsWith(`${path} `)));
+}
+
+/** Returns the note on a port that clients could use to bypass the proxy. Once one does, that is a problem. */
+export function notesOnPorts({ exposed }: KeptView): string[] {
+  if (exposed === undefined || exposed.clients.length > 0) return [];
+  return [
+    `The program listens on ${exposed.addresses.join(', ')}, where a client would bypass replication. ` +
+      'Bind it to 127.0.0.1, unless other machines cannot reach that port.',
+  ];
 }

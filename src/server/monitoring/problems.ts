@@ -22,7 +22,7 @@ import { quorumSize } from '../../core/types/quorum.js';
 import type { DiskSpace, SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
-import { emptyDirectory, unreplicatedDatabases, withoutProgram } from './program-problems.js';
+import { bypassedProxy, emptyDirectory, unreplicatedDatabases, withoutProgram } from './program-problems.js';
 import { settingProblems } from './shared-settings.js';
 import type { BrokenLink } from '../../cluster/members/link-monitor.js';
 import { phaseOf } from '../../cluster/members/program-phase.js';
@@ -62,6 +62,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'program-stopped': ({ list, reports }) => withoutProgram(list, reports),
   'directory-empty': ({ reports }) => emptyDirectory(reports),
   'database-unreplicated': ({ reports }) => unreplicatedDatabases(reports),
+  'proxy-bypassed': ({ reports }) => bypassedProxy(reports),
   'no-failover': ({ list }) => withoutEligibleReplica(list),
   'health-check-failed': ({ list }) => failingCheck(list),
   'failovers-recurring': ({ failovers = [] }) => recurringFailovers(failovers, Date.now()),

@@ -105,6 +105,20 @@ export function unreplicatedDatabases(reports: Reports): Problem[] {
   });
 }
 
+/** An exposed port alone is only a note, because a firewall or a container may keep all clients from it. */
+export function bypassedProxy(reports: Reports): Problem[] {
+  return programsIn(reports).flatMap(({ member, exposed }) => {
+    if (exposed === undefined || exposed.clients.length === 0) return [];
+    const text =
+      `Clients bypass the proxy on node ${member}, so a failover can lose their acknowledged writes: ` +
+      `${listed(exposed.clients)} connected to the program directly.`;
+    const advice =
+      `Make the program listen on 127.0.0.1 instead of ${listed(exposed.addresses)}, and send the clients to the ` +
+      'proxy. They can keep their port: see "Keeping the clients\' port" in docs/guides/existing-service.md.';
+    return [{ text, advice }];
+  });
+}
+
 function hasEmptyDirectory({ directory, bytes }: KeptStatus): boolean {
   return directory !== undefined && bytes === 0;
 }

@@ -2,6 +2,7 @@ import type { NodeEvent, Plots, SelfReport } from './cluster-view.js';
 import type {
   CopyProgress,
   DirectoryReport,
+  Exposure,
   HeldBack,
   UnreplicatedPaths,
 } from '../../cluster/members/program-status.js';
@@ -81,6 +82,7 @@ function keptIn(value: unknown): SelfReport['kept'] {
     held_back: quantilesIn(kept['held_back']) ?? null,
     response_time: quantilesIn(kept['response_time']),
     problem: textOrNull(kept['problem']),
+    ...(kept['exposed'] !== undefined && { exposed: exposureIn(kept['exposed']) }),
     ...(kept['in_use'] !== undefined && { in_use: texts(kept['in_use']) }),
     ...(typeof kept['missed_write'] === 'string' && { missed_write: kept['missed_write'] }),
   };
@@ -94,6 +96,11 @@ function quantilesIn(value: unknown): HeldBack | undefined {
 function unreplicatedIn(value: unknown): UnreplicatedPaths | undefined {
   const { databases, files } = fieldsOf(value);
   return value === undefined ? undefined : { databases: texts(databases), files: texts(files) };
+}
+
+function exposureIn(value: unknown): Exposure {
+  const { addresses, clients } = fieldsOf(value);
+  return { addresses: texts(addresses), clients: texts(clients) };
 }
 
 function directoryIn(value: unknown): DirectoryReport | undefined {

@@ -254,6 +254,7 @@ function keptView(
     bytes,
     unkept,
     unreplicated,
+    exposed,
     connections,
     directory,
   } = reports.get(member ?? self)?.kept ?? own;
@@ -271,6 +272,7 @@ function keptView(
     bytes,
     unkept,
     unreplicated,
+    exposed,
     member,
     connections,
     costly,

@@ -409,6 +409,12 @@ describe("monitoring: the primary's report on another node", () => {
     expect(await codesWith({ ...database, directory: undefined })).to.eql(['database-unreplicated']);
   });
 
+  it('is a problem with an exposed port only once a remote client uses it', async () => {
+    const addresses = ['0.0.0.0:5222'];
+    expect(await codesWith({ exposed: { addresses, clients: [] } })).to.eql([]);
+    expect(await codesWith({ exposed: { addresses, clients: ['10.0.0.9'] } })).to.eql(['proxy-bypassed']);
+  });
+
   it('shows the progress of the first copy', async () => {
     const { troubles } = await viewWith({
       runs_on: null,

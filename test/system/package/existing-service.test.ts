@@ -72,6 +72,7 @@ const EXAMPLES: readonly Example[] = [
       '[5232=http]',
       'front-retry: reads',
       'EnvironmentFile=-/etc/absent',
+      'run-environment',
       'SMTP',
     ],
     write: (port, id) => `${CURL} --request MKCALENDAR 127.0.0.1:${port}/ann/${id}/`,
@@ -116,7 +117,7 @@ const EXAMPLES: readonly Example[] = [
     expected: ['which are unknown: keep.', '/opt/notes/data/', 'User=notes', 'started at boot'],
     write: (port, id) => `${CURL} --data text=${id} 127.0.0.1:${port}/`,
     list: (port) => `${CURL} 127.0.0.1:${port}/`,
-    check: `grep -zxF '${VARIABLE}' /proc/$(systemctl show --value --property MainPID paxosd@python3)/environ`,
+    check: `grep -zxF '${VARIABLE}' /run/paxosd-python3.environment`,
   },
 ];
 

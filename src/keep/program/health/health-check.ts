@@ -33,7 +33,7 @@ export interface HealthCheckOptions {
   readonly settings: HealthCheckSettings;
   readonly program: Pick<
     Program,
-    'is_suspended' | 'is_ending' | 'suspensions' | 'startCommand' | 'working_directory'
+    'is_suspended' | 'is_ending' | 'suspensions' | 'startCommand' | 'inContext'
   >;
   /** The loopback address at which the program listens. */
   readonly host: string;
@@ -122,9 +122,7 @@ export class HealthCheck {
 
   async #run(command: string, signal: AbortSignal): Promise<string | undefined> {
     const { program, log } = this.#options;
-    const checked = await checkCommand(
-      commandOptions(command, '--health-command', program.working_directory),
-    );
+    const checked = await checkCommand(program.inContext(commandOptions(command, '--health-command')));
     if (!checked.ok) throw new Error(checked.text);
     let output = '';
     const pipes = await AppPipes.open(log, {

@@ -12,6 +12,7 @@ import type { ProgramCondition } from '../../../cluster/members/program-status.j
 import { describeProcesses, isStopped, processesWithOpen } from '../../../process/processes.js';
 import { isListening } from '../../proxy/dial.js';
 import { forStatus } from '../../common/for-status.js';
+import { ExposedPorts } from './exposed-ports.js';
 import { HealthCheck } from './health-check.js';
 import { LOOPBACK_HOSTS, PortOwner, portsOf, socketsAt, type LoopbackHost } from './port-owner.js';
 import type { Program } from '../process/supervisor.js';
@@ -55,6 +56,7 @@ interface Port {
 export class ProgramHealth {
   readonly #options: ProgramHealthOptions;
   readonly #ports: readonly Port[];
+  readonly exposed: ExposedPorts;
   /** Consecutive checks in which the program was stopped by a signal that this node did not send. */
   #stopped_checks = 0;
   /** When the program last started, listened or wrote to its database. */
@@ -80,6 +82,7 @@ export class ProgramHealth {
       host: undefined,
       is_foreign: false,
     }));
+    this.exposed = new ExposedPorts(ports, () => program.serverPids(), options.log);
     void this.#watch();
   }
 
@@ -237,6 +240,7 @@ export class ProgramHealth {
       this.#user_check ??= new HealthCheck({ settings, program, host, log, onChange });
     }
     this.#has_listened ||= this.is_listening;
+    if (this.is_listening) void this.exposed.poll(performance.now());
     if (this.is_listening || program.is_suspended) this.#progress_ms = performance.now();
   }
 

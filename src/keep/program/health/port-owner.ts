@@ -6,10 +6,12 @@
  * The listening sockets come from `/proc/net/tcp` and `tcp6`, and are matched with the descriptors of the
  * program's processes. Several sockets can share a port, and the program must have all of them.
  */
+import { SocketAddress } from 'node:net';
 import { linesOf } from '../../common/lines.js';
 import { markOf } from '../../../process/process-tags.js';
 import { openFilesOf, processInfo } from '../../../process/processes.js';
 import { ProcessTree } from '../../../process/process-tree.js';
+import { plainHost } from '../../../net/common/hosts.js';
 import { hasAddress } from '../../../net/common/local-address.js';
 
 /** The value of the state column for a listening socket. */
@@ -37,7 +39,7 @@ const ACCEPTED_BY = {
 } as const;
 
 /** Columns of `/proc/net/tcp`. */
-const SOCKET = { local: 1, state: 3, inode: 9 } as const;
+export const SOCKET = { local: 1, remote: 2, state: 3, inode: 9 } as const;
 
 /**
  * The kernel searches its table of all connections for as many rows as are read, so each read asks for one.
@@ -163,11 +165,24 @@ export function socketsAt(port: number, host: LoopbackHost): string[] {
   return [];
 }
 
+/** Returns the columns of every listening TCP socket. */
+export function listeningSockets(): string[][] {
+  return ['tcp', 'tcp6'].flatMap((table) => [...listeningIn(linesOf(`/proc/self/net/${table}`, ROW_BYTES))]);
+}
+
+/** `/proc` prints an address as 32-bit words, which are little-endian on all supported machines. */
+export function endpointIn(column = ''): { readonly host: string; readonly port: number } {
+  const [words = '', port = ''] = column.split(':');
+  const bytes = Buffer.from(words, 'hex').swap32();
+  const address = bytes.toString('hex').replaceAll(/.{4}(?=.)/g, '$&:');
+  const host = bytes.length === 4 ? bytes.join('.') : new SocketAddress({ address, family: 'ipv6' }).address;
+  return { host: plainHost(host), port: Number.parseInt(port, 16) };
+}
+
 /** Returns the TCP ports on which the processes listen, at any address, in ascending order. */
 export function portsOf(pids: readonly number[]): number[] {
   const sockets = new Set(pids.flatMap((pid) => openFilesOf(pid) ?? []));
-  const ports = ['tcp', 'tcp6']
-    .flatMap((table) => [...listeningIn(linesOf(`/proc/self/net/${table}`, ROW_BYTES))])
+  const ports = listeningSockets()
     .filter((row) => sockets.has(`socket:[${row[SOCKET.inode]}]`))
     .map((row) => Number.parseInt(row[SOCKET.local]?.split(':')[1] ?? '', 16));
   return [...new Set(ports)].sort((a, b) => a - b);

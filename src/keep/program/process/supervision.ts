@@ -34,6 +34,8 @@ export interface HealthCheckSettings {
 export interface Supervision {
   readonly stop_timeout_ms: number;
   readonly pre_start?: string | undefined;
+  /** Variables that the program and its commands get in addition to the node's, or in their place. */
+  readonly variables?: Readonly<Record<string, string>> | undefined;
   /** The address under which users reach the program. */
   readonly public_url?: string | undefined;
   readonly health?: HealthCheckSettings | undefined;

@@ -78,8 +78,8 @@ interface StartHooks {
  */
 const LAST_OUTPUT_MS = 100;
 
-export function commandOptions(command: string, flag: string, cwd?: string): CommandOptions {
-  return { command, flag, cwd, ownCommands: {}, env: process.env };
+export function commandOptions(command: string, flag: string): CommandOptions {
+  return { command, flag, ownCommands: {}, env: process.env };
 }
 
 export class Program {
@@ -144,7 +144,16 @@ export class Program {
   }
 
   #check(command: CommandOptions): Promise<CheckedCommand> {
-    return checkCommand({ ...command, cwd: this.working_directory });
+    return checkCommand(this.inContext(command));
+  }
+
+  /** Gives a command the program's working directory and variables. */
+  inContext(command: CommandOptions): CommandOptions {
+    return {
+      ...command,
+      cwd: this.working_directory,
+      env: { ...command.env, ...this.supervision.variables },
+    };
   }
 
   #isInit(command: CommandOptions, file: string): boolean {
@@ -244,7 +253,11 @@ export class Program {
 
   #launch(launch: Launch): SupervisedProcess {
     // PYTHONUNBUFFERED makes the output of Python programs appear in the log immediately.
-    const env = { PYTHONUNBUFFERED: '1', ...inheritedEnvironment(this.#run), ...launch.user?.env };
+    const env = {
+      PYTHONUNBUFFERED: '1',
+      ...inheritedEnvironment(this.inContext(this.#run)),
+      ...launch.user?.env,
+    };
     const cwd = this.working_directory ?? replacedWorkingDirectory();
     const started = new SupervisedProcess({ ...launch, env, cwd, database: this.#database, log: this.#log });
     if (this.is_suspended) started.suspend();

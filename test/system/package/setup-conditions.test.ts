@@ -1,0 +1,163 @@
+import { isDeepStrictEqual } from 'node:util';
+import { expect } from 'chai';
+import fc from 'fast-check';
+import {
+  bootWithProbe,
+  conditionsAt,
+  DATA,
+  PROBE,
+  removeProbe,
+  SETUP,
+  startProbe,
+  type Conditions,
+} from './systems/probe.js';
+import { describeSystems, useSite, type System } from './systems/systems.js';
+
+/**
+ * Starts a probe under systemd with a unit, and again after `paxosd setup`. The two runs may differ only in
+ * what the plan has named.
+ */
+
+const PACKAGED_UNITS = ['mosquitto', 'postgresql@', 'radicale', 'redis-server'];
+const SEEDED_UNITS = 8;
+
+/** These identify one run of a unit, so only their presence is compared. */
+const RUN_VARIABLES = ['INVOCATION_ID', 'JOURNAL_STREAM', 'SYSTEMD_EXEC_PID'];
+
+const LIMIT_SETTINGS: Readonly<Record<string, string>> = {
+  'Max open files': 'LimitNOFILE',
+  'Max core file size': 'LimitCORE',
+  'Max processes': 'LimitNPROC',
+};
+
+/** Each of these would stop the node or its launcher. */
+const VARIABLES_FILE = String.raw`LOG_LEVEL=WARNING
+NODE_OPTIONS=--require=/missing.js
+# A comment
+  SPACED = two words
+QUOTED="say \"hi\", it's \$HOME"
+SINGLE='a\b
+c'
+CONTINUED=one\
+two`;
+
+/** A seeded unit has one line of each row. */
+const CHOICES: readonly (readonly string[])[] = [
+  ['', 'User=probe', 'User=root', 'User=probe\nGroup=redis\nSupplementaryGroups=adm'],
+  ['', 'WorkingDirectory=~', `WorkingDirectory=${DATA}`, 'WorkingDirectory=-/opt'],
+  ['', 'UMask=0077', 'UMask=0002'],
+  ['', 'LimitNOFILE=512', 'LimitSTACK=4M\nLimitCORE=1M', 'LimitMEMLOCK=32K'],
+  [
+    '',
+    'Environment="PATH=/opt/venv/bin"',
+    String.raw`Environment="A=two words" 'B=say "hi"' C=100%% D=$x\\y E=\u00a0é HOME=/opt`,
+    'Environment=A=1 \\\n\n# The directory for the socket\nRuntimeDirectory=probe',
+  ],
+  [
+    '',
+    'EnvironmentFile=/etc/default/probe',
+    'EnvironmentFile=-/etc/absent\nEnvironmentFile=/etc/default/prob*',
+  ],
+  ['', 'UnsetEnvironment=LOGNAME A NOTIFY_SOCKET', 'PassEnvironment=FROM_MANAGER'],
+  [
+    '',
+    'StateDirectory=probe\nLogsDirectory=probe',
+    'NoNewPrivileges=yes\nPrivateTmp=yes',
+    'Requires=absent.service',
+  ],
+  [
+    `ExecStart=${PROBE}`,
+    String.raw`ExecStart=${PROBE} "two words" "" '{"motd":"say \\"hi\\""}' "it's \\\\" 100%% %n "a\u00a0b" \;`,
+    `ExecStart=${PROBE} $SPACED \${QUOTED} $$HOME last`,
+    'ExecStart=python3 /opt/probe.py',
+  ],
+];
+
+/** Returns the name by which the plan must mention each difference. */
+function differences(before: Conditions, after: Conditions): string[] {
+  const differing = (one: object, other: object): string[] =>
+    Object.keys({ ...one, ...other }).filter(
+      (name) => !isDeepStrictEqual(Reflect.get(one, name), Reflect.get(other, name)),
+    );
+  const isOfRun = (name: string): boolean =>
+    RUN_VARIABLES.includes(name) && name in before.variables && name in after.variables;
+  return [
+    ...(before.arguments[0] === after.arguments[0] ? [] : ['zeroth argument']),
+    ...differing(before.variables, after.variables).filter((name) => !isOfRun(name)),
+    ...differing(before.limits, after.limits).map((name) => LIMIT_SETTINGS[name] ?? name),
+  ];
+}
+
+describeSystems('a program after paxosd setup', () => {
+  const site = useSite();
+  let system: System;
+
+  before(async () => {
+    system = await bootWithProbe(site(), 1);
+    await system.write('/etc/default/probe', VARIABLES_FILE);
+    await system.run('chmod 600 /etc/default/probe; systemctl set-environment FROM_MANAGER=yes');
+  });
+  beforeEach(() => removeProbe(system));
+
+  async function compare(settings: string): Promise<void> {
+    await startProbe(system, settings);
+    const before = await conditionsAt(system, '127.0.0.1:8000');
+    const output = await system.run(SETUP);
+    const after = await conditionsAt(system, '127.0.0.1:18000');
+    const fixed = ({ rows, arguments: words, directory, identity, umask }: Conditions): unknown[] => [
+      ...[rows, words.slice(1), directory, identity, umask],
+    ];
+    expect(fixed(after), settings).to.eql(fixed(before));
+    // The points at the top of the configuration end at its first empty line.
+    const points = /^# Derived from.*\n(#.*\n)+/m.exec(output)![0].replaceAll(/\s*\n#\s+/g, ' ');
+    for (const name of differences(before, after)) {
+      expect(points, settings).to.match(new RegExp(`\\b${name}\\b`));
+    }
+    const of_node = await system.run(
+      'cat /proc/$(systemctl show --value --property MainPID paxosd@probe)/environ',
+    );
+    expect(of_node).not.to.match(/(^|\0)(LOG_LEVEL|NODE_OPTIONS|A)=|venv/);
+  }
+
+  for (const unit of PACKAGED_UNITS) {
+    it(`runs as it did with the settings of ${unit}.service`, async () => {
+      const section = await system.run(
+        `sed -n '/^\\[Service]/,/^\\[Install]/p' /lib/systemd/system/${unit}.service`,
+      );
+      // The probe takes the place of the commands, and does not notify systemd or fork.
+      const settings = section.split('\n').filter((line) => !/^(\[|Exec|NoExec|Type=|PIDFile=)/.test(line));
+      await compare([...settings, `ReadWritePaths=${DATA}`, `ExecStart=${PROBE}`].join('\n'));
+    });
+  }
+
+  // The first units cover every line, whatever the seed selects.
+  const covering = [0, 1, 2, 3].map((i) => CHOICES.map((lines) => lines[i % lines.length]));
+  const rows = fc.tuple(...CHOICES.map((lines) => fc.constantFrom(...lines)));
+  for (const [i, lines] of [...covering, ...fc.sample(rows, { seed: 1, numRuns: SEEDED_UNITS })].entries()) {
+    it(`runs as it did with combination ${i + 1} of settings`, () => compare(lines.join('\n')));
+  }
+
+  it("gives its commands the variables, and applies a change of the unit's file at the next restart", async () => {
+    const record = (prefix: string, file: string): string =>
+      `ExecStartPre=${prefix}/bin/sh -c 'echo "$$0 $$LOG_LEVEL $$HOME $$RUNTIME_DIRECTORY $$(/bin/id -un)" > ${file}' \${SPACED}`;
+    const recorded = (): Promise<string> => system.run('cat /run/probe/root /run/probe/user');
+    const settings = [
+      'User=probe',
+      'RuntimeDirectory=probe',
+      'Environment=PATH=/opt/venv/bin',
+      'EnvironmentFile=/etc/default/probe',
+    ];
+    const commands = [record('+', '/run/probe/root'), record('', '/run/probe/user'), `ExecStart=${PROBE}`];
+    await startProbe(system, [...settings, ...commands].join('\n'));
+    const before = await recorded();
+    await system.run(SETUP);
+    expect(await recorded())
+      .to.equal(before)
+      .and.include('two words WARNING /opt/home /run/probe root');
+    const exec = 'paxosd exec --config /etc/paxosd/probe.yaml -- /usr/bin/printenv LOG_LEVEL';
+    expect(await system.run(exec)).to.equal('WARNING\n');
+    expect(await system.run('paxosd setup probe --export')).to.include('"/etc/default/probe"]');
+    await system.run('sed -i s/WARNING/ERROR/ /etc/default/probe; systemctl restart paxosd@probe');
+    expect((await conditionsAt(system, '127.0.0.1:18000')).variables['LOG_LEVEL']).to.equal('ERROR');
+  });
+});

@@ -1,0 +1,183 @@
+import { expect } from 'chai';
+import { codeBlocks, readText } from '../../project/docs/markdown.js';
+import { bootWithProbe, conditionsAt, DATA, PROBE, removeProbe, SETUP, startProbe } from './systems/probe.js';
+import { describeSystems, useSite, type System } from './systems/systems.js';
+
+/** Makes `paxosd setup` fail, or interrupts it, while it replaces a service. */
+
+const UNIT = `User=probe\nEnvironment=MODE=test\nExecStart=${PROBE}`;
+
+/**
+ * Takes the place of a program. After the call that /root/last names, it fails, or sends the signal in
+ * /root/fault to `paxosd setup`.
+ */
+const SABOTEUR = `#!/bin/bash
+PATH=/usr/sbin:/usr/bin "\${0##*/}" "$@" || exit
+[[ -e /root/last && "\${0##*/} $*" = $(< /root/last)* ]] || exit 0
+rm /root/last
+[[ $(< /root/fault) = failure ]] && exit 1
+kill -$(< /root/fault) $PPID`;
+
+const SABOTAGED_PROGRAMS = '/usr/local/bin/{paxosd,systemctl,sync}';
+
+const STEPS = [
+  'systemctl start paxosd-check',
+  'systemctl stop',
+  'systemctl mask',
+  'sync',
+  'paxosd init',
+  'systemctl enable',
+  'systemctl start --no-block',
+];
+
+describeSystems('paxosd setup of a service', () => {
+  const site = useSite();
+  let system: System;
+
+  before(async () => {
+    system = await bootWithProbe(site(), 1);
+    await system.write('saboteur', SABOTEUR);
+  });
+  beforeEach(async () => {
+    await system.run(`rm -f ${SABOTAGED_PROGRAMS}`);
+    await removeProbe(system);
+  });
+
+  async function errorOf(script: string): Promise<string> {
+    const { code, stdout, stderr } = await system.attempt(script);
+    expect(code, stdout).to.not.equal(0);
+    return stderr.replaceAll(/\s+/g, ' ');
+  }
+
+  async function sabotage(step: string, fault: string): Promise<string> {
+    await system.run(`for path in ${SABOTAGED_PROGRAMS}; do install saboteur $path; done
+      echo '${step}' > last; echo ${fault} > fault`);
+    const error = await errorOf(`/usr/bin/${SETUP} --allow-exposed`);
+    await system.run(`test ! -e last; rm ${SABOTAGED_PROGRAMS}`);
+    return error;
+  }
+
+  async function expectOriginal(rows = 1): Promise<void> {
+    const found = await conditionsAt(system, '127.0.0.1:8000');
+    expect(found.rows).to.equal(rows);
+    expect(found.variables).not.to.have.property('PAXOSD_KEPT');
+    expect(await system.run('systemctl is-enabled probe')).to.equal('enabled\n');
+    expect((await system.attempt('systemctl is-enabled paxosd@probe')).stdout).to.equal('disabled\n');
+    await system.run(`test ! -e /var/lib/paxosd-probe; test ! -e ${DATA}.paxosd; test ! -e ${DATA}/.paxosd`);
+  }
+
+  const mainPid = (): Promise<string> => system.run('systemctl show --value --property MainPID probe');
+
+  it('does not stop it if the node could not write to the directory', async () => {
+    await startProbe(system, UNIT);
+    const pid = await mainPid();
+    await system.run('mkdir -p /var/lib/other');
+    const error = await errorOf(SETUP.replace(DATA, '/var/lib/other'));
+    expect(error).to.include('the node cannot write to /var/lib/other').and.include('was not stopped');
+    expect(await mainPid()).to.equal(pid);
+    await system.run(SETUP);
+  });
+
+  for (const fault of ['failure', 'INT']) {
+    it(`restores it after ${fault === 'INT' ? 'Ctrl-C' : 'a failure'} at each step, and then succeeds`, async () => {
+      await startProbe(system, UNIT, '/lib/systemd/system');
+      // Otherwise the program could accept clients before the command reacts to the last fault.
+      await system.run('touch /etc/probe-fails');
+      for (const step of STEPS) {
+        expect(await sabotage(step, fault), step).to.include('The cluster had acknowledged nothing');
+        await expectOriginal();
+        expect(await system.run('find /etc -type f -path "*paxosd*probe*"')).to.equal('');
+      }
+      await system.run(`rm /etc/probe-fails; ${SETUP}`);
+      expect((await conditionsAt(system, '127.0.0.1:18000')).rows).to.equal(1);
+    });
+  }
+
+  it('continues after it was killed at each step, and restores it if the program fails', async () => {
+    await startProbe(system, UNIT, '/lib/systemd/system');
+    await system.run('touch /etc/probe-fails');
+    for (const step of STEPS) await sabotage(step, 'KILL');
+    expect(await errorOf(SETUP))
+      .to.include('no licence for a cluster')
+      .and.include('was restored');
+    await expectOriginal();
+    // The next cluster must start with the service's later writes.
+    await system.run(`curl --fail 127.0.0.1:8000/add; rm /etc/probe-fails; ${SETUP}`);
+    expect((await conditionsAt(system, '127.0.0.1:18000')).rows).to.equal(2);
+  });
+
+  it('leaves a cluster alone that has served', async () => {
+    await startProbe(system, UNIT);
+    await system.run(`${SETUP}; curl --fail 127.0.0.1:18000/add`);
+    expect(await sabotage('sync', 'failure')).to.include(
+      'was not restored, because the program has accepted',
+    );
+    expect((await conditionsAt(system, '127.0.0.1:18000')).rows).to.equal(2);
+  });
+
+  it('restores a linked unit, and leaves the way back open after a success', async () => {
+    await startProbe(system, UNIT, '/opt');
+    await sabotage('paxosd init', 'failure');
+    await expectOriginal();
+    await system.run(`${SETUP}; test "$(systemctl is-enabled probe)" = linked
+      systemctl disable --now paxosd@probe; systemctl unmask probe; systemctl enable --now probe`);
+    expect((await conditionsAt(system, '127.0.0.1:8000')).rows).to.equal(1);
+  });
+
+  describe('that listens on all addresses', () => {
+    let second: System;
+
+    before(async () => {
+      second = await bootWithProbe(site(), 2);
+    });
+    beforeEach(async () => {
+      await removeProbe(second);
+      for (const one of [system, second]) {
+        await one.run('echo 0.0.0.0 8000 > /etc/probe-address');
+        await startProbe(one, UNIT);
+      }
+    });
+
+    const status = 'paxosd status';
+    const join = 'ssh root@10.0.0.1 paxosd setup probe --export | paxosd setup probe --import - --yes';
+
+    it('asks for a decision, and reports a client that bypasses the proxy', async () => {
+      expect(await errorOf(SETUP)).to.include('Decide on 0.0.0.0:8000');
+      await system.run(`${SETUP} --allow-exposed`);
+      await system.until(status, 'The program listens on 0.0.0.0:8000');
+      await second.run('curl --fail 10.0.0.1:8000/add');
+      await system.until(`${status} || true`, 'Clients bypass the proxy');
+    });
+
+    const fronts = (): string[] =>
+      codeBlocks(readText('docs/guides/existing-service.md'), 'sh').flatMap(
+        (block) => /--front (\S+)/.exec(block)?.[1]?.replaceAll('5232', '8000') ?? [],
+      );
+
+    for (const [i, title] of ['on another port', 'on the same port'].entries()) {
+      it(`keeps the clients' port on every machine, with the program ${title}`, async () => {
+        const front = fronts()[i]!;
+        const address = `echo 127.0.0.1 ${front.split('=')[1]} > /etc/probe-address`;
+        await system.run(`${address}; ${SETUP} --front ${front} --front-mode http`);
+        await second.run(`${address}; ${join}`);
+        await second.until('paxosd move-program 2 --config /etc/paxosd/probe.yaml');
+        for (const host of ['10.0.0.1', '10.0.0.2']) {
+          const { rows, variables } = await conditionsAt(second, `${host}:8000`);
+          expect([rows, variables['MODE']]).to.eql([1, 'test']);
+        }
+        expect(await system.run(status)).not.to.include('bypass');
+      });
+    }
+
+    it('is not restored once another machine has joined, even if that is down', async () => {
+      await system.run('touch /etc/probe-fails');
+      await sabotage('systemctl start --no-block', 'KILL');
+      await system.until('systemctl is-active paxosd@probe');
+      await second.run(join);
+      await second.run('systemctl stop paxosd@probe');
+      expect(await sabotage('sync', 'failure')).to.include('another machine has joined');
+      expect(await system.run('systemctl is-enabled paxosd@probe')).to.equal('enabled\n');
+      expect((await system.attempt('systemctl is-active probe')).stdout).to.equal('inactive\n');
+    });
+  });
+});
