@@ -170,7 +170,7 @@ describe('paxosd setup', function () {
     it('only the remaining steps after an interruption', () => {
       const stopped = { ...RUNNING, is_running: false, is_retired: true };
       const retired = { ...WITH_SERVICE, ...WITH_FILES, original: stopped };
-      expect(plan('create', SERVICE, retired)).to.eql([INIT, ...ENABLE]);
+      expect(plan('create', SERVICE, retired)).to.eql([SYNC, INIT, ...ENABLE]);
       expect(plan('create', SERVICE, { ...retired, data_directory: 'initialized' })).to.eql(ENABLE);
       const files = new Map([[PATHS.config, `# Another pid.\n${PROGRAM.files[0]!.text}`]]);
       const complete = { files, data_directory: 'initialized', is_enabled: true } as const;

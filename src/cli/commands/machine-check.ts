@@ -10,6 +10,7 @@ import { pathExists } from '../../common/file-io.js';
 import { OptionError } from '../../index.js';
 import { IgnoreRules } from '../../keep/fs/ignore.js';
 import { toBytePath } from '../../keep/fs/paths.js';
+import { statePathOf } from '../../keep/fs/state-directory.js';
 import { classifyKeepPaths, isDirectory, whyUnsupported } from '../../keep/program/paths/keep-paths.js';
 import { Program } from '../../keep/program/process/supervisor.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
@@ -48,8 +49,12 @@ function dataFault({ keep = [], keepIgnore = [] }: StartFlags): string | undefin
   if (directory === undefined || databases.includes(directory)) return undefined;
   const path = resolve(directory);
   try {
-    if (pathExists(path)) accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
-    else accessSync(dirname(path), constants.W_OK);
+    if (pathExists(path)) {
+      accessSync(path, constants.R_OK | constants.X_OK);
+      // The node stores its records beside the directory, or else inside it.
+      const records = statePathOf(resolveLinks(path));
+      accessSync(pathExists(records) ? records : dirname(records), constants.W_OK);
+    }
   } catch (error) {
     return (
       `--keep: the node cannot write to ${path}: ${describeError(error)}. ` +

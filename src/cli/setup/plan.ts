@@ -60,6 +60,8 @@ export function planOf(purpose: Purpose, installation: Installation, machine: Ma
     ...(is_new ? userSteps(installation, machine) : []),
     ...files.map((file): Step => ({ kind: 'file', file })),
     ...retirementSteps(name, machine.original),
+    // An interrupted attempt may have retired the service, but not yet durably.
+    ...(is_new && machine.original ? [syncStep([])] : []),
     ...(is_new && purpose === 'create' ? [command('paxosd', 'init', '--config', config, '--bootstrap')] : []),
     ...(machine.is_enabled ? [] : [command('systemctl', 'enable', unit)]),
     command('systemctl', 'daemon-reload'),
@@ -113,7 +115,7 @@ function retirementSteps(name: string, original: OriginalUnit | undefined): Step
   return [
     // A masked unit has no ExecStop, so it is stopped first.
     ...(is_running ? [check, command('systemctl', 'stop', id)] : []),
-    ...(is_retired ? [] : [command(...retirementCommand(id, is_local, link)), syncStep([])]),
+    ...(is_retired ? [] : [command(...retirementCommand(id, is_local, link))]),
   ];
 }
 

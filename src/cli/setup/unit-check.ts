@@ -57,7 +57,7 @@ export async function checkUnit(name: string): Promise<void> {
   const text = checkUnitText(name, await outputOf('systemctl', 'cat', node), await startPreCommands(node));
   try {
     await writeFile(outputPath(name), '', { mode: 0o600 });
-    await writeFile(path, text, { mode: 0o600 });
+    await writeFile(path, text);
     await runCommand(['systemctl', 'daemon-reload']);
     await runCommand(['systemctl', 'start', unit]).catch(async (error: unknown) => {
       throw await failureOf(name, unit, error);

@@ -138,7 +138,8 @@ describeSystems('paxosd setup of a service', () => {
       }
     });
 
-    const status = 'paxosd status';
+    // The command fails while a machine of the list has no node.
+    const status = 'paxosd status || true';
     const join = 'ssh root@10.0.0.1 paxosd setup probe --export | paxosd setup probe --import - --yes';
 
     it('asks for a decision, and reports a client that bypasses the proxy', async () => {
@@ -146,7 +147,7 @@ describeSystems('paxosd setup of a service', () => {
       await system.run(`${SETUP} --allow-exposed`);
       await system.until(status, 'The program listens on 0.0.0.0:8000');
       await second.run('curl --fail 10.0.0.1:8000/add');
-      await system.until(`${status} || true`, 'Clients bypass the proxy');
+      await system.until(status, 'Clients bypass the proxy');
     });
 
     const fronts = (): string[] =>
