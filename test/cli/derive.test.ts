@@ -15,7 +15,7 @@ import { servesHttp } from '../../src/cli/derive/ports.js';
 import { redactCommand } from '../../src/cli/derive/redaction.js';
 import { readProcess } from '../../src/cli/derive/running-process.js';
 import { findService, problemIn, serviceOf } from '../../src/cli/derive/service.js';
-import { SANDBOX_FILTERS, SANDBOX_SWITCHES } from '../../src/cli/derive/unit-settings.js';
+import { SANDBOX_FILTERS, SANDBOX_SWITCHES } from '../../src/cli/derive/setting-names.js';
 import { assignmentsIn } from '../../src/cli/derive/unit-file.js';
 import { splitWords } from '../../src/process/shell-words.js';
 import { readText } from '../project/docs/markdown.js';

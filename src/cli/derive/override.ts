@@ -16,7 +16,8 @@ import { comment, pathsFor, section, type DerivedFile } from './files.js';
 import { prefixed, preparationOf, privilegedCommand } from './preparation.js';
 import { redactCommand } from './redaction.js';
 import type { Service } from './service.js';
-import { copiedSettings, SANDBOX_FILTERS, SANDBOX_SWITCHES } from './unit-settings.js';
+import { SANDBOX_FILTERS, SANDBOX_SWITCHES } from './setting-names.js';
+import { copiedSettings } from './unit-settings.js';
 import type { Assignment } from './unit-file.js';
 import { declaredIn, type Unit, type UnitCommand } from './unit.js';
 

@@ -5,7 +5,6 @@ import { OptionError } from '../../index.js';
 import { markOf } from '../../process/process-tags.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { readProcess, type RunningProcess } from './running-process.js';
-import { isApplied } from './unit-settings.js';
 import { enclosingUnit, listIn, readProperties, readUnit, type Properties, type Unit } from './unit.js';
 
 export interface Service {
@@ -57,9 +56,7 @@ async function fromUnit(properties: Properties): Promise<Service> {
   if (isNodeUnit(id)) throw alreadyReplicated(id);
   const problem = problemIn(properties);
   if (problem !== undefined) throw new CommandFailure(`cannot derive a configuration: ${id} ${problem}`);
-  const main = await readProcess(Number(pid));
-  const unit = await readUnit(properties);
-  return serviceOf(main, { ...unit, assignments: unit.assignments.filter(isApplied) });
+  return serviceOf(await readProcess(Number(pid)), await readUnit(properties));
 }
 
 export function problemIn(properties: Properties): string | undefined {

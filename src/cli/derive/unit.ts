@@ -8,6 +8,7 @@ import { printable } from '../../common/logging.js';
 import { findProgram } from '../../process/app-command.js';
 import { splitWords } from '../../process/shell-words.js';
 import { CommandFailure } from '../terminal/failure.js';
+import { isApplied } from './setting-names.js';
 import { assignmentsIn, type Assignment } from './unit-file.js';
 
 /** The PATH that systemd gives a service. */
@@ -31,7 +32,7 @@ export interface Unit {
   readonly environment: readonly string[];
   /** The commands of `ExecStartPre`; undefined if systemd is too old to report their prefixes. */
   readonly start_pre: readonly UnitCommand[] | undefined;
-  /** The settings in the unit's files, in order. */
+  /** The settings in the unit's files that systemd applies, in order. */
   readonly assignments: readonly Assignment[];
 }
 
@@ -115,7 +116,7 @@ async function readAssignments(id: string): Promise<Assignment[]> {
   const texts = await Promise.all(
     [fragment, ...drop_ins].filter((path) => pathExists(path)).map((path) => readWholeText(path)),
   );
-  return texts.flatMap((text) => assignmentsIn(text, id));
+  return texts.flatMap((text) => assignmentsIn(text, id)).filter(isApplied);
 }
 
 /** systemd finds a program on its own fixed path, whereas the node would search the program's `PATH`. */

@@ -139,7 +139,8 @@ function addressIn(column: string | undefined): { readonly address: string; read
 
 /** Compares the columns as text, because most rows are of other ports. In a wildcard, every digit is 0. */
 function isAcceptedBy(listener: Row, connection: Row): boolean {
-  const [bound = '', local = ''] = [listener[SOCKET.local], connection[SOCKET.local]];
+  const bound = listener[SOCKET.local] ?? '';
+  const local = connection[SOCKET.local] ?? '';
   if (WITHOUT_CLIENT.has(connection[SOCKET.state]) || local.length !== bound.length) return false;
   return local.endsWith(bound.replace(/^0+:/, ':'));
 }
