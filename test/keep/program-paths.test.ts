@@ -72,6 +72,30 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
     change: `${UPGRADE}; rm -r v1`,
     expected: 'v2',
   },
+  ...Object.fromEntries(
+    Object.entries({
+      'a link to the release': ['true', UPGRADE, 'current/bin/app'],
+      'a link to that link': ['ln -s current/bin/app app', UPGRADE, 'app'],
+      'a link to its file': ['ln -s v1/bin/app app', 'ln -sfn v2/bin/app app', 'app'],
+      'a link to a directory of the release': ['ln -s v1/bin bin', 'ln -sfn v2/bin bin', 'bin/app'],
+    }).map(([name, [link, change = '', program]]): [string, Layout] => [
+      `is refused if --run alone reaches another release through ${name}`,
+      {
+        before: `${RELEASES}; touch v1/bin/app v2/bin/app; ${link}`,
+        change,
+        keep: 'v1/data',
+        run: `python3 TOP/${program}`,
+        expected: 'refused',
+      },
+    ]),
+  ),
+  'stays if the release in --run changes, but shares its data': {
+    before: SHARED,
+    change: UPGRADE,
+    keep: 'v1/data',
+    run: 'python3 TOP/current/app',
+    expected: 'unchanged',
+  },
   'stays if --keep is relative': {
     before: RELEASES,
     change: UPGRADE,

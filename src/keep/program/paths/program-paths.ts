@@ -28,6 +28,8 @@ const SEPARATORS = /[\s='":?,]+/;
 interface Route extends PathAlias {
   /** The path of the working directory in the terms of `configured`, such as `/srv/current`. */
   readonly start?: string;
+  /** A link to a file. `path` then starts in the directory of that file, wherever the link leads by then. */
+  readonly beside?: string;
 }
 
 export interface ProgramPlace {
@@ -81,8 +83,12 @@ export class ProgramPaths {
 
   #aliasesFrom(directory: string): PathAlias[] {
     // `join` would remove a leading `..` together with the last name, although that may be a link.
+    const from = (base: string, path: string): string => (isAbsolute(path) ? path : `${base}/${path}`);
     return this.#routes
-      .map(({ path, configured }) => ({ path: isAbsolute(path) ? path : `${directory}/${path}`, configured }))
+      .map(({ path, configured, beside }) => {
+        const base = beside === undefined ? directory : dirname(tryResolveLinks(from(directory, beside)));
+        return { path: from(base, path), configured };
+      })
       .filter(({ path, configured }) => ![configured, tryResolveLinks(configured)].includes(resolve(path)));
   }
 }
@@ -114,10 +120,42 @@ function routesFrom(own: string, configured: string): Route[] {
   return [];
 }
 
-/** Returns the paths in a command that lead to `configured`, also as the beginning of a longer path. */
+/**
+ * Returns the paths in a command that lead to `configured`, also as the beginning of a longer path. A program
+ * often finds its data beside its own file, so a link in the command that leads to a parent is a route too.
+ */
 function routesIn(command: string, configured: string): Route[] {
-  const paths = new Set(command.split(SEPARATORS).flatMap(prefixesOf));
-  return [...paths].filter((path) => isSamePlace(path, configured)).map((path) => ({ path, configured }));
+  const words = command.split(SEPARATORS);
+  const direct = words.flatMap(prefixesOf).filter((path) => isSamePlace(path, configured));
+  const links = words
+    .filter((word) => word !== '')
+    .flatMap((word) => spellingsOf(word).flatMap(prefixesOf))
+    .filter((path) => targetOf(path) !== undefined);
+  // A link among the replicated files is the program's own data.
+  const outside = links.filter(
+    (link) => !isWithin(tryResolveLinks(dirname(link)), tryResolveLinks(configured)),
+  );
+  return [
+    ...[...new Set(direct)].map((path) => ({ path, configured })),
+    ...[...new Set(outside)].flatMap((link) => routeThrough(link, configured) ?? []),
+  ];
+}
+
+/** Returns the route from a link to `configured`, if the link leads into a parent of it or just below one. */
+function routeThrough(link: string, configured: string): Route | undefined {
+  const leads_to_directory = isSameDirectory(link, link);
+  const directory = leads_to_directory ? link : dirname(tryResolveLinks(link));
+  for (const up of ['.', '..']) {
+    for (const spelling of spellingsOf(configured)) {
+      const parent = prefixesOf(spelling).find((prefix) => isSameDirectory(prefix, `${directory}/${up}`));
+      if (parent === undefined || parent === '/') continue;
+      const path = join(up, relative(parent, spelling));
+      return leads_to_directory
+        ? { path: `${link}/${path}`, configured }
+        : { path, configured, beside: link };
+    }
+  }
+  return undefined;
 }
 
 /** Returns `path`, and the results of replacing its links by their targets, one at a time from the left. */
