@@ -5,6 +5,7 @@
  */
 import type { Member } from './events.js';
 import { LostEpochs } from './lost-epochs.js';
+import { RestartLimit } from './restart-limit.js';
 
 /** A program that becomes unhealthy again within this time of a restart fails over. */
 export const RELAPSE_MS = 600_000;
@@ -12,6 +13,7 @@ export const RELAPSE_MS = 600_000;
 export class LocalFailures {
   readonly #now_ms: () => number;
   readonly lost_epochs: LostEpochs;
+  readonly restart_limit: RestartLimit;
   /** Why the program failed when it last ran here; undefined once it has served again. */
   program: string | undefined;
   /** Why the last preparation failed here; undefined once the program serves on any node. */
@@ -24,6 +26,7 @@ export class LocalFailures {
     this.#start_timeout_ms = start_timeout_ms;
     this.#now_ms = now_ms;
     this.lost_epochs = new LostEpochs(now_ms);
+    this.restart_limit = new RestartLimit(now_ms);
   }
 
   /** Doubles after each timeout, so that a slow program starts eventually. */
