@@ -129,7 +129,8 @@ export const LOG_CODES = {
     'A link leads out of the directory, a database is on a network file system, or scrubbing has found a change that no cut had noticed.',
   'keep-watches': 'The directory uses most or all of the available inotify watches.',
   'keep-calls': "A reminder that the program's outgoing mail and calls are not buffered.",
-  'keep-drill': 'The primary killed the program at the request of `paxosd drill`.',
+  'keep-drill':
+    'The primary killed the program at the request of `paxosd drill` or `paxosd move-program --force`.',
   'keep-ended': 'The program exited.',
   'keep-failed': 'An operation needed to run the program failed, or its start timed out.',
   'keep-failed-over':

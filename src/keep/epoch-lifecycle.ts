@@ -140,6 +140,10 @@ export class EpochLifecycle {
   ): Promise<void> {
     if (!isWanted()) return;
     this.close('superseded');
+    if (this.#node.failures.restart_limit.problem !== undefined) {
+      this.#node.dispatch({ type: 'unprepared', epoch: number });
+      return;
+    }
     try {
       if (entryFormatOf(this.#node.state().epochs) === 'changesets') {
         await convertEpoch(peers, isWanted, () => this.#node.dispatch({ type: 'convert' }));
@@ -175,6 +179,9 @@ export class EpochLifecycle {
       // only counts towards the program's failures, as every `lost-track` does.
       const is_wrong_path = error instanceof KeepError && error.code === 'bypassed';
       if (!is_wrong_path) this.#node.failures.lost_epochs.note(describeError(error));
+      const { restart_limit } = this.#node.failures;
+      restart_limit.onLostEpoch(describeError(error), this.#node.data.set_aside_copies);
+      if (restart_limit.problem !== undefined) log('error', 'keep-failed', restart_limit.problem);
       this.#node.data.migration.abandon();
       this.#node.dispatch({ type: 'lost-track' });
     };

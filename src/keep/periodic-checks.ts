@@ -43,6 +43,8 @@ export interface CheckedNode extends LifecycleNode {
   readonly proxy: ProgramProxy;
   readonly exec: ExecServer;
   readonly reporter: ProgramReporter;
+  /** See `ServiceSample`. */
+  readonly paused_ms: () => number;
   readonly switchOver: (to: Member) => Promise<void>;
 }
 
@@ -134,7 +136,7 @@ export class PeriodicChecks {
     const text = JSON.stringify(members);
     if (text !== this.#members_text) this.#node.dispatch(members);
     this.#members_text = text;
-    this.#leaveSlowDisk(eligible);
+    this.#leaveIfSlow(eligible);
     candidates.followPrimary(epochs);
     peers.raiseFormat();
     if (this.#node.data.has_hung_volume) this.#leaveHungVolume(eligible[0]);
@@ -151,14 +153,17 @@ export class PeriodicChecks {
     );
   }
 
-  #leaveSlowDisk(eligible: readonly Member[]): void {
+  #leaveIfSlow(eligible: readonly Member[]): void {
     const { primary, epochs } = this.#node.state();
     if (primary === undefined) return;
     const to = this.#cluster.failovers.pollSlowness(epochs, {
-      primary,
+      stage: primary.stage,
       eligible,
       is_serving: this.#node.reporter.is_serving,
-      longestWait_ms: () => Math.max(this.#node.gate.longest_wait_ms, this.#node.proxy.longest_unanswered_ms),
+      paused_ms: this.#node.paused_ms(),
+      gate_wait_ms: this.#node.gate.longest_wait_ms,
+      has_slow_disk: this.#cluster.peers.has_slow_disk,
+      programWait_ms: () => this.#node.proxy.longest_unanswered_ms,
     });
     // A switchover that is already in progress retains its target.
     const is_moving = primary.target !== undefined || this.#node.proxy.is_draining;

@@ -19,6 +19,7 @@ import {
   type Epochs,
   type LogContents,
 } from './common/log-entries.js';
+import { setAsideDirectories } from './checkout/displaced.js';
 import { Eligibility } from './eligibility.js';
 import type { Candidates } from './primary/candidates.js';
 import { DatabaseNames } from './databases/node/database-names.js';
@@ -569,6 +570,14 @@ export class ProgramData {
     }
     const stored = this.#contents === 'databases' && { bytes: this.#databases.bytes };
     return { file, volume_problem, in_use, set_aside: this.#active_databases?.set_aside, ...stored };
+  }
+
+  /** The number of `before-N` copies on this machine. */
+  get set_aside_copies(): number {
+    const { directory, set_aside } = this.status;
+    // Further directories are created inside the last one.
+    const nested = directory?.set_aside.flatMap((path) => forStatus(() => setAsideDirectories(path), []));
+    return (directory?.set_aside.length ?? 0) + (nested?.length ?? 0) + (set_aside?.files ?? 0);
   }
 
   get copy(): ProgramReport['copy'] {

@@ -42,7 +42,7 @@ import { JoinedCluster } from './primary/joined-cluster.js';
 import { LocalFailures } from './primary/local-failures.js';
 import { LogClient } from './primary/log-client.js';
 import { DEFAULT_GRACE_MS } from './primary/primary-monitor.js';
-import { isAbandoned } from './primary/state-machine.js';
+import { isAbandoned, mayCrash } from './primary/state-machine.js';
 import { newProgramState, timeoutsFor, type ProgramState } from './primary/state.js';
 import { ProgramData, type DataSettings } from './program-data.js';
 import { ProgramReporter } from './program-reporter.js';
@@ -112,6 +112,8 @@ export class ProgramManager {
   #state: ProgramState = newProgramState(0);
   /** See `Demand.inputs`. */
   #inputs = 0;
+  /** When the last `pause` effect was executed. */
+  #pause_began_ms = 0;
   #events: ProgramEvent[] = [];
   #is_stopping = false;
   #is_handed_over = false;
@@ -201,6 +203,7 @@ export class ProgramManager {
       proxy: this.#proxy,
       exec: this.#exec,
       reporter: this.#reporter,
+      paused_ms: () => this.#paused_ms,
       switchOver: (to: Member) => this.#switchOver(cluster, to),
     };
     return new PeriodicChecks({ ...this.#options, grace_ms: this.#grace_ms }, node, cluster);
@@ -271,12 +274,15 @@ export class ProgramManager {
       copy: () => this.#data.copy,
       fileBytes: () => this.#data.bytes,
       isProxyFull: () => this.#proxy.limits.is_at_connection_limit,
+      proxyWait_ms: () => Math.max(this.#paused_ms, this.#gate.longest_wait_ms, this.#proxy.tunnel_delay_ms),
       retainedPrimary: () => (cluster.failovers.monitor.verdict ? undefined : this.#state.epochs.node),
       onChange: () => checks.wake(),
       moveTo: (target) => this.#switchOver(cluster, target),
-      crashTo: (to) => {
-        this.#stats.crashedForDrill(to.node);
+      crashTo: (to, cause) => {
+        if (!mayCrash(this.#state)) return false;
+        this.#stats.crashed(to.node, cause);
         this.#dispatch({ type: 'crash', to });
+        return true;
       },
       stop: () => this.#stop(cluster, checks),
       acceptTunnel: (socket) => this.#proxy.acceptTunnel(socket),
@@ -322,6 +328,10 @@ export class ProgramManager {
 
   get #grace_ms(): number {
     return this.#graceWith(this.#cluster?.peers);
+  }
+
+  get #paused_ms(): number {
+    return this.#state.primary?.is_paused === true ? performance.now() - this.#pause_began_ms : 0;
   }
 
   get #epoch(): PrimaryEpoch | undefined {
@@ -386,6 +396,7 @@ export class ProgramManager {
       case 'start':
         return this.#lifecycle.start();
       case 'pause':
+        this.#pause_began_ms = performance.now();
         return this.#program.suspend();
       case 'resume':
         this.#data.pauses.endPause(() => this.#program.resume());

@@ -103,7 +103,12 @@ export class ProgramReporter {
 
   /** Why the program must not run here. */
   get #ineligible(): Condition | undefined {
-    return this.#components.data.ineligible ?? conditionIf('epoch-unreadable', this.#view().epoch_problem);
+    const { data, failures } = this.#components;
+    return (
+      data.ineligible ??
+      conditionIf('epoch-unreadable', this.#view().epoch_problem) ??
+      conditionIf('restart-loop', failures.restart_limit.problem)
+    );
   }
 
   get #findings(): Findings {
@@ -165,6 +170,10 @@ export class ProgramReporter {
       ...(state.primary?.is_stalled === true && { is_stalled: true }),
       ...(this.#is_serving && !proxy.has_local_dial_failed && { reaches_program: true }),
       ...(this.#options.is_last_resort && { is_last_resort: true }),
+      ...(state.last_crashed_epoch > 0 && {
+        crashed: state.last_crashed_epoch,
+        successor: state.crash_successor,
+      }),
       ...(!this.#first_run.has_served && { is_untried: true }),
     });
   }

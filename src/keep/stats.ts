@@ -37,10 +37,11 @@ export class Stats {
     this.problem = undefined;
   }
 
-  /** Counts and logs a kill for `paxosd drill`. */
-  crashedForDrill(successor: number): void {
-    this.log('info', 'keep-drill', `killing the program for a drill; member ${successor} starts it next`);
-    this.#drill_crashes++;
+  /** Logs a kill for `paxosd drill` or `paxosd move-program --force`, and counts the former. */
+  crashed(successor: number, cause: 'drill' | 'force'): void {
+    const purpose = cause === 'drill' ? 'a drill' : 'a forced move';
+    this.log('info', 'keep-drill', `killing the program for ${purpose}; member ${successor} starts it next`);
+    if (cause === 'drill') this.#drill_crashes++;
   }
 
   /** Records how long output waited in the output gate. */

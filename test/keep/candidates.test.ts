@@ -302,6 +302,12 @@ describe('keep, candidates for primary', () => {
       return candidates.eligible({ ...NO_EPOCH, has_files }).map(({ node }) => node);
     };
 
+    it('prefers the successor that a primary has appointed when it ended the current epoch', () => {
+      const primary = { node: NO_EPOCH.node, is_failing: true, successor: 3 };
+      expect(eligible(true, {}, { ...primary, crashed: NO_EPOCH.epoch }, {})).to.eql([3, 1]);
+      expect(eligible(true, {}, { ...primary, crashed: NO_EPOCH.epoch + 1 }, {})).to.eql([1, 3]);
+    });
+
     it('starts first on a member that has the database, and nowhere if two databases differ', () => {
       expect(eligible(false, {}, {}, {})).to.deep.equal([1, 2, 3]);
       expect(eligible(false, {}, { file: 'a' }, { file: 'a' })).to.deep.equal([2, 3]);

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { VoterContact } from '../../src/cluster/members/program-status.js';
 import { clientId } from '../../src/core/types/ids.js';
-import { SlowPrimary } from '../../src/keep/primary/slow-primary.js';
+import { SlowPrimary, type ServiceSample } from '../../src/keep/primary/slow-primary.js';
 
 const POLL_MS = 500;
 const REPORT = { session: clientId(7), runs: 0, fronts: '', file: '', is_failing: false };
@@ -9,7 +9,8 @@ const REPORT = { session: clientId(7), runs: 0, fronts: '', file: '', is_failing
 /** The differences from a cluster of three in which only the primary, node 1, is slow, and requests wait. */
 interface Situation {
   readonly wait_ms?: number;
-  readonly is_paused?: boolean;
+  /** See `ServiceSample`. */
+  readonly service?: Partial<ServiceSample>;
   readonly is_pair?: boolean;
   /** By node, from the primary on. */
   readonly voters?: readonly Partial<VoterContact>[];
@@ -20,33 +21,34 @@ interface Situation {
 
 class Primary {
   readonly policy = new SlowPrimary({ grace_ms: 5_000, silence_ms: 400, heartbeat_ms: 200 });
+  /** The reason of the last decision. */
+  reason = '';
   #now_ms = 0;
 
   /** Returns the time until the switchover and its target; undefined if there is none within `ms`. */
   run(ms: number, situation: Situation = {}): [after_ms: number, to: number] | undefined {
-    const {
-      wait_ms = 3_000,
-      is_paused = false,
-      is_pair = false,
-      eligible = [1, 2, 3],
-      moves = [],
-    } = situation;
+    const { wait_ms = 3_000, is_pair = false, eligible = [1, 2, 3], moves = [] } = situation;
     const voters = (is_pair ? [1, 2] : [1, 2, 3]).map((node) => ({
       ...{ node, report: REPORT, idle_ms: 0, is_rejected: false, is_isolated: false, silent_peers: [] },
-      ...{ is_slow: node === 1, flush_ms: 0, ...situation.voters?.[node - 1] },
+      ...{ is_slow: node === 1, is_delayed: false, flush_ms: 0, ...situation.voters?.[node - 1] },
     }));
     const epochs = { epoch: 3, node: 1, session: 7 };
     const cluster = { epochs, voters, leadership: 'other', is_pair, is_refusing: false } as const;
     for (let elapsed_ms = POLL_MS; elapsed_ms <= ms; elapsed_ms += POLL_MS) {
       this.#now_ms += POLL_MS;
-      const to = this.policy.poll(this.#now_ms, cluster, {
-        primary: { stage: 'running', is_paused },
+      const decision = this.policy.poll(this.#now_ms, cluster, {
+        stage: 'running',
         is_serving: true,
-        longestWait_ms: () => wait_ms,
+        paused_ms: 0,
+        gate_wait_ms: wait_ms,
+        has_slow_disk: false,
+        programWait_ms: () => 0,
         eligible: eligible.map((node) => ({ node, session: 7 })),
         failovers: moves.map((epoch) => ({ epoch, from: 2, to: 1, cause: 'slow', at_ms: 0, waited_ms: 0 })),
+        ...situation.service,
       });
-      if (to !== undefined) return [elapsed_ms, to.node];
+      this.reason = decision.reason;
+      if (decision.action === 'switch-over') return [elapsed_ms, decision.to.node];
     }
     return undefined;
   }
@@ -55,31 +57,53 @@ class Primary {
 const FAILED = { report: { ...REPORT, problem: 'its port is in use' } };
 const UNFINISHED = { report: { ...REPORT, problem: 'it is writing its files', is_warning: true } };
 
+const LONG_REQUEST = { programWait_ms: () => 30_000 };
+
 describe('keep, a slow primary', () => {
   for (const [title, situation, expected] of [
-    ['requests wait', {}, [19_500, 2]],
-    ['requests wait in a pair', { is_pair: true }, [19_500, 2]],
-    ['its program stays paused', { wait_ms: 0, is_paused: true }, [20_500, 2]],
-    ['the program would fail on the first candidate', { voters: [{}, FAILED] }, [19_500, 3]],
-    ['the program has just moved for the same reason', { moves: [3] }, [199_500, 2]],
-    ['an earlier epoch began for the same reason', { moves: [2] }, [19_500, 2]],
+    ['requests wait', {}, [20_000, 2]],
+    ['requests wait in a pair', { is_pair: true }, [20_000, 2]],
+    ['its program stays paused', { wait_ms: 0, service: { paused_ms: 3_000 } }, [20_000, 2]],
+    ['forwarded requests wait', { wait_ms: 0, voters: [{}, { is_delayed: true }] }, [20_000, 2]],
+    ['a requested switchover does not finish', { wait_ms: 0, service: { stage: 'left' } }, [20_000, 2]],
+    [
+      'the program may be waiting for its slow disk',
+      { wait_ms: 0, service: { ...LONG_REQUEST, has_slow_disk: true } },
+      [20_000, 2],
+    ],
+    ['the program would fail on the first candidate', { voters: [{}, FAILED] }, [20_000, 3]],
+    ['the program has just moved for the same reason', { moves: [3] }, [200_000, 2]],
+    ['an earlier epoch began for the same reason', { moves: [2] }, [20_000, 2]],
+    [
+      'it is not known to be slow, but has been paused for five minutes',
+      { voters: [{ is_slow: false }], service: { paused_ms: 300_000 } },
+      [500, 2],
+    ],
   ] as const) {
     it(`switches over after ${expected[0]} ms if ${title}`, () => {
       expect(new Primary().run(600_000, situation)).to.eql(expected);
     });
   }
 
-  for (const [title, situation] of [
-    ['requests are served promptly', { wait_ms: 900 }],
-    ['requests wait, but its disk is fast', { voters: [{ is_slow: false }] }],
-    ['another disk of every majority is slow', { voters: [{}, {}, { is_slow: true }] }],
-    ['another voter reports a long flush', { voters: [{}, {}, { flush_ms: 3_000 }] }],
-    ['another voter is down', { voters: [{}, {}, { idle_ms: 5_000 }] }],
-    ['no other node is eligible', { eligible: [1] }],
-    ['the replicas are still writing their files', { voters: [{}, UNFINISHED, UNFINISHED] }],
-    ['the program would fail elsewhere', { voters: [{}, FAILED, FAILED] }],
+  for (const [title, situation, reason] of [
+    ['requests are served promptly', { wait_ms: 900 }, 'no-harm'],
+    ['only its link is slow, and a long poll waits', { wait_ms: 0, service: LONG_REQUEST }, 'no-harm'],
+    ['requests wait, but it is fast', { voters: [{ is_slow: false }] }, 'not-slow'],
+    ['another disk of every majority is slow', { voters: [{}, {}, { is_slow: true }] }, 'no-better-machine'],
+    ['another voter reports a long flush', { voters: [{}, {}, { flush_ms: 3_000 }] }, 'no-better-machine'],
+    ['another voter is down', { voters: [{}, {}, { idle_ms: 5_000 }] }, 'no-better-machine'],
+    ['no other node is eligible', { eligible: [1] }, 'no-better-machine'],
+    [
+      'the replicas are still writing their files',
+      { voters: [{}, UNFINISHED, UNFINISHED] },
+      'no-better-machine',
+    ],
+    ['the program would fail elsewhere', { voters: [{}, FAILED, FAILED] }, 'no-better-machine'],
   ] as const) {
-    it(`stays if ${title}`, () => expect(new Primary().run(600_000, situation)).to.equal(undefined));
+    it(`stays if ${title}`, () => {
+      const primary = new Primary();
+      expect([primary.run(600_000, situation), primary.reason]).to.eql([undefined, reason]);
+    });
   }
 
   it('forgets rare delays, and an earlier move once it has served promptly for a minute', () => {
@@ -88,7 +112,7 @@ describe('keep, a slow primary', () => {
       expect(primary.run(5_000, { moves: [3] })).to.equal(undefined);
       primary.run(120_000, { moves: [3], wait_ms: 0 });
     }
-    expect(primary.run(60_000, { moves: [3] })).to.eql([19_500, 2]);
+    expect(primary.run(60_000, { moves: [3] })).to.eql([20_000, 2]);
   });
 
   it('asks for a failover if the switchover takes two grace periods, while there is a successor', () => {
@@ -98,6 +122,6 @@ describe('keep, a slow primary', () => {
       expect(primary.run(ms, situation), 'a second switchover').to.equal(undefined);
       return primary.policy.needs_failover;
     };
-    expect([after(9_500), after(500), after(500, { eligible: [] })]).to.eql([false, true, false]);
+    expect([after(10_000), after(500), after(500, { eligible: [] })]).to.eql([false, true, false]);
   });
 });

@@ -436,23 +436,6 @@ describe('keep, the state machine of the primary', () => {
     expect(state.primary!.is_stalled).to.equal(false);
   });
 
-  it('reports a stall once a single chunk of an upload has been pending for five minutes', () => {
-    const state = running();
-    const upload = { type: 'captured', chunks: 2, is_latest: false, is_large: true } as const;
-    apply(state, output(1), (request_id) => ({ ...upload, request_id }));
-    const waitFor = (ms: number): boolean => {
-      apply(state, { type: 'timer', timer: 'pause' });
-      for (let waited_ms = 0; waited_ms < ms; waited_ms += STALL_MS - state.pause_after_ms) {
-        apply(state, { type: 'timer', timer: 'stall' });
-      }
-      return state.primary!.is_stalled;
-    };
-    expect(waitFor(290_000)).to.equal(false);
-    apply(state, responded());
-    expect(waitFor(290_000)).to.equal(false);
-    expect(waitFor(20_000)).to.equal(true);
-  });
-
   it('as the leader, promotes another member after the primary has been missing for the failover delay', () => {
     const state = newProgramState(3);
     const members = (...eligible: readonly number[]): ProgramEvent => ({
@@ -577,6 +560,13 @@ describe('keep, an abrupt switchover', () => {
     ).to.eql([]);
     expect(apply(state, { type: 'ended' })).to.eql([]);
     expect(state).to.include({ failures: 0, last_crashed_epoch: 1 });
+  });
+
+  it('cuts short a switchover that has not replicated its last commits', () => {
+    const state = running();
+    apply(state, { type: 'move', to: { node: 3, session: 8 } }, { type: 'ended' });
+    expect(apply(state, crash).map(({ type }) => type)).to.eql(['disconnect', 'promote']);
+    expect(state.promotion).to.include(crash.to);
   });
 
   it('promotes a member again if the promotion is lost', () => {

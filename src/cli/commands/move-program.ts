@@ -14,9 +14,12 @@ Examples:
   paxosd move-program                        switch over to the best other member
   paxosd move-program 2                      switch over to member 2 of "paxosd members"
   paxosd move-program 2 --ask 10.0.0.1:7001  send the request to any running node
+  paxosd move-program --force                move it although a switchover does not finish
 
 The primary stops the program and replicates its last commits, and the target starts it. Clients reconnect and wait for that
 start. A node that receives SIGTERM switches over automatically.
+With --force, the primary kills the program, as in a failover. Requests in progress fail, and no acknowledged write is lost.
+If the primary does not respond at all, kill its node instead.
 Nodes accept this command only from the members' machines, unless they were started with --allow-remote-members.
 Exit codes: 0 the program accepts connections on the target, 1 refused or failed.`;
 
@@ -25,6 +28,7 @@ export const SWITCHOVER_TIMEOUT_MS = 150_000;
 
 interface MoveFlags extends AsFlag {
   readonly ask?: readonly Address[];
+  readonly force?: true;
   readonly timeoutMs: number;
 }
 
@@ -44,12 +48,14 @@ export function addMoveProgram(program: Command): void {
       'client address of any node (default: the member, or 7001)',
       targetOf('--ask'),
     )
+    .option('--force', 'kill the program, and discard its unacknowledged writes')
     .addOption(timeoutFlag('time to wait for the switchover', SWITCHOVER_TIMEOUT_MS));
   addAs(move.addHelpText('after', EXAMPLES)).action(
-    async (member: number | Address | undefined, { ask, timeoutMs, as }: MoveFlags) => {
+    async (member: number | Address | undefined, { ask, force, timeoutMs, as }: MoveFlags) => {
       const name = typeof member === 'object' ? formatAddress(member) : member;
       const node = ask?.at(-1) ?? (typeof member === 'object' ? member : undefined);
-      const command = name === undefined ? 'move-program' : `move-program ${name}`;
+      const verb = force === true ? 'force-move-program' : 'move-program';
+      const command = name === undefined ? verb : `${verb} ${name}`;
       const answer = await requestMembers(node, command, timeoutMs, await readCredentials(as));
       if (answer.ok) {
         const { member: primary } = JSON.parse(answer.value) as { readonly member: number };

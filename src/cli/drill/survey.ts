@@ -84,7 +84,7 @@ function whyUnhealthy({ list, reports }: Survey, member: MemberStatus): string |
   if (role === 'learner') return undefined;
   if (role !== 'voter') return `member ${id} is not a voter yet`;
   if (presence !== 'here' || exclusion !== undefined) return `member ${id} is unavailable (${state})`;
-  if (list.slow_members?.includes(id) === true) return `member ${id} has a slow disk`;
+  if (list.slow_members?.includes(id) === true) return `member ${id} has a slow disk or link`;
   const report = reports.get(id) ?? 'no response';
   if (typeof report === 'string') return `cannot query member ${id}: ${report}`;
   if (member.witness === true) return undefined;

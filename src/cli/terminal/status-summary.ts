@@ -6,7 +6,7 @@ import { conditionText } from '../../cluster/members/program-status.js';
 import { printable } from '../../common/logging.js';
 import { remarkOf } from '../../pages/live/member-role.js';
 import { notesOnFiles, notesOnPorts, overviewOf } from '../../pages/live/overview.js';
-import { verdictOf } from '../../pages/live/verdict.js';
+import { causesAmong, verdictOf } from '../../pages/live/verdict.js';
 import { paragraph, table } from './columns.js';
 import { MEMBER_HEADINGS, memberRow } from './member-row.js';
 import { backupOf, notReadyOf, warningsOf, type ShownView, type Typist } from './status-details.js';
@@ -29,7 +29,7 @@ export function summaryText(view: ShownView, nodes: readonly AgentStatus[], type
     fieldsText(fieldsOf(view, nodes)),
     section(
       'Problems',
-      view.troubles.map((problem) => problemText(problem, typed)),
+      causesAmong(view.troubles).map((problem) => problemText(problem, typed)),
     ),
     section(
       'Application versions',

@@ -44,6 +44,7 @@ export const CONDITION_CODES = [
   'checkout-incomplete',
   'epoch-unreadable',
   'capture-blocked',
+  'restart-loop',
   // A peer's condition whose code this release does not know.
   'unknown',
 ] as const;

@@ -1,8 +1,12 @@
-/** Tells a machine that is slow because it does much work from one that is slow although it does little. */
+/**
+ * Measures the work of this node and of the processes that it has started. That work would slow down any other
+ * machine too, so it excuses a slow result as long as it proceeds at a useful rate. The work of other
+ * processes excuses nothing.
+ */
 import { readFileSync } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import { ProcessTree } from '../../process/process-tree.js';
 
-/** A device that transfers this many bytes per millisecond (10 MB/s) is busy. */
+/** Processes that transfer this many bytes per millisecond (10 MB/s) to and from disks are busy. */
 const BUSY_BYTES_PER_MS = 10_000;
 
 /** So is an event loop that rarely waits, unless the process gets less than this share of a core. */
@@ -11,62 +15,54 @@ const BUSY_CPU_SHARE = 0.1;
 
 const WINDOW_MS = 1_000;
 
-/** The fields of a block device's `stat` file that count the sectors read and written. */
-const SECTOR_FIELDS = [2, 6];
-const SECTOR_BYTES = 512;
-
 interface Sample {
   readonly at_ms: number;
   readonly cpu_ms: number;
   readonly loop_ms: number;
-  /** NaN if the volume has no block device of its own, as with btrfs or NFS. */
-  readonly device_bytes: number;
+  readonly disk_bytes: number;
 }
 
-/**
- * Returns a function that tells whether the directory's device or this process was busy in the last second.
- */
-export function watchWork(directory: string): () => boolean {
-  let device: number | undefined;
-  let before = sample(device);
+/** Returns a function that tells whether this node or its descendants were busy in the last second. */
+export function watchWork(): () => boolean {
+  const processes = new ProcessTree({ roots: [process.pid] });
+  let before = sample(processes);
   let is_busy = false;
-  // Asynchronous, because the volume may hang.
-  stat(directory).then(
-    ({ dev }) => {
-      device = dev;
-      before = sample(device);
-    },
-    () => undefined,
-  );
   return () => {
     if (performance.now() - before.at_ms < WINDOW_MS) return is_busy;
-    const now = sample(device);
+    const now = sample(processes);
     const rate = (field: keyof Sample): number => (now[field] - before[field]) / (now.at_ms - before.at_ms);
     const is_computing = rate('loop_ms') >= BUSY_LOOP_SHARE && rate('cpu_ms') >= BUSY_CPU_SHARE;
-    is_busy = is_computing || rate('device_bytes') >= BUSY_BYTES_PER_MS;
+    is_busy = is_computing || rate('disk_bytes') >= BUSY_BYTES_PER_MS;
     before = now;
     return is_busy;
   };
 }
 
-function sample(device: number | undefined): Sample {
+/** The total that this process has written to sockets, pipes and files. */
+export function writtenBytes(): number {
+  return ioCount(process.pid, ['wchar']);
+}
+
+function sample(processes: ProcessTree): Sample {
   const { user, system } = process.cpuUsage();
+  const counts = processes.scan().map(({ pid }) => ioCount(pid, ['read_bytes', 'write_bytes']));
   return {
     at_ms: performance.now(),
     cpu_ms: (user + system) / 1000,
     loop_ms: performance.eventLoopUtilization().active,
-    device_bytes: device === undefined ? NaN : transferredBytes(device),
+    disk_bytes: counts.reduce((sum, bytes) => sum + bytes, 0),
   };
 }
 
-function transferredBytes(device: number): number {
-  // The layout of a device number is described in makedev(3).
-  const major = (device >>> 8) & 0xfff;
-  const minor = (device & 0xff) | ((device >>> 12) & 0xf_ff00);
+/** Adds up fields of `/proc/PID/io`. Returns 0 if that is unreadable, as for a process of another user. */
+function ioCount(pid: number, fields: readonly string[]): number {
   try {
-    const fields = readFileSync(`/sys/dev/block/${major}:${minor}/stat`, 'latin1').trim().split(/\s+/);
-    return SECTOR_FIELDS.reduce((sum, index) => sum + Number(fields[index]) * SECTOR_BYTES, 0);
+    const lines = readFileSync(`/proc/${pid}/io`, 'latin1').matchAll(/^(\w+): (\d+)$/gm);
+    return [...lines].reduce(
+      (sum, [, name = '', count]) => sum + (fields.includes(name) ? Number(count) : 0),
+      0,
+    );
   } catch {
-    return NaN;
+    return 0;
   }
 }

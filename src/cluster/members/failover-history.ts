@@ -45,7 +45,7 @@ const CAUSE_TEXTS: Readonly<Record<FailoverCause, string>> = {
   restarted: 'restarted',
   failed: 'reported a failure',
   removed: 'was no longer a voter',
-  slow: 'delayed its clients with a slow disk',
+  slow: 'was too slow for its clients',
 };
 
 export function secondsText(ms: number): string {

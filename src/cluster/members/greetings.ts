@@ -86,7 +86,16 @@ export interface GreetingsOptions extends Omit<GreetingContext, 'notes'> {
   /** The greeting fields that describe this node's state rather than its identity. */
   peerState(): Pick<
     Greeting,
-    'committed' | 'changes' | 'release' | 'unfit' | 'unfit_code' | 'links' | 'pace' | 'flush_ms'
+    | 'committed'
+    | 'changes'
+    | 'release'
+    | 'unfit'
+    | 'unfit_code'
+    | 'links'
+    | 'pace'
+    | 'trial'
+    | 'is_delayed'
+    | 'flush_ms'
   > &
     AppReport;
   greet(to: AgentIndex, greeting: Greeting): void;

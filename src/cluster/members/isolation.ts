@@ -12,7 +12,7 @@
  * 2. The isolated voters are *excluded* if another voter could serve with a majority that contains none of
  *    them.
  *
- * A voter that reports itself as slow (`pace-monitor.ts`) is excluded likewise, if that other voter is fast.
+ * A voter that reports itself as slow (`own-pace.ts`) is excluded likewise, if that other voter is fast.
  *
  * The others ignore an excluded voter as a leader or candidate, and elect another. An isolated primary is
  * replaced after its grace period, while a slow one keeps the program and commits as a client. The votes of
@@ -49,7 +49,7 @@ export type Exclusion = 'isolated' | 'too-slow';
 /** Each completes "member 2 …". */
 export const EXCLUSION_TEXTS: Readonly<Record<Exclusion, string>> = {
   isolated: 'has no working links to a majority',
-  'too-slow': 'writes to its disk much more slowly than the other voters',
+  'too-slow': 'stores or transfers data much more slowly than the other voters',
 };
 
 /**

@@ -69,6 +69,8 @@ export interface LinkMonitorOptions {
   readonly phaseOf?: (voter: AgentIndex) => ProgramPhase;
   /** The number of durable batches in this node's journal. */
   readonly reached: () => number;
+  /** The number of the latest trial (`link-trials.ts`), which rises when clients of any voter are delayed. */
+  readonly trial?: () => number;
   /** This node's pace. */
   readonly pace: () => Pace;
   /** See `ExclusionInputs`. */
@@ -95,8 +97,8 @@ interface Link {
   committed: number;
   reached: number;
   reported: VoterReport;
-  /** `#total_reached` at the start of the last jumbo probe that has succeeded. */
-  jumbo_reached?: number;
+  /** `#activity` at the start of the last jumbo probe that has succeeded. */
+  jumbo_activity?: number;
   /** The counted time since the last greeting, change of the echo, connection, and attempt to connect. */
   since_greeting_ms: number;
   since_echo_ms: number;
@@ -293,29 +295,30 @@ export class LinkMonitor {
     if (is_serving && voters().includes(self)) probeTunnel?.(peer, () => (link.since_traffic_ms = 0));
   }
 
-  /** The total length of all members' journals. It changes with a proposal, even if that reaches no peer. */
-  get #total_reached(): number {
-    return [...this.#links.values()].reduce((sum, { reached }) => sum + reached, this.#options.reached());
+  /** Changes with a trial, and with a proposal in any member's journal, even if that reaches no peer. */
+  get #activity(): number {
+    const own = this.#options.reached() + (this.#options.trial?.() ?? 0);
+    return [...this.#links.values()].reduce((sum, { reached }) => sum + reached, own);
   }
 
   /**
-   * On a path that drops only jumbo frames, one large write blocks all later ones. Testing that costs too much
-   * for an idle cluster, so probes are large only from a write until one of them succeeds. A write on any
-   * member counts, because a fault of the whole network must appear on all links within `SETTLE_MS`.
+   * On a path that drops only jumbo frames, one large message blocks all later ones. Testing that costs too
+   * much for an idle cluster, so probes are large only from a write or a delay until one of them succeeds. Those
+   * of any member count, because a fault of the whole network must appear on all links within `SETTLE_MS`.
    */
-  #probeSize({ reported, jumbo_reached }: Link): ProbeSize {
+  #probeSize({ reported, jumbo_activity }: Link): ProbeSize {
     // A release that reports no pace would count the padding as a client without TLS.
     if (reported.pace === undefined) return 'empty';
-    return jumbo_reached === this.#total_reached ? 'ethernet' : 'jumbo';
+    return jumbo_activity === this.#activity ? 'ethernet' : 'jumbo';
   }
 
   #probe(peer: AgentIndex, link: Link): () => void {
     const { probe, now_ms } = this.#options;
     const started_ms = now_ms();
     const size = this.#probeSize(link);
-    const reached = this.#total_reached;
+    const activity = this.#activity;
     return probe(peer, size, () => {
-      if (size === 'jumbo') link.jumbo_reached = reached;
+      if (size === 'jumbo') link.jumbo_activity = activity;
       link.since_connection_ms = 0;
       link.since_traffic_ms = 0;
       // The padding needs a second round trip after the handshake.

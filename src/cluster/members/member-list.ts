@@ -55,6 +55,8 @@ export interface MemberList {
   readonly broken_links?: readonly BrokenLink[];
   /** The IDs of the running members that report themselves as slow; absent if there are none. */
   readonly slow_members?: readonly number[];
+  /** The IDs of the running members on which a request has waited for a second; absent if there are none. */
+  readonly delayed_members?: readonly number[];
   /** Present if a member has a managed program, running or not. Releases up to 0.6.0 omit it. */
   readonly has_program?: true;
 }
@@ -152,6 +154,7 @@ export interface MemberListExtras {
   readonly pair?: PairStatus | undefined;
   readonly broken_links?: readonly BrokenLink[];
   readonly slow_members?: readonly number[];
+  readonly delayed_members?: readonly number[];
   readonly in_progress?: string | undefined;
   readonly blocked_by?: string | undefined;
   readonly neighbours?: readonly ForeignNode[];
@@ -223,13 +226,24 @@ export function memberList(
     }),
     answering: reachable.length,
     ...protection(reachable, voters.length, extras.pair, broken_links),
-    ...(broken_links.length > 0 && { broken_links }),
-    ...(slow_members.length > 0 && { slow_members }),
+    ...impairments(extras),
     change: in_progress ?? null,
     waits_for: blocked_by ?? null,
     deciding: learner.active_version?.version ?? null,
     ...(unanswered !== '' && { unanswered }),
     neighbours: foreign_nodes,
+  };
+}
+
+/** Omits the empty lists. */
+function impairments(
+  extras: MemberListExtras,
+): Pick<MemberList, 'broken_links' | 'slow_members' | 'delayed_members'> {
+  const { broken_links = [], slow_members = [], delayed_members = [] } = extras;
+  return {
+    ...(broken_links.length > 0 && { broken_links }),
+    ...(slow_members.length > 0 && { slow_members }),
+    ...(delayed_members.length > 0 && { delayed_members }),
   };
 }
 

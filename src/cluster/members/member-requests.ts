@@ -2,9 +2,9 @@
  * Parses the administrative commands on the client port, and routes each to the node that is responsible for
  * it (spec.md, "Cluster administration").
  *
- *     list, log, report              any node, from its own state
- *     move-program, crash-program    the primary
- *     all other commands             the leader
+ *     list, log, report                                 any node, from its own state
+ *     move-program, force-move-program, crash-program   the primary
+ *     all other commands                                the leader
  *
  * Another node responds with a redirect. To remove, replace or move the primary, the client is first
  * redirected to the primary, which switches over, and then to the leader, which makes the change.
@@ -37,7 +37,7 @@ import { REPORT } from '../../net/agents/queries.js';
 import type { ClientConnection } from '../../net/clients/client-connection.js';
 import type { ChangeResult } from './changes.js';
 import type { ReplicationPeers } from './replication-peers.js';
-import { whyNotServed } from './program-status.js';
+import { whyNotServed, type ReplicationMember } from './program-status.js';
 import type { Members } from './members.js';
 import type { Peers } from './peers.js';
 import { pairText, type MemberList } from './member-list.js';
@@ -45,7 +45,7 @@ import { acceptsMemberChange, type AgentOptions } from '../common/options.js';
 import { list } from './plan.js';
 import type { CommandTimeout } from '../common/command-timeout.js';
 import { phaseOf } from './program-phase.js';
-import { whyTooOldForCrash } from './switchover.js';
+import { FORCE_ADVICE, whyTooOldForCrash } from './switchover.js';
 
 type Requester = Pick<ClientConnection, 'send' | 'close' | 'is_local' | 'remote'> &
   Partial<Pick<ClientConnection, 'role'>>;
@@ -75,7 +75,7 @@ export interface MemberRequestsOptions {
   readonly peers: Pick<Peers, 'hosts' | 'command'>;
   readonly replication: Pick<
     ReplicationPeers,
-    'status' | 'primary' | 'move' | 'crash' | 'members' | 'self' | 'voters'
+    'status' | 'primary' | 'move' | 'force' | 'crash' | 'members' | 'self' | 'voters'
   >;
   /** Returns this node's status report. */
   readonly report: () => object;
@@ -174,6 +174,7 @@ export class MemberRequests {
   async #route(verb: string, name: string, command: () => Promise<Outcome>): Promise<Outcome> {
     const { state, members } = this.#options;
     const stops_member = verb === 'remove' || verb === 'replace' || verb === 'move';
+    if (verb === 'force-move-program') return this.#onPrimary(command, this.#stuck_primary);
     const is_switchover = verb === 'move-program' || verb === 'crash-program';
     if (is_switchover || stops_member) await this.#awaitPrimary();
     if (is_switchover) return this.#onPrimary(command);
@@ -219,16 +220,25 @@ export class MemberRequests {
     return { ok: false, text: `cannot ${verb} the primary without a switchover: ${outcome.text}` };
   }
 
-  /** A switchover is handled by the primary, not by the leader. */
-  async #onPrimary(command: () => Promise<Outcome>): Promise<Outcome> {
-    const { status, primary, self } = this.#options.replication;
+  /** A primary that has stopped or paused its program, and so does not serve. */
+  get #stuck_primary(): ReplicationMember | undefined {
+    return this.#options.replication.members.find(
+      (member) => member.is_present && (member.health === 'stopping' || phaseOf(member) === 'paused'),
+    );
+  }
+
+  /** A switchover is handled by the primary, not by the leader. `fallback` applies if no primary serves. */
+  async #onPrimary(command: () => Promise<Outcome>, fallback?: ReplicationMember): Promise<Outcome> {
+    const { status, primary = fallback, self } = this.#options.replication;
     if (primary?.node === self) return await command();
     if (primary !== undefined) return { ok: false, redirect_to: primary.address };
-    const text =
-      status === undefined
-        ? 'this node has no managed program to move; to change the leader, run "paxosd transfer-leader"'
-        : `${whyNotServed(status)?.text}; it can be moved when it runs`;
-    return { ok: false, text };
+    if (status === undefined) {
+      const text =
+        'this node has no managed program to move; to change the leader, run "paxosd transfer-leader"';
+      return { ok: false, text };
+    }
+    const advice = this.#stuck_primary === undefined ? '' : `. ${FORCE_ADVICE}`;
+    return { ok: false, text: `${whyNotServed(status)?.text}; it can be moved when it runs${advice}` };
   }
 
   #execute(requester: Requester, message: MembersRequest, command: () => Promise<Outcome>): void {
@@ -267,7 +277,8 @@ export class MemberRequests {
     if ((verb === 'rewrite' || verb === 'skip') && second === '' && isEntry(first)) {
       return () => this.#options.decisions[verb](entry(Number(first))).then(decided);
     }
-    if (verb === 'move-program' && second === '') return () => this.#move(first);
+    if (verb === 'move-program' && second === '') return () => this.#move(first, 'move');
+    if (verb === 'force-move-program' && second === '') return () => this.#move(first, 'force');
     if (verb === 'crash-program' && first !== '' && second === '') return () => this.#crash(first);
     if (verb === 'transfer-leader' && second === '') return () => this.#transfer(first);
     return this.#parseMembershipCommand(verb, first, second);
@@ -307,11 +318,11 @@ export class MemberRequests {
     return member === undefined ? { ok: false, text: changes.unknown(name) } : changed(await change(member));
   }
 
-  async #move(name: string): Promise<Outcome> {
+  async #move(name: string, form: 'move' | 'force'): Promise<Outcome> {
     const { members, replication } = this.#options;
     const member = this.#memberNamed(name);
     if (name !== '' && member === undefined) return { ok: false, text: members.changes.unknown(name) };
-    const outcome = await replication.move(member?.id);
+    const outcome = await replication[form](member?.id);
     return outcome.ok ? { ok: true, answer: { member: outcome.member } } : outcome;
   }
 

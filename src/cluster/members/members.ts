@@ -90,6 +90,7 @@ export class Members {
       pair: this.options.pair?.(),
       broken_links: peers.broken_links,
       slow_members: peers.slow_members,
+      delayed_members: peers.delayed_members,
       neighbours: foreign_nodes,
       version,
       ...standby,

@@ -7,8 +7,8 @@
  * event loop, so a machine that lacks CPU time or memory fails the check like one with a slow disk.
  *
  * A machine may be slow because of a large write, which every voter has to store. That must not demote the
- * replica of a pair, or mark a node as faulty. Time in which the machine does much work is therefore not
- * counted.
+ * replica of a pair, or mark a node as faulty. Time in which the node's own processes do much work is therefore
+ * not counted (`work-watch.ts`).
  */
 import { SETTLE_MS, type Pace } from './isolation.js';
 
@@ -38,7 +38,7 @@ const RECOVERY_TESTS = 10;
  */
 const RETEST_MS = 10_000;
 
-/** The work may be another process's, which burdens no other voter. This allows for a long migration. */
+/** A machine that is always busy may be slow as well. This allows for a long migration. */
 const MAX_BUSY_MS = 5 * 60_000;
 
 /** A longer gap between two ticks is a pause of this process. */
@@ -48,8 +48,8 @@ export interface PaceMonitorOptions {
   readonly leader_timeout_ms: number;
   /** Writes and flushes `FLUSHES_PER_TEST` times. */
   readonly test: (directory: string) => Promise<void>;
-  /** Returns a function that tells whether the volume or this process has recently done much work. */
-  readonly watchWork: (directory: string) => () => boolean;
+  /** Returns a function that tells whether the node's processes have recently done much work. */
+  readonly watchWork: () => () => boolean;
   readonly now_ms: () => number;
 }
 
@@ -145,7 +145,7 @@ export class PaceMonitor {
 
   #startCheck(directory: string): void {
     if (this.#checks.has(directory)) return;
-    const isBusy = this.#options.watchWork(directory);
+    const isBusy = this.#options.watchWork();
     this.#checks.set(directory, { isBusy, busy_ms: 0, failed_ms: 0, passed_tests: 0, due_ms: 0 });
   }
 

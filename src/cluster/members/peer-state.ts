@@ -80,6 +80,8 @@ export interface PeerState {
   readonly witness?: true;
   /** Its `FlushTimes.flush_ms`, if its disk is slow. */
   readonly flush_ms?: number | undefined;
+  /** Set if its clients are delayed. */
+  readonly is_delayed?: true;
   /** Its access to the tiebreaker, if it has one. */
   readonly tiebreaker?: Greeting['tiebreaker'];
 }
@@ -97,7 +99,7 @@ export const NOTHING_REPORTED: ReportedState = {
 /** `behind` is the sender's lag in entries. */
 export function reportedBy(
   greeting: AppReport &
-    Pick<Greeting, 'release' | 'unfit' | 'unfit_code' | 'committed' | 'flush_ms'> &
+    Pick<Greeting, 'release' | 'unfit' | 'unfit_code' | 'committed' | 'flush_ms' | 'is_delayed'> &
     Partial<Pick<Greeting, 'heard'>>,
   behind: number,
 ): ReportedState {
@@ -111,7 +113,7 @@ export function reportedBy(
     standby,
     keeps,
   } = greeting;
-  const { committed, witness, tiebreaker, flush_ms } = greeting;
+  const { committed, witness, tiebreaker, flush_ms, is_delayed } = greeting;
   const { cutover_failure, lacks_save, serves_reads, close, heard } = greeting;
   return {
     committed,
@@ -130,6 +132,7 @@ export function reportedBy(
     ...(witness === true && { witness }),
     ...(tiebreaker && { tiebreaker }),
     ...(flush_ms !== undefined && { flush_ms }),
+    ...(is_delayed === true && { is_delayed }),
     next: next_version === '' ? undefined : { version: next_version, state: entryBefore(next_state) },
     saved: saved > 0 ? saved : undefined,
     unanswered_from: entryBefore(unanswered_from),

@@ -9,6 +9,7 @@
  *     Greetings           verifies each peer's identity and journal
  *     PeerResolver        resolves the members' names to addresses
  *     LinkMonitor         tests the links, and excludes isolated or slow voters from leadership
+ *     OwnPace             determines whether this node is slow
  *     MembershipPoller    asks unreachable members over TCP whether the membership has changed
  *
  * `#onBeat` drives them once per greeting interval. `statusOf` combines their findings into one `PeerStatus`
@@ -76,6 +77,7 @@ import { atNextTick } from '../../common/ticks.js';
 import { LinkMonitor, type BrokenLink } from './link-monitor.js';
 import { claimsLeadership, EXCLUSION_TEXTS, type Exclusion, type VoterReport } from './isolation.js';
 import { quorumFlush_ms, type FlushTimes } from './flush-times.js';
+import { OwnPace } from './own-pace.js';
 import type { PaceMonitor } from './pace-monitor.js';
 import { PEER_TRAITS, peerStatusOf, type PeerStatus } from './peer-status.js';
 import { phaseOf } from './program-phase.js';
@@ -96,7 +98,7 @@ const EXCLUSION_REMEDIES: Readonly<Record<Exclusion, string>> = {
   isolated:
     'the cluster continues without it. Allow UDP and TCP between the node ports, ' +
     'in both directions, and check the MTU and the limit on open files',
-  'too-slow': 'another node leads. Check the disk, and the limits on I/O, CPU time and memory',
+  'too-slow': 'another node leads. Check the disk, the network, and the limits on I/O, CPU time and memory',
 };
 
 const NOWHERE: Address = { address: '', port: '' };
@@ -139,6 +141,8 @@ export interface PeersOptions {
   whyNoFailover?(): string | undefined;
   /** See `LinkMonitorOptions`. */
   readonly probeTunnel?: (peer: AgentIndex, onSuccess: () => void) => void;
+  /** See `OwnPaceOptions`. */
+  readonly proxyWait_ms?: () => number;
   /** The application state to include in greetings. */
   application(): AppReport;
   /** Called when a condition starts to block all requests, and with undefined when it clears. */
@@ -174,6 +178,7 @@ export class Peers {
   readonly #started_ms: number;
   readonly #poller: MembershipPoller;
   readonly #links: LinkMonitor;
+  readonly #pace: OwnPace;
   #condition: Condition | undefined;
   #checking = false;
   #stopped = false;
@@ -184,6 +189,7 @@ export class Peers {
     this.#options = options;
     this.#started_ms = clock.now_ms();
     this.#links = this.#newLinkMonitor();
+    this.#pace = this.#newOwnPace();
     this.#resolver = new PeerResolver({
       here: options.here,
       onMoved: () => {
@@ -248,9 +254,27 @@ export class Peers {
     this.#resolver.seek([...unreachable, ...others.filter((index) => this.statusOf(index) === 'rejected')]);
     trust?.renew(others, unreachable);
     this.#poller.poll();
-    this.#options.pace.tick();
+    this.#pace.tick();
     this.#links.tick();
     void this.#checkReadiness();
+  }
+
+  #newOwnPace(): OwnPace {
+    const { state, here, pace, clock, proxyWait_ms = () => 0 } = this.#options;
+    return new OwnPace({
+      state,
+      here,
+      proxyWait_ms,
+      disk: pace,
+      links: this.#links,
+      addressOf: (peer) => this.#addressOf(peer),
+      hasDelayedReplica: () => phaseOf(this.keeps ?? {}) !== 'replica' && this.delayed_members.length > 0,
+      now_ms: clock.now_ms,
+    });
+  }
+
+  #addressOf(peer: AgentIndex): Address | undefined {
+    return this.routes.find(({ index }) => index === peer)?.address;
   }
 
   #newLinkMonitor(): LinkMonitor {
@@ -262,8 +286,8 @@ export class Peers {
       heartbeat_ms,
       voters: () => state.learner.membership.voters,
       probe: (peer, size, onSuccess) => {
-        const route = this.routes.find(({ index }) => index === peer);
-        return route === undefined ? () => undefined : probeLink(here, route.address, size, onSuccess);
+        const address = this.#addressOf(peer);
+        return address === undefined ? () => undefined : probeLink(here, address, size, onSuccess);
       },
       probeTunnel: this.#options.probeTunnel,
       reached: () => this.#options.journal.groups,
@@ -275,7 +299,8 @@ export class Peers {
         // to 0.7.0 do not report this, so their tunnels never count.
         return phase === 'replica' || keeps?.reaches_program === true ? phase : 'unavailable';
       },
-      pace: () => this.#options.pace.pace,
+      trial: () => this.#pace.trials.number,
+      pace: () => this.#pace.pace,
       canServe: (voter) => {
         const { ineligible, keeps } =
           voter === self
@@ -355,12 +380,29 @@ export class Peers {
   }
 
   get slow_members(): number[] {
-    const { state, pace } = this.#options;
-    const isSlow = (index: AgentIndex): boolean =>
-      index === state.config.self
-        ? pace.pace === 'slow'
-        : PEER_TRAITS[this.statusOf(index)].is_sending && this.#links.checksOf(index).peer_pace === 'slow';
-    return state.learner.membership.members.filter((member) => isSlow(indexOf(member))).map(({ id }) => id);
+    return this.#runningMembers((member) => this.#links.reportOf(member).pace === 'slow');
+  }
+
+  /** The members on which a request has been waiting for `DELAYED_MS` or more. */
+  get delayed_members(): number[] {
+    const { self } = this.#options.state.config;
+    return this.#runningMembers((member) =>
+      member === self ? this.#pace.is_delayed : this.#reported.get(member)?.is_delayed === true,
+    );
+  }
+
+  get has_slow_disk(): boolean {
+    return this.#options.pace.pace === 'slow';
+  }
+
+  /** Returns the IDs of the matching members whose greetings arrive, including this node. */
+  #runningMembers(matches: (member: AgentIndex) => boolean): number[] {
+    const { config, learner } = this.#options.state;
+    const isRunning = (member: AgentIndex): boolean =>
+      member === config.self || PEER_TRAITS[this.statusOf(member)].is_sending;
+    return learner.membership.members
+      .filter((member) => matches(indexOf(member)) && isRunning(indexOf(member)))
+      .map(({ id }) => id);
   }
 
   #ownState(): ReturnType<GreetingsOptions['peerState']> {
@@ -372,7 +414,9 @@ export class Peers {
       changes: membership.no,
       release: VERSION,
       links: this.#links.report,
-      pace: this.#options.pace.pace,
+      pace: this.#pace.pace,
+      trial: this.#pace.trials.report,
+      ...(this.#pace.is_delayed && { is_delayed: true }),
       ...(flush_ms > 0 && { flush_ms }),
       ...ineligible,
       ...this.#options.application(),
@@ -491,6 +535,7 @@ export class Peers {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#links.stop();
+    this.#pace.trials.stop();
     this.#poller.stop();
     await this.#greetings.stop();
   }
@@ -536,6 +581,9 @@ export class Peers {
     const last = this.#last_greetings.get(from);
     if (last?.life === greeting.life && last.count > greeting.count) return;
     this.#last_greetings.set(from, { life: greeting.life, count: greeting.count });
+    if (this.refusal(from) === undefined && !this.#stopped) {
+      this.#pace.trials.onGreeting(from, greeting.trial);
+    }
     this.#reported.set(from, reportedBy(greeting, behind));
     this.#ignored_configurations.onGreeting(from, greeting, state.learner);
   }

@@ -59,6 +59,8 @@ export interface VoterContact {
   /** Whether it lacks working links to a majority. In a pair: whether this node cannot connect to it. */
   readonly is_isolated: boolean;
   readonly is_slow: boolean;
+  /** Whether it is another node, and reports that a request has been waiting there for `DELAYED_MS`. */
+  readonly is_delayed: boolean;
   /** How long its journal's flushes take now; 0 for a fast disk. This is known seconds before `is_slow`. */
   readonly flush_ms: number;
   /** The voters from which it receives nothing, by its own report. */

@@ -12,8 +12,8 @@
  *   clients, but only the log decides whose writes are accepted.
  * - `members` omits rejected and isolated peers, so they are neither candidates nor taken for the primary.
  *   `contacts` lists every voter.
- * - At most one `move` or `crash` is in progress. A switchover succeeds only after the program has served on
- *   its target for some time (`SwitchoverMonitor`).
+ * - At most one `move` or `crash` is in progress, which `force` may cut short. A switchover succeeds only after
+ *   the program has served on its target for some time (`SwitchoverMonitor`).
  */
 import type { Socket } from 'node:net';
 import { sameAddress, type Address } from '../../core/types/address.js';
@@ -70,7 +70,7 @@ export interface ReplicationPeersOptions {
   readonly driver: InProcessDriver & Pick<Driver, 'dispatch'>;
   readonly peers: Pick<
     Peers,
-    'peerState' | 'flushOf_ms' | 'greetAll' | 'journalOf' | 'whyNotAll' | 'linkReportOf'
+    'peerState' | 'flushOf_ms' | 'greetAll' | 'journalOf' | 'whyNotAll' | 'linkReportOf' | 'has_slow_disk'
   >;
   readonly attachments: Pick<AttachmentStore, 'release' | 'releaseAll'>;
   /** The name of this node's journal. */
@@ -100,14 +100,16 @@ export interface LocalProgram {
   /** The size of the replicated files; undefined if it is unknown. */
   readonly fileBytes: () => number | undefined;
   readonly isProxyFull: () => boolean;
+  /** See `OwnPaceOptions`. */
+  readonly proxyWait_ms: () => number;
   /** The primary, unless it is to be replaced. */
   readonly retainedPrimary: () => number | undefined;
   /** Called when the leader or the report of another member has changed. */
   readonly onChange: () => void;
   /** Switches over to `target`. Resolves when the program has stopped here, or on a timeout. */
   readonly moveTo: (target: SwitchoverTarget) => Promise<void>;
-  /** Kills the program and promotes `target`, without a drain or a final cut. */
-  readonly crashTo: (target: SwitchoverTarget) => void;
+  /** Kills the program and promotes `target`, without a drain or a final cut. Returns false if it has not started. */
+  readonly crashTo: (target: SwitchoverTarget, cause: 'drill' | 'force') => boolean;
   /** Switches over if necessary, and finishes the requests of this node's clients. */
   readonly stop: () => Promise<void>;
   /** Serves the clients that another member forwards over `socket`. */
@@ -121,7 +123,12 @@ const POLL_MS = 20;
 
 const SWITCHOVER_IN_PROGRESS = {
   ok: false,
-  text: 'a switchover is already in progress; try again when it has finished',
+  text: 'a switchover is already in progress; try again when it has finished, or add --force to "paxosd move-program"',
+} as const;
+
+const NOT_STARTED = {
+  ok: false,
+  text: 'the program has not started yet; it can be moved when it runs',
 } as const;
 
 /** A greeting must fit into one datagram. */
@@ -198,6 +205,14 @@ export class ReplicationPeers {
     return this.#manager?.isProxyFull() === true;
   }
 
+  get proxy_wait_ms(): number {
+    return this.#manager?.proxyWait_ms() ?? 0;
+  }
+
+  get has_slow_disk(): boolean {
+    return this.#options.peers.has_slow_disk;
+  }
+
   /** A part of `status` that reads no files. */
   get copy_status(): Pick<KeptStatus, 'copy'> | undefined {
     return this.#manager && { copy: this.#manager.copy() };
@@ -249,7 +264,7 @@ export class ReplicationPeers {
   get contacts(): VoterContact[] {
     const { state, peers } = this.#options;
     return state.learner.membership.voters.map((voter) => {
-      const { keeps, idle_ms, release, refusal, exclusion, checks } = peers.peerState(voter);
+      const { keeps, idle_ms, release, refusal, exclusion, checks, is_delayed } = peers.peerState(voter);
       const { faults, pace } = peers.linkReportOf(voter);
       const is_self = voter === state.config.self;
       const greeted_ms = release === undefined ? undefined : idle_ms;
@@ -260,6 +275,7 @@ export class ReplicationPeers {
         is_rejected: !is_self && refusal !== undefined,
         is_isolated: exclusion === 'isolated' || (this.is_pair && checks?.own_fault === 'tcp'),
         is_slow: pace === 'slow',
+        is_delayed: is_delayed === true,
         flush_ms: peers.flushOf_ms(voter),
         silent_peers: [...faults].filter(([, fault]) => fault === 'down').map(([peer]) => idOfAgent(peer)),
       };
@@ -474,15 +490,30 @@ export class ReplicationPeers {
     this.#is_moving = true;
     try {
       await manager.moveTo(target);
-      const monitor = new SwitchoverMonitor({ wanted: target.node, now_ms: this.#options.now_ms() });
+      const monitor = new SwitchoverMonitor({
+        wanted: target.node,
+        from: self,
+        now_ms: this.#options.now_ms(),
+      });
       return await this.#awaitSwitchover(target.node, monitor);
     } finally {
       this.#is_moving = false;
     }
   }
 
+  /** Moves the program without waiting for requests, for its exit or for its last commits. */
+  async force(wanted: number | undefined): Promise<SwitchoverOutcome> {
+    const { self } = this;
+    if (wanted === self) return { ok: true, member: self };
+    const target = this.#chooseTarget(wanted, self);
+    if (!target.ok) return target;
+    if (this.#manager?.crashTo(target, 'force') !== true) return NOT_STARTED;
+    const monitor = new SwitchoverMonitor({ wanted: target.node, now_ms: this.#options.now_ms() });
+    return await this.#awaitSwitchover(target.node, monitor);
+  }
+
   /**
-   * The abrupt form of `move`, in which `wanted` may be this node. A definite failure after the kill is an
+   * The abrupt form of `move` for a drill, in which `wanted` may be this node. A definite failure after the kill is an
    * answer, so that a refusal always means that the program is untouched.
    */
   async crash(wanted: number): Promise<CrashOutcome> {
@@ -493,7 +524,7 @@ export class ReplicationPeers {
     this.#is_moving = true;
     try {
       const monitor = new SwitchoverMonitor({ wanted, now_ms: this.#options.now_ms() });
-      manager.crashTo(target);
+      if (!manager.crashTo(target, 'drill')) return NOT_STARTED;
       const outcome = await this.#awaitSwitchover(wanted, monitor);
       const outage_ms = Math.round(monitor.outage_ms);
       if (outcome.ok) return { ok: true, answer: { member: wanted, outage_ms } };

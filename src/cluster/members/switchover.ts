@@ -78,12 +78,20 @@ export const MAX_SWITCHOVER_MS = 600_000;
 /** The old primary has stopped its program by this time, or never will. */
 const STOP_MS = 10_000;
 
+/** After the program's stop timeout, the old primary gets this long to replicate its last commits. */
+const LAST_COMMITS_MS = 30_000;
+
+/** The remedy for a switchover that does not finish. */
+export const FORCE_ADVICE =
+  'To kill the program and discard its unacknowledged writes, run "paxosd move-program" with --force';
+
 /** A program that exits right after it begins to listen has used up its restarts within this time. */
 const STEADY_MS = 3_000;
 
 /** Determines whether the program accepts connections on the target of a switchover, and stays there. */
 export class SwitchoverMonitor {
   readonly #wanted: number;
+  readonly #from: number | undefined;
   readonly #start_ms: number;
   /**
    * How long the current run has served on the target. Pauses do not count, because a paused program cannot
@@ -95,14 +103,15 @@ export class SwitchoverMonitor {
   /** The time from the start of the monitor until the current run began to serve on the target. */
   outage_ms = 0;
 
-  constructor(options: { readonly wanted: number; readonly now_ms: number }) {
+  /** `from` is the old primary, if it has yet to replicate its last commits. */
+  constructor(options: { readonly wanted: number; readonly from?: number; readonly now_ms: number }) {
+    this.#from = options.from;
     this.#wanted = options.wanted;
     this.#start_ms = options.now_ms;
   }
 
   /** Returns undefined while the outcome is open. */
   poll(members: readonly ReplicationMember[], now_ms: number): SwitchoverOutcome | undefined {
-    const failed = (text: string): SwitchoverOutcome => ({ ok: false, text });
     const name = `member ${this.#wanted}`;
     const target = members.find(({ node }) => node === this.#wanted);
     if (target?.is_failing === true) {
@@ -127,14 +136,34 @@ export class SwitchoverMonitor {
     }
     // Under load, a primary may pause its program more often than every `STEADY_MS`.
     if (phaseOf(target) !== 'paused') this.#served_ms = 0;
+    return this.#whyOverdue(members, primary, waited_ms);
+  }
+
+  #whyOverdue(
+    members: readonly ReplicationMember[],
+    primary: number | undefined,
+    waited_ms: number,
+  ): SwitchoverOutcome | undefined {
+    const from = members.find(({ node }) => node === this.#from);
+    if (from !== undefined && phaseOf(from) !== 'replica' && (primary ?? from.node) === from.node) {
+      if (waited_ms <= LAST_COMMITS_MS) return undefined;
+      const text =
+        `the switchover has not finished, because member ${from.node} is still replicating its last writes. ` +
+        `It continues in the background. ${FORCE_ADVICE}`;
+      return { ok: false, text, is_timeout: true };
+    }
     if (primary !== undefined && waited_ms > STOP_MS) {
       return failed(`the switchover did not complete: the primary is member ${primary}`);
     }
     if (waited_ms <= MAX_SWITCHOVER_MS) return undefined;
     return failed(
-      `the program has not accepted a connection on ${name} within ${MAX_SWITCHOVER_MS / 1_000} s; see the log there`,
+      `the program has not accepted a connection on member ${this.#wanted} within ${MAX_SWITCHOVER_MS / 1_000} s; see the log there`,
     );
   }
+}
+
+function failed(text: string): SwitchoverOutcome {
+  return { ok: false, text };
 }
 
 function whyNoTarget(

@@ -184,6 +184,10 @@ const KEEPS = {
   failovers: optional(TEXT),
   /** The program has never accepted clients on the member. */
   is_untried: optional(FLAG),
+  /** The last epoch that the member has ended abruptly on request. The next promotion is no failover. */
+  crashed: optional(counter()),
+  /** The member that it has appointed for the epoch after `crashed`. */
+  successor: optional(counter()),
 };
 
 /** The sender's access to the tiebreaker (spec.md, "Tiebreaker"). */
@@ -289,6 +293,10 @@ const GREETING = {
   close: optional({ kind: 'object', required: true, fields: CLOSE }),
   /** The sender accepts short greetings (spec.md, "Short greetings"). Absent in releases up to 0.7.0. */
   accepts_repeat: optional(FLAG),
+  /** The sender's part in the latest trial (spec.md, "Slow machines"). Absent in releases up to 0.8.0. */
+  trial: optional(TEXT),
+  /** A request has been waiting on the sender for a second or more, and not for the program. */
+  is_delayed: optional(FLAG),
 };
 
 /**

@@ -145,7 +145,10 @@ export class Candidates {
     const { legacy } = this;
     const { self } = this.#peers;
     const is_first_directory = contentsOf(epochs) === 'empty' && wantsDirectory(voters);
-    const rank = (member: ReplicationMember): number => 2 * rankOf(member) + (member.node === self ? 0 : 1);
+    // After an abrupt switchover, a slow link may delay the primary's own proposal of its successor.
+    const appointed = voters.find(({ node, crashed }) => node === epochs.node && crashed === epochs.epoch);
+    const rank = (member: ReplicationMember): number =>
+      member.node === appointed?.successor ? -1 : 2 * rankOf(member) + (member.node === self ? 0 : 1);
     return suitable.members
       .filter((member) => canBePromoted(member) && !legacy.excludes(member.node, epochs, is_first_directory))
       .toSorted((a, b) => rank(a) - rank(b) || a.behind - b.behind || a.node - b.node)

@@ -20,6 +20,11 @@ import { timeoutsFor } from './state.js';
  */
 const PROBE_SHARE = 0.75;
 
+const SWITCHOVER_REASONS = {
+  slow: 'requests keep waiting while only this node is slow',
+  'no-progress': 'the log has accepted nothing from this node for minutes',
+} as const;
+
 /** A failover that this node has started. */
 interface Attempt {
   readonly failover: Failover;
@@ -70,17 +75,19 @@ export class Failovers {
     this.#recordOutage(now_ms);
   }
 
-  /** Call on the primary. Returns the member to which it must switch over because of its slow disk, once. */
+  /** Call on the primary. Returns the member to which it must switch over because it is slow, once. */
   pollSlowness(epochs: Epochs, service: Omit<ServiceSample, 'failovers'>): Member | undefined {
     if (this.#slowness?.epoch !== epochs.epoch) {
       this.#slowness = { epoch: epochs.epoch, policy: new SlowPrimary(this.#times) };
     }
     const failovers = this.#peers.failovers.records;
-    const to = this.#slowness.policy.poll(performance.now(), this.#sample(epochs), { ...service, failovers });
-    if (to === undefined) return undefined;
+    const { policy } = this.#slowness;
+    const decision = policy.poll(performance.now(), this.#sample(epochs), { ...service, failovers });
+    if (decision.action !== 'switch-over') return undefined;
+    const { to, reason } = decision;
     const text =
-      `switching over to member ${to.node}, because requests keep waiting while only this node is slow. ` +
-      'Check its disk, and its limits on I/O, CPU time and memory';
+      `switching over to member ${to.node}, because ${SWITCHOVER_REASONS[reason]}. ` +
+      'Check its disk, its network, and its limits on I/O, CPU time and memory';
     this.#log('warn', 'keep-slow', text, { epoch: epochs.epoch });
     return to;
   }

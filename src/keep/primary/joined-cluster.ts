@@ -38,8 +38,10 @@ export class JoinedCluster {
       epochs.node === node &&
       state.last_primary_epoch === epochs.epoch &&
       (primary === undefined || primary.target?.is_failover === true);
-    const is_drill = epochs.node === node && state.last_crashed_epoch === epochs.epoch;
-    const is_planned = is_stopping || is_drill || (primary?.target !== undefined && !has_failed);
+    // A leader may propose a successor before the crashed primary's own proposal has arrived.
+    const reported = this.peers.contacts.find((voter) => voter.node === epochs.node)?.report?.crashed;
+    const is_requested = (epochs.node === node ? state.last_crashed_epoch : reported) === epochs.epoch;
+    const is_planned = is_stopping || is_requested || (primary?.target !== undefined && !has_failed);
     if (promotion !== undefined && !is_planned) this.failovers.onPromote(epochs, promotion, has_failed);
   }
 }

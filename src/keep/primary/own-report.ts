@@ -18,8 +18,8 @@ export interface Findings {
   /** Whether the program has failed here, or another process has its port or files. */
   readonly expects_failure: boolean;
   /**
-   * Whether it has exceeded its start timeout, its replication has failed repeatedly, or its disk is too slow
-   * even for a switchover.
+   * Whether it has exceeded its start timeout, its replication has failed repeatedly, or it is too slow even
+   * for a switchover.
    */
   readonly needs_failover: boolean;
   /**

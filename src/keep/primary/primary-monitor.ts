@@ -13,7 +13,7 @@
  * of shared storage therefore restarts nothing. Every member keeps its own sum, so a new leader does not
  * start from zero.
  *
- * A primary whose disk is slow decides itself (`slow-primary.ts`).
+ * A primary that is merely slow decides itself (`slow-primary.ts`).
  *
  * Nothing here affects safety: the log fences an earlier epoch whenever the promotion happens.
  */
@@ -117,7 +117,7 @@ export function primaryHealth(sample: ClusterSample, times: MonitorTimes): Prima
   return is_blocked ? { type: 'stalled', cause: 'blocked', lasted_ms: 0 } : WORKING;
 }
 
-/** Why a primary reports `is_failing`. One that gives up because of its disk's speed names no failure. */
+/** Why a primary reports `is_failing`. One that gives up because it is slow names no failure. */
 function failureCause({ is_isolated, is_slow, report }: VoterContact): FailoverCause {
   if (is_isolated) return 'isolated';
   return is_slow && !hasFailure(report) ? 'slow' : 'failed';

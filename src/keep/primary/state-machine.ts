@@ -62,12 +62,6 @@ export const FAILOVER_DELAY_MS = 200;
 /** A primary reports a stall if the log has accepted none of its requests for this long. */
 export const STALL_MS = 2_000;
 
-/**
- * The same for one chunk of an upload, which has up to 12 MiB and goes to every other member. A link would
- * have to be slower than 1 Mbit/s to need this long.
- */
-const UPLOAD_STALL_MS = 300_000;
-
 /** After this many failures within `STEADY_MS`, the program fails over or its restart is delayed. */
 const MAX_FAILURES = 3;
 const STEADY_MS = 60_000;
@@ -193,7 +187,6 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     is_paused: false,
     is_confirmed: false,
     is_stalled: false,
-    upload_wait_ms: 0,
     target: undefined,
     is_shutdown: false,
   };
@@ -216,10 +209,16 @@ function endEpoch(state: ProgramState, out: ProgramEffect[]): void {
  * then. If the promotion is lost, `watchPrimary` finds the abandoned epoch and promotes a member again.
  */
 function crash(state: ProgramState, out: ProgramEffect[], successor: Member): void {
-  if (state.primary?.stage !== 'running') return;
+  if (state.primary === undefined || !mayCrash(state)) return;
   state.last_crashed_epoch = state.primary.epoch;
+  state.crash_successor = successor.node;
   endEpoch(state, out);
   promote(state, out, successor);
+}
+
+/** Whether a `crash` event would end the epoch. It may cut short a switchover that does not finish. */
+export function mayCrash(state: ProgramState): boolean {
+  return state.primary?.stage === 'running' || isLeaving(state);
 }
 
 /** Schedules a failover while the primary is ineligible or has abandoned its epoch. */
@@ -408,7 +407,6 @@ function onConfirmed(state: ProgramState, out: ProgramEffect[], primary: Primary
   if (!primary.is_confirmed) out.push({ type: 'clear-timer', timer: 'stall' });
   primary.is_confirmed = true;
   primary.is_stalled = false;
-  primary.upload_wait_ms = 0;
   if (primary.is_paused) {
     primary.is_paused = false;
     if (state.program === 'paused') state.program = 'running';
@@ -452,28 +450,22 @@ function pause(state: ProgramState, out: ProgramEffect[], primary: PrimaryState)
  * The timer starts with the pause, so a pause of this process, which the others see as silence, is not
  * counted twice.
  */
-function setStallTimer(state: ProgramState, out: ProgramEffect[]): void {
-  out.push({ type: 'set-timer', timer: 'stall', after_ms: stallInterval_ms(state) });
-}
-
-function stallInterval_ms({ pause_after_ms }: ProgramState): number {
-  return Math.max(STALL_MS - pause_after_ms, pause_after_ms);
+function setStallTimer({ pause_after_ms }: ProgramState, out: ProgramEffect[]): void {
+  const after_ms = Math.max(STALL_MS - pause_after_ms, pause_after_ms);
+  out.push({ type: 'set-timer', timer: 'stall', after_ms });
 }
 
 /**
- * A long capture or a large upload is the program's own work, which would take as long on the next primary.
+ * A long capture or a large chunk is no stall, because it may take as long on the next primary.
+ * `slow-primary.ts` finds out whether it would.
  */
 function checkStall(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   const { cycle, is_paused, is_confirmed } = primary;
   if (is_confirmed && !is_paused) return;
   const awaits_log =
     (cycle !== undefined && cycle.type !== 'capture') || primary.background_check !== undefined;
-  if (!awaits_log) return setStallTimer(state, out);
-  if (cycle?.is_large === true) {
-    primary.upload_wait_ms += stallInterval_ms(state);
-    if (primary.upload_wait_ms < UPLOAD_STALL_MS) return setStallTimer(state, out);
-  }
-  primary.is_stalled = true;
+  if (awaits_log && cycle?.is_large !== true) primary.is_stalled = true;
+  else setStallTimer(state, out);
 }
 
 function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer): void {

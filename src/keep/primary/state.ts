@@ -77,8 +77,6 @@ export interface PrimaryState {
   is_confirmed: boolean;
   /** Whether a request was overdue when the `stall` timer expired, and none was accepted since. */
   is_stalled: boolean;
-  /** How long the pending chunk of an upload has waited, in steps of the `stall` timer. */
-  upload_wait_ms: number;
   /** The target of a requested switchover. */
   target: Member | undefined;
   /** Whether the node stops without a successor. */
@@ -123,6 +121,8 @@ export interface ProgramState {
   last_primary_epoch: number;
   /** The last epoch that a `crash` event has ended. Its successor's promotion is not a failover. */
   last_crashed_epoch: number;
+  /** The successor that this event has named. */
+  crash_successor: number;
   leads: boolean;
   eligible: readonly Member[];
   /** Whether the primary is missing from `eligible`, but no successor is to be promoted yet. */
@@ -154,6 +154,7 @@ export function newProgramState(
     epochs: NO_EPOCH,
     last_primary_epoch: 0,
     last_crashed_epoch: 0,
+    crash_successor: 0,
     leads: false,
     eligible: [],
     awaits_primary: false,

@@ -21,6 +21,9 @@ const MIN_SPILLED_BYTES = 32 * 1024;
  */
 const READ_AHEAD_SHARE = 1 / 8;
 
+/** The input of a client that has left is discarded once the listener has taken none of it for this long. */
+const ABANDONED_MS = 3_000;
+
 export interface ChannelListener {
   readonly onData: (chunk: Buffer) => void;
   /** The remote side has half-closed. It may still be reading. */
@@ -55,6 +58,11 @@ export abstract class Channel implements SpillableQueue {
   #is_closed = false;
   /** Whether paxosd has dropped the connection, and not the other side, which may still be executing a request. */
   was_dropped = false;
+  /**
+   * Whether the remote side is a client. Its reset must not wait forever behind input that the program does
+   * not read, because the program would never learn that the client has left.
+   */
+  is_client = false;
 
   constructor(spill: Spill | undefined) {
     this.#spill = spill;
@@ -168,7 +176,23 @@ export abstract class Channel implements SpillableQueue {
       this.drained();
     }
     this.#deliver();
+    if (input === 'reset' && this.is_client) this.expireInput();
     if (this.#queued_bytes >= MIN_SPILLED_BYTES) this.#spill?.watch(this);
+  }
+
+  /** Call when a client has left. Delivers the reset early if the listener stops taking its input. */
+  protected expireInput(): void {
+    if (this.#is_closed) return;
+    const taken_bytes = this.#taken_bytes;
+    const expire = (): void => {
+      if (this.#taken_bytes > taken_bytes || this.#is_loading) return this.expireInput();
+      if (this.#is_closed) return;
+      this.#discardQueue();
+      if (!this.#is_broken) return this.abort();
+      this.#queue.push('reset');
+      this.#deliver();
+    };
+    setTimeout(expire, ABANDONED_MS).unref();
   }
 
   checkIsSlow(): boolean {

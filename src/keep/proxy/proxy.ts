@@ -97,6 +97,7 @@ export interface ProxyOptions
       | 'pacedBytes'
       | 'peers'
       | 'grace_ms'
+      | 'isPaused'
     > {
   /** By front. */
   readonly listen: readonly Address[];
@@ -104,8 +105,6 @@ export interface ProxyOptions
   readonly max_connections: number;
   /** For the files of `Spill`. Its contents are deleted. */
   readonly spill_dir: string;
-  /** Whether this node is the primary, and has paused its program. `onPauseEnd` must follow. */
-  readonly isPaused?: () => boolean;
   readonly log: Log;
 }
 
@@ -233,6 +232,11 @@ export class ProgramProxy {
     return this.#router.longest_unanswered_ms;
   }
 
+  /** The delay that the tunnel to the primary adds to the requests of this node's clients. */
+  get tunnel_delay_ms(): number {
+    return this.#router.tunnel?.delay_ms ?? 0;
+  }
+
   /** See `Router`. */
   get has_local_dial_failed(): boolean {
     return this.#router.has_local_dial_failed;
@@ -255,6 +259,9 @@ export class ProgramProxy {
   /** Why clients should use another node; undefined if no reason is known. */
   get problem(): string | undefined {
     if (this.#is_closing) return 'this node is stopping';
+    if (this.#router.keeps_stalling) {
+      return 'requests that are forwarded to the primary keep stalling. Check the network between the nodes, and its MTU';
+    }
     const upstream = this.#router.unreached;
     const is_recent = performance.now() - this.#router.tunnel_open_ms < TUNNEL_GRACE_MS;
     if (upstream === undefined || (is_recent && this.is_holding)) return undefined;

@@ -53,6 +53,9 @@ const MAX_DIAL_MS = 3_000;
 /** The minimum interval between attempts to open a tunnel. */
 const TUNNEL_RETRY_MS = 200;
 
+/** Tunnels keep stalling if two have done so within this time. A single stall may be a pause of the primary. */
+const STALLS_WITHIN_MS = 30_000;
+
 export const PROXY_MODES = ['tcp', 'http', 'proxy-v1', 'proxy-v2'] as const;
 export type ProxyMode = (typeof PROXY_MODES)[number];
 
@@ -90,6 +93,8 @@ export interface RouterOptions extends Gate {
   readonly peers: () => TunnelDialer | undefined;
   /** The grace period of a stalled primary, which tunnels must outlast. */
   readonly grace_ms?: () => number;
+  /** Whether this node is the primary, and has paused its program. `ProgramProxy.onPauseEnd` must follow. */
+  readonly isPaused?: () => boolean;
   /** How long a client waits for a primary. */
   readonly wait_ms: number;
   readonly log: Log;
@@ -123,6 +128,8 @@ export class Router {
   #tunnel_ms = -Infinity;
   /** Whether the last tunnel of this epoch has failed, and no other is open yet. */
   #has_tunnel_failed = false;
+  /** When the last two tunnels of this epoch that stalled were replaced. */
+  #stalls_ms: readonly number[] = [];
   #is_closed = false;
 
   constructor(options: RouterOptions) {
@@ -148,6 +155,11 @@ export class Router {
   /** Whether a tunnel to the primary is open. It outlasts this node's membership. */
   get has_tunnel(): boolean {
     return this.#tunnel?.is_open === true && this.#options.upstream(0)?.type === 'tunnel';
+  }
+
+  /** Whether tunnels to the primary open, but then stop carrying data, as on a path that drops large packets. */
+  get keeps_stalling(): boolean {
+    return this.#stalls_ms.filter((at_ms) => performance.now() - at_ms < STALLS_WITHIN_MS).length > 1;
   }
 
   /** The primary, if this node cannot connect to it. */
@@ -270,6 +282,7 @@ export class Router {
     this.#tunnel = undefined;
     this.#tunnel_ms = -Infinity;
     this.#has_tunnel_failed = false;
+    this.#stalls_ms = [];
     this.tunnel_open_ms = -Infinity;
     this.#dials.length = 0;
     this.has_local_dial_failed = false;
@@ -288,6 +301,7 @@ export class Router {
     this.#has_tunnel_failed = this.#tunnel !== undefined;
     if (performance.now() - this.#tunnel_ms < TUNNEL_RETRY_MS) return undefined;
     this.#tunnel_ms = performance.now();
+    if (this.#tunnel?.has_stalled === true) this.#stalls_ms = [...this.#stalls_ms.slice(-1), this.#tunnel_ms];
     const socket = this.#options.peers()?.dialTunnel(address);
     this.#tunnel = socket && new TunnelClient(socket, this.#options.grace_ms?.(), this.#options.limits.spill);
     return undefined;
@@ -310,7 +324,10 @@ export class Router {
     state.next_ms = Infinity;
     // This checks the process that accepted the connection, and not the current one: a slow client may reach
     // the end of its response only after another run of the program has started.
-    const isServing = (): boolean => pid !== undefined && isRunning(pid) && this.#isCurrent(front, upstream);
+    const isServing = (): boolean =>
+      pid !== undefined &&
+      isRunning(pid) &&
+      (this.#isCurrent(front, upstream) || this.#isPaused(front, epoch));
     const gate = type === 'here' ? this.#gateFor(front, isServing, () => channel.abort()) : undefined;
     let pid: number | undefined = undefined;
     const { channel, connected } = SocketChannel.connect(address, state.timeout_ms, gate);
@@ -339,6 +356,11 @@ export class Router {
       ...options,
       onOutput: (bytes, send) => options.onOutput(bytes, bytes > 0 || isServing() ? send : abort),
     };
+  }
+
+  /** A paused program is no upstream, but it has not exited either. */
+  #isPaused(front: number, epoch: number): boolean {
+    return epoch === this.#epoch && this.#options.isPaused?.() === true && this.#options.isProgram(front);
   }
 
   /**

@@ -73,6 +73,8 @@ export class SocketChannel extends Channel {
     this.#timer = gate?.onResponse && new ResponseTimer(gate.onResponse);
     gate?.onInput(false);
     surviveWriteErrors(socket, (code) => {
+      // A socket that is paused behind unread input would never report the reset.
+      if (this.is_client && this.#write_error === undefined) this.expireInput();
       this.#write_error ??= code;
       if (this.#input === 'end') this.#onReset();
     });
@@ -86,6 +88,7 @@ export class SocketChannel extends Channel {
 
   static accept(socket: Socket): SocketChannel {
     const channel = new SocketChannel(() => socket);
+    channel.is_client = true;
     socket.on('data', (chunk: Buffer) => channel.#onData(chunk)).resume();
     return channel;
   }

@@ -18,6 +18,7 @@
  *
  * A partition closes no socket, and TCP retransmits for about 15 minutes. While a side has streams, it
  * therefore sends Ping, to which the other responds with Pong, and closes the tunnel if it receives nothing.
+ * Both frames queue behind the data of all streams, so their round trip is the delay that the tunnel adds.
  *
  * Invariants:
  *
@@ -86,6 +87,9 @@ const RESPONSE_TIMEOUT_MS = 5_000;
 /** A dead tunnel is closed after 10 to 12 s. That outlasts several retransmissions and a busy peer. */
 const PING_INTERVAL_MS = 2_000;
 export const MAX_SILENT_CHECKS = 5;
+
+/** These cover a minute. Later ones would not change the delay, which is that of the oldest. */
+const MAX_TIMED_PINGS = 30;
 
 /** A probe has this many Ping frames of the maximum size, so that it needs a full packet. */
 const PROBE_PINGS = 2;
@@ -245,6 +249,12 @@ abstract class Tunnel {
   /** A peer ignores unknown frames, so its silence is a failure only if it has sent Ping or Pong before. */
   #supports_ping = false;
   #onProbeSuccess: (() => void) | undefined;
+  /** The number of the last Ping of a liveness check, and when each that still awaits its Pong was sent. */
+  #last_ping = 0;
+  readonly #pings_ms = new Map<number, number>();
+  #has_queued_pong = false;
+  /** Whether the tunnel was closed because nothing arrived. */
+  has_stalled = false;
   readonly #stopChecks = atEveryTick(PING_INTERVAL_MS, () => {
     this.checkLiveness();
     this.reclaimWindows();
@@ -274,6 +284,12 @@ abstract class Tunnel {
     return this.#socket.destroyed;
   }
 
+  /** How long the oldest Ping has been waiting for its Pong; 0 without clients. */
+  get delay_ms(): number {
+    const [sent_ms] = this.#pings_ms.values();
+    return sent_ms === undefined || this.#streams.size === 0 ? 0 : performance.now() - sent_ms;
+  }
+
   get remote_host(): string {
     return plainHost(this.#socket.remoteAddress ?? '');
   }
@@ -299,9 +315,35 @@ abstract class Tunnel {
     const is_silent = expects_input && this.reads === this.#checked_reads;
     this.#checked_reads = this.reads;
     this.#silent_checks = is_silent ? this.#silent_checks + 1 : 0;
-    if (this.#silent_checks >= this.#max_silent_checks) this.close();
+    if (this.#silent_checks >= this.#max_silent_checks) this.closeAsStalled();
     // A side that receives data pings too: on a slow link, the sender's own Ping is queued behind that data.
-    else if (expects_input) this.send(Frame.Ping);
+    else if (expects_input) this.#ping();
+    else this.#pings_ms.clear();
+  }
+
+  #ping(): void {
+    this.#last_ping++;
+    if (this.#pings_ms.size < MAX_TIMED_PINGS) this.#pings_ms.set(this.#last_ping, performance.now());
+    this.send(Frame.Ping, this.#last_ping);
+  }
+
+  /** A peer that does not read must not make the queue grow, so it has at most one Pong. */
+  #onPing(number: number): void {
+    if (this.#has_queued_pong) return;
+    this.#has_queued_pong = true;
+    this.send(Frame.Pong, number, undefined, () => (this.#has_queued_pong = false));
+  }
+
+  /** A Pong covers all Pings up to its number. Releases up to 0.8.0 always send 0, which covers all. */
+  #onPong(number: number): void {
+    for (const ping of this.#pings_ms.keys()) if (number === 0 || ping <= number) this.#pings_ms.delete(ping);
+    this.#onProbeSuccess?.();
+    this.#onProbeSuccess = undefined;
+  }
+
+  protected closeAsStalled(): void {
+    this.has_stalled = true;
+    this.close();
   }
 
   /** A connection that stays open after a download would otherwise retain its window. */
@@ -332,7 +374,7 @@ abstract class Tunnel {
     return stream;
   }
 
-  protected send(type: number, id = 0, payload?: Buffer): void {
+  protected send(type: number, id = 0, payload?: Buffer, onWritten?: () => void): void {
     const socket = this.#socket;
     if (!socket.writable) return;
     if (socket.writableCorked === 0) {
@@ -343,7 +385,7 @@ abstract class Tunnel {
     header.writeUInt8(type, 0);
     header.writeUIntBE(id, 1, 6);
     header.writeUIntBE(payload?.length ?? 0, 7, 3);
-    socket.write(header);
+    socket.write(header, onWritten);
     if (payload !== undefined) socket.write(payload, freeAfterWrite(payload));
   }
 
@@ -386,13 +428,9 @@ abstract class Tunnel {
 
   #onFrame(type: number, id: number, payload: Buffer): void {
     this.#onStreamFrame(type, id, payload);
-    // Queued output also proves liveness, and a peer that does not read must not make the queue grow.
-    if (type === Frame.Ping && !this.#socket.writableNeedDrain) this.send(Frame.Pong);
     if (type === Frame.Ping || type === Frame.Pong) this.#supports_ping = true;
-    if (type === Frame.Pong) {
-      this.#onProbeSuccess?.();
-      this.#onProbeSuccess = undefined;
-    }
+    if (type === Frame.Ping) this.#onPing(id);
+    if (type === Frame.Pong) this.#onPong(id);
     this.onControl(type, id, payload);
   }
 }
@@ -431,7 +469,7 @@ export class TunnelClient extends Tunnel {
       // partition, a new connection succeeds long before TCP retransmits on the old one.
       const timer = setTimeout(() => {
         const is_silent = reads === this.reads;
-        if (is_silent) this.close();
+        if (is_silent) this.closeAsStalled();
         else settle(false);
       }, this.response_timeout_ms);
       this.#opening.set(id, settle);
@@ -511,6 +549,7 @@ export class TunnelServer extends Tunnel {
     if (request === undefined || id <= this.#last_id) return this.close();
     this.#last_id = id;
     const stream = this.addStream(id);
+    stream.is_client = true;
     if (this.#is_retired) return stream.reset();
     if (request.is_http) {
       this.#http_streams++;

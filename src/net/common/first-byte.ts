@@ -18,7 +18,8 @@ export function onFirstByte(socket: Socket, onDetected: (caller: Caller) => void
     const chunk = socket.read() as Buffer | null;
     // A port probe closed the connection without sending anything.
     if (chunk === null && socket.readableEnded) return void socket.destroy();
-    if (chunk !== null && isLinkProbe(chunk)) return void socket.resume().end();
+    // The end of the connection tells the sender of a probe that all of it has arrived.
+    if (chunk !== null && isLinkProbe(chunk)) return void socket.once('end', () => socket.end()).resume();
     const is_agent = chunk?.[0] === SEALED;
     // Unshift in one piece, because the error for a foreign protocol depends on the following bytes.
     const left = is_agent ? chunk.subarray(1) : chunk;

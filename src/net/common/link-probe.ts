@@ -22,11 +22,30 @@ export function isLinkProbe(first_chunk: Buffer): boolean {
 
 /** Has no timeout, and returns a function that cancels the probe. */
 export function probeLink(self: Address, peer: Address, size: ProbeSize, onSuccess: () => void): () => void {
+  return sendPadding(self, peer, size === 'empty' ? undefined : PADDING[size], onSuccess);
+}
+
+/** The same with any number of bytes, for a trial (spec.md, "Slow machines"). */
+export function transferOverLink(
+  self: Address,
+  peer: Address,
+  bytes: number,
+  onSuccess: () => void,
+): () => void {
+  return sendPadding(self, peer, Buffer.alloc(bytes, '\t'), onSuccess);
+}
+
+function sendPadding(
+  self: Address,
+  peer: Address,
+  padding: Buffer | undefined,
+  onSuccess: () => void,
+): () => void {
   const socket = connect({ host: peer.address, port: Number(peer.port), ...connectFrom(self) });
   socket.on('error', () => undefined);
   socket.once('connect', () => {
     // A reset proves nothing, because a firewall may have sent it.
-    if (size !== 'empty') socket.once('end', onSuccess).resume().end(PADDING[size]);
+    if (padding !== undefined) socket.once('end', onSuccess).resume().end(padding);
     else {
       socket.destroy();
       onSuccess();

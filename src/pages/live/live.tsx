@@ -11,7 +11,7 @@ import { SignIn } from './sign-in.js';
 import { ago, number } from './format.js';
 import { notesOnFiles, notesOnPorts, overviewOf } from './overview.js';
 import { UseTls } from './use-tls.js';
-import { verdictOf } from './verdict.js';
+import { causesAmong, verdictOf } from './verdict.js';
 
 const REFRESH_MS = 1_000;
 
@@ -88,7 +88,7 @@ function Problems({ view }: { view: ClusterView }): JSX.Element | null {
     <section aria-labelledby="troubles">
       <h2 id="troubles">Problems</h2>
       <ul class="troubles">
-        {view.troubles.map(({ text, advice, command }) => (
+        {causesAmong(view.troubles).map(({ text, advice, command }) => (
           <li key={text}>
             <p>
               <b>{text}</b> {advice}

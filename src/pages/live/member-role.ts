@@ -1,15 +1,20 @@
 import type { KeptView, MemberView } from '../../server/monitoring/cluster-view.js';
 
+type RoleInputs = Pick<MemberView, 'id' | 'role' | 'leads' | 'witness' | 'demoted'> &
+  Partial<Pick<MemberView, 'state'>>;
+
 /** The primary of a managed program is not always the leader, so a member can have two roles. */
 export function roleOf(
-  { id, role, leads, witness, demoted }: Pick<MemberView, 'id' | 'role' | 'leads' | 'witness' | 'demoted'>,
+  { id, role, leads, witness, demoted, state }: RoleInputs,
   kept: Pick<KeptView, 'member'> | null | undefined,
 ): string {
   if (demoted) return 'demoted';
   if (role !== 'voter') return role;
   if (witness) return 'witness';
   if (!kept) return leads ? 'leader' : 'follower';
-  return `${kept.member === id ? 'primary' : 'replica'}${leads ? ', leader' : ''}`;
+  // A primary whose program does not serve appears only in its state, as in "follows; primary, paused".
+  const is_primary = kept.member === id || (kept.member === null && state?.includes('; primary, ') === true);
+  return `${is_primary ? 'primary' : 'replica'}${leads ? ', leader' : ''}`;
 }
 
 /** The state continues after "; " if the member is leaving, or cannot replace the leader or the primary. */

@@ -147,7 +147,8 @@ function assessBackup({ backup_state: backup }: OverviewInputs): Assessment {
 function assessDelay(kept: KeptView, members: readonly MemberView[]): Assessment {
   const { member, held_back: delay, response_time, costly = [] } = kept;
   if (member === null) {
-    return { severity: 'bad', answer: 'Clients are waiting', detail: 'The program is not running.' };
+    const detail = `The program is ${kept.health === 'paused' ? 'paused' : 'not running'}.`;
+    return { severity: 'bad', answer: 'Clients are waiting', detail };
   }
   // Only released responses are timed, so the last figures would hide a primary that withholds them all.
   if (members.find(({ id }) => id === member)?.report?.ready !== true) {

@@ -1,4 +1,4 @@
-import type { ClusterView } from '../../server/monitoring/cluster-view.js';
+import type { ClusterView, Problem } from '../../server/monitoring/cluster-view.js';
 
 /** The fields of a `ClusterView` that every release reports, and `kept`, which 0.2.0 lacks. */
 type VerdictInputs = Pick<
@@ -20,17 +20,22 @@ export function verdictOf(view: VerdictInputs): Verdict {
   const summary = summaryOf(view);
   const outage = outageOf(view);
   if (outage !== undefined) return { severity: 'bad', headline: outage, summary };
-  const { length } = view.troubles;
+  const { length } = causesAmong(view.troubles);
   if (length === 0) return { severity: 'good', headline: 'Healthy', summary };
   const serving = view.troubles.some(({ code }) => code === 'service-slow') ? 'Serving slowly' : 'Serving';
   const headline = `${serving}, with ${length === 1 ? 'a problem' : `${length} problems`}`;
   return { severity: 'fair', headline, summary };
 }
 
+/** Returns the problems to display, which omits those that only repeat the cause of another. */
+export function causesAmong(problems: readonly Problem[]): Problem[] {
+  return problems.filter(({ explained_by }) => explained_by === undefined);
+}
+
 function outageOf({ leader, may_fail, kept, members }: VerdictInputs): string | undefined {
   if (may_fail < 0) return 'The cluster has no quorum';
   if (leader === null) return 'A leader is being elected';
-  if (kept?.member === null) return 'The program is not running';
+  if (kept?.member === null) return `The program is ${kept.health === 'paused' ? 'paused' : 'not running'}`;
   const is_leader_blocked = members.some(({ leads, report }) => leads && report?.ready === false);
   return is_leader_blocked ? 'The leader cannot serve requests' : undefined;
 }

@@ -108,6 +108,8 @@ export interface Problem {
   readonly text: string;
   readonly advice: string;
   readonly command?: string;
+  /** The code of another listed problem with the same cause. The page and `paxosd status` show only that one. */
+  readonly explained_by?: string;
 }
 
 /**

@@ -68,22 +68,32 @@ function nodesText(members: readonly number[]): string {
 }
 
 /** Reports a service that responds, but waits long for each commit. */
-export function slowService({ members, leader, slow_members = [] }: MemberList): Problem[] {
+export function slowService(list: MemberList): Problem[] {
+  const { members, leader, slow_members = [], delayed_members = [] } = list;
   if (leader === null) return [];
   const voters = members.filter(({ role }) => role === 'voter');
   const fast = voters.filter(({ id, presence }) => presence === 'here' && !slow_members.includes(id));
   if (slow_members.length > 0 && fast.length < quorumSize(voters.length)) {
-    const text = `The service is slow, because every write waits for a slow disk on ${nodesText(slow_members)}.`;
+    const text = `The service is slow, because every write waits for a slow machine: ${nodesText(slow_members)}.`;
     return [
-      { text, advice: 'Look for a cause that the machines share, such as their storage or a backup job.' },
+      {
+        text,
+        advice:
+          'Look for a cause that the machines share, such as their storage, their host or a backup job.',
+      },
     ];
   }
   const paused = members.find(
     ({ runs_program, program }) => runs_program && phaseOf(program ?? {}) === 'paused',
   );
-  if (paused === undefined) return [];
-  const text = `The service is slow: node ${paused.id} pauses the program while it waits for a majority.`;
-  return [{ text, advice: 'If this persists, check the nodes’ load, disks and network.' }];
+  const advice = 'If this persists, check the nodes’ load, disks and network.';
+  if (paused !== undefined) {
+    const text = `The service is slow: node ${paused.id} pauses the program while it waits for a majority.`;
+    return [{ text, advice }];
+  }
+  if (delayed_members.length === 0) return [];
+  const text = `The service is slow: requests wait for more than a second on ${nodesText(delayed_members)}.`;
+  return [{ text, advice }];
 }
 
 /** Returns a note if the program should run on another member. */

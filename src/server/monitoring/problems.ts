@@ -23,6 +23,7 @@ import type { DiskSpace, SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
 import { bypassedProxy, emptyDirectory, unreplicatedDatabases, withoutProgram } from './program-problems.js';
+import { markSymptoms } from './problem-causes.js';
 import { settingProblems } from './shared-settings.js';
 import type { BrokenLink } from '../../cluster/members/link-monitor.js';
 import { phaseOf } from '../../cluster/members/program-phase.js';
@@ -63,6 +64,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'directory-empty': ({ reports }) => emptyDirectory(reports),
   'database-unreplicated': ({ reports }) => unreplicatedDatabases(reports),
   'proxy-bypassed': ({ reports }) => bypassedProxy(reports),
+  'member-absent': forEachMember(absence),
   'no-failover': ({ list }) => withoutEligibleReplica(list),
   'health-check-failed': ({ list }) => failingCheck(list),
   'failovers-recurring': ({ failovers = [] }) => recurringFailovers(failovers, Date.now()),
@@ -70,7 +72,6 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'wrong-source-address': wrongSources,
   'link-broken': linkProblems,
   'member-slow': ({ list }) => slowMembers(list),
-  'member-absent': forEachMember(absence),
   'member-behind': forEachMember(lag),
   'app-diverged': forEachMember(divergence),
   'app-invalid-response': forEachMember(invalidResponse),
@@ -97,9 +98,10 @@ export function problemsOf(inputs: ProblemInputs): Problem[] {
   const { list } = inputs;
   const one = list.members.find(({ id }) => id === (list.leader ?? list.self));
   const command = commandsVia(one?.address ?? 'HOST:PORT', inputs.has_key);
-  return Object.entries(CHECKS).flatMap(([code, check]) =>
+  const problems = Object.entries(CHECKS).flatMap(([code, check]) =>
     check(inputs, command).map((problem) => ({ ...problem, code })),
   );
+  return markSymptoms(problems);
 }
 
 function forEachMember(check: (member: MemberStatus, ...rest: Parameters<Check>) => Problem[]): Check {
@@ -205,20 +207,30 @@ function linkProblems(inputs: ProblemInputs): Problem[] {
   const advice =
     'Check the firewalls, routes, MTU and limits on open files. The node ports need UDP and TCP in both directions.';
   // Both ends of a link may report the same fault.
-  return Array.from(new Set(broken_links.map(describeLink)), (text) => ({ text, advice }));
+  const texts = [...new Set(broken_links.map(describeLink))];
+  // One firewall breaks several links, so the first problem lists them all.
+  return texts.map((text, index) =>
+    index === 0 ? { text: texts.join(' '), advice } : { text, advice, explained_by: 'link-broken' },
+  );
 }
 
 function slowMembers({ members, slow_members = [] }: MemberList): Problem[] {
-  return slow_members.map((id) => {
-    const { exclusion, runs_program } = members.find((member) => member.id === id) ?? {};
-    const advice = ['Check its disk, and its limits on I/O, CPU time and memory.'];
-    if (exclusion === 'too-slow') advice.push('A faster node leads in the meantime.');
-    if (exclusion === 'too-slow' && runs_program) {
-      advice.push(
-        'The program moves if its requests keep waiting; to move it now, run "paxosd move-program".',
-      );
-    }
-    return { text: `Node ${id} cannot write to its disk in time.`, advice: advice.join(' ') };
+  const slow = members.filter(({ id }) => slow_members.includes(id));
+  const excluded = slow.filter(({ exclusion }) => exclusion === 'too-slow');
+  const advice = [
+    slow.length > 1
+      ? 'Look for a cause that the machines share, such as their storage, or a lack of CPU time or memory on their host.'
+      : 'Check its disk, its network, and its limits on I/O, CPU time and memory.',
+  ];
+  if (excluded.length > 0) advice.push('A faster node leads in the meantime.');
+  if (excluded.some(({ runs_program }) => runs_program)) {
+    advice.push('The program moves if its requests keep waiting; to move it now, run "paxosd move-program".');
+  }
+  // Several slow nodes usually have one cause, so the first problem names them all.
+  return slow.map(({ id }, index) => {
+    const subject = index === 0 && slow.length > 1 ? `Nodes ${listed(slow_members)}` : `Node ${id}`;
+    const text = `${subject} cannot store or transfer data in time.`;
+    return { text, advice: advice.join(' '), ...(index > 0 && { explained_by: 'member-slow' }) };
   });
 }
 

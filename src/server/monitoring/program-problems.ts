@@ -22,7 +22,8 @@ export function withoutProgram({ leader, members }: MemberList, reports: Reports
     describePause(members) ??
     describeGrace(programs) ??
     describeWait(programs);
-  return [{ text: 'The program is not running on any node, so its clients are waiting.', advice }];
+  const state = describePause(members) === undefined ? 'not running on any node' : 'paused';
+  return [{ text: `The program is ${state}, so its clients are waiting.`, advice }];
 }
 
 /** A finished copy can wait for the user to stop a process, which only the reported reason explains. */

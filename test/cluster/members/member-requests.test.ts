@@ -33,7 +33,13 @@ async function responseTo(
   command: string,
 ): Promise<Message> {
   const location = primary && { node: primary, address: { address: `10.0.0.${primary}`, port: '7001' } };
-  const replication = { self: SELF, primary: location, status, move: () => Promise.resolve(outcome) };
+  const replication = {
+    self: SELF,
+    primary: location,
+    status,
+    members: [],
+    move: () => Promise.resolve(outcome),
+  };
   const options = {
     ...{ state: newAgent(config(0)), options: {}, replication, report: () => ({}) },
     ...{

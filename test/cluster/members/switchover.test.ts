@@ -36,6 +36,16 @@ describe('a switchover', () => {
     });
   });
 
+  it('ends with the advice to force it if the old primary does not finish its last commits', () => {
+    const monitor = new SwitchoverMonitor({ wanted: 2, from: PRIMARY, now_ms: 0 });
+    const all = [replica(1, { health: 'paused' }), replica(2), replica(3)];
+    expect(monitor.poll(all, 30_000)).to.equal(undefined);
+    expect(monitor.poll(all, 30_001))
+      .to.include({ is_timeout: true })
+      .and.property('text')
+      .to.include('--force');
+  });
+
   it('is refused with the cause and remedy for each member if none is eligible', () => {
     const refusal = (change: Partial<ReplicationMember>): string => {
       const chosen = chooseSwitchoverTarget(members, [replica(1), replica(2, change)], PRIMARY, 2);
@@ -98,7 +108,7 @@ describe('a switchover', () => {
 
 describe('a switchover to an excluded member', () => {
   for (const [report, cause] of [
-    [{}, 'it writes to its disk much more slowly than the other voters'],
+    [{}, 'it stores or transfers data much more slowly than the other voters'],
     [{ is_failing: true, problem: 'its volume is frozen' }, 'its volume is frozen'],
   ] as const) {
     it(`is refused because ${cause}`, async () => {

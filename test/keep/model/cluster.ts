@@ -1,9 +1,10 @@
 /**
  * A cluster in the replication model whose nodes decide on failovers as real ones do, with the default timeouts: from
  * greetings, through `PrimaryMonitor`, `RefusalProbe`, `SlowPrimary`, `LastResortWait` and, behind a firewall,
- * the link checks. Elections, and the claim of a pair, are only delays.
+ * the link checks. With a `link_rate`, data takes time to transfer (`traffic.ts`). Elections, and the claim of a pair, are only delays.
  */
 import { FailoverHistory } from '../../../src/cluster/members/failover-history.js';
+import { DELAYED_MS } from '../../../src/cluster/members/link-trials.js';
 import { phaseOf } from '../../../src/cluster/members/program-phase.js';
 import {
   rankOf,
@@ -22,7 +23,7 @@ import {
   type ClusterSample,
 } from '../../../src/keep/primary/primary-monitor.js';
 import { RefusalProbe } from '../../../src/keep/primary/refusal-probe.js';
-import { DELAYED_MS, SlowPrimary } from '../../../src/keep/primary/slow-primary.js';
+import { SlowPrimary } from '../../../src/keep/primary/slow-primary.js';
 import { isFailing } from '../../../src/keep/primary/state-machine.js';
 import { Counters } from '../../system/simulator/report/counters.js';
 import { LinkChecks, type Firewall } from '../../system/simulator/world/link-checks.js';
@@ -33,6 +34,7 @@ import type { Incarnation, World } from './incarnation.js';
 import { Log } from './log.js';
 import type { Program } from './machine.js';
 import { Node } from './node.js';
+import { Traffic } from './traffic.js';
 
 export const LAYOUTS = ['three voters', 'two voters and a witness', 'a pair'] as const;
 export type Layout = (typeof LAYOUTS)[number];
@@ -47,7 +49,12 @@ const SLOW_PACE_MS = 2_700;
 /** A node that has started needs this long, with a majority, to check its files. */
 const CHECK_MS = 3_000;
 
-type Greeting = Pick<VoterContact, 'report' | 'is_slow' | 'silent_peers'> & { readonly at_ms: number };
+/** The largest chunk. */
+const CHUNK_BYTES = 12 * 1024 * 1024;
+
+type Greeting = Pick<VoterContact, 'report' | 'is_slow' | 'is_delayed' | 'silent_peers'> & {
+  readonly at_ms: number;
+};
 
 /** The state of one process of a node. */
 interface Observer {
@@ -68,6 +75,8 @@ export interface ClusterOptions {
   readonly layout: Layout;
   readonly start_ms: number;
   readonly grace_ms: number;
+  /** The initial rate of every link, in bytes per millisecond. Only three voters support it. */
+  readonly link_rate?: number;
 }
 
 export class ModelCluster implements World {
@@ -92,6 +101,20 @@ export class ModelCluster implements World {
   leader: Node | undefined;
   /** The total time in which a client could not get a response within `DELAYED_MS`. */
   waited_ms = 0;
+  /** The longest such time without a break, and the part of the total that the status would not show. */
+  longest_wait_ms = 0;
+  unreported_ms = 0;
+  readonly traffic: Traffic | undefined;
+  /** The nodes whose own clients count. */
+  observed: readonly Node[] = [];
+  /** The size of each chunk, apart from an upload. */
+  write_bytes = 0;
+  /** `received_bytes` have reached the primary's files, but not the log. */
+  #upload: { readonly via: Node; left_bytes: number; received_bytes: number; epoch: number } | undefined;
+  /** These cancel the transfers of the current epoch. */
+  readonly #transfers: (() => void)[] = [];
+  #transfers_epoch = 0;
+  #prompt_ms = 0;
   /** Real nodes share these records in their greetings. */
   readonly #failovers = new FailoverHistory();
   #link_checks: LinkChecks | undefined;
@@ -114,6 +137,10 @@ export class ModelCluster implements World {
       { length },
       (_, index) => new Node(this, { index, file: { commits: [] }, listener: undefined, proxy: undefined }),
     );
+    const { link_rate } = options;
+    if (link_rate !== undefined) {
+      this.traffic = new Traffic(this.schedule, length, link_rate, (index) => this.#isHeld(index));
+    }
     for (const node of this.nodes) node.start();
     this.#tick();
   }
@@ -140,6 +167,89 @@ export class ModelCluster implements World {
     const end_ms = this.schedule.now_ms + timeout_ms;
     while (!holds() && this.schedule.step(end_ms));
     return holds();
+  }
+
+  get is_uploading(): boolean {
+    return this.#upload !== undefined;
+  }
+
+  /** A client of `via` sends a file. After a failover it resumes with the part that the log lacks. */
+  upload(via: Node, bytes: number): void {
+    this.has_large_writes = true;
+    this.#upload = { via, left_bytes: bytes, received_bytes: 0, epoch: 0 };
+  }
+
+  /** The leader needs the chunk, and so does one other voter if the leader is the sender. */
+  transferChunk(from: number, onComplete: () => void): void {
+    const upload = this.#upload;
+    const uploaded_bytes = upload?.received_bytes ?? 0;
+    const bytes = this.write_bytes + uploaded_bytes;
+    if (this.traffic === undefined || bytes === 0) return onComplete();
+    const holders = new Set([from]);
+    const { epoch } = this.checker;
+    const check = (): void => {
+      if (this.checker.epoch !== epoch) return;
+      const leader = this.leader?.machine.index ?? -1;
+      if (holders.size < 2 || !holders.has(leader)) return void this.schedule.after(10, check);
+      for (const cancel of cancellations) cancel();
+      if (upload !== undefined && uploaded_bytes > 0) {
+        Object.assign(upload, {
+          left_bytes: upload.left_bytes - uploaded_bytes,
+          received_bytes: 0,
+          epoch: 0,
+        });
+        if (upload.left_bytes === 0) this.#upload = undefined;
+      }
+      onComplete();
+    };
+    const cancellations = this.nodes
+      .map(({ machine }) => machine.index)
+      .filter((to) => to !== from)
+      .map((to) => {
+        const delays = to === this.leader?.machine.index ? [to] : [];
+        return this.traffic!.send(from, to, bytes, delays, () => holders.add(to));
+      });
+    this.#transfers.push(...cancellations);
+    check();
+  }
+
+  /** Passes the next part of the upload to the primary, once the log has the previous one. */
+  #pollTransfers(): void {
+    const { epoch } = this.checker;
+    if (epoch !== this.#transfers_epoch) for (const cancel of this.#transfers.splice(0)) cancel();
+    this.#transfers_epoch = epoch;
+    const upload = this.#upload;
+    if (upload === undefined || upload.epoch === epoch) return;
+    Object.assign(upload, { epoch, received_bytes: 0 });
+    const bytes = Math.min(upload.left_bytes, CHUNK_BYTES);
+    const from = upload.via.machine.index;
+    const onComplete = (): void => void (upload.received_bytes = bytes);
+    if (upload.via === this.primary) onComplete();
+    else {
+      this.#transfers.push(this.traffic!.send(from, this.primary.machine.index, bytes, [from], onComplete));
+    }
+  }
+
+  /** As `OwnPace.is_delayed`. */
+  #isDelayed({ incarnation, machine }: Node): boolean {
+    const wait_ms = Math.max(incarnation?.longest_wait_ms ?? 0, incarnation?.paused_ms ?? 0);
+    return wait_ms >= DELAYED_MS || this.traffic?.isDelayed(machine.index) === true;
+  }
+
+  #isHeld(index: number): boolean {
+    const is_primary = this.nodes[index]?.incarnation?.state.primary !== undefined;
+    return is_primary && this.nodes.some((node) => this.#isDelayed(node));
+  }
+
+  #countWait(): void {
+    const { now_ms } = this.schedule;
+    const is_forwarded_late = this.observed.some(({ machine }) => this.traffic?.isDelayed(machine.index));
+    if (this.#is_prompt && !is_forwarded_late) return void (this.#prompt_ms = now_ms);
+    this.waited_ms += POLL_MS;
+    this.longest_wait_ms = Math.max(this.longest_wait_ms, now_ms - this.#prompt_ms);
+    const primary = this.nodes[this.log.epochs.node];
+    const is_serving = primary?.incarnation !== undefined && phaseOf(this.#reportOf(primary)) === 'serving';
+    if (is_serving && !this.nodes.some((node) => this.#isDelayed(node))) this.unreported_ms += POLL_MS;
   }
 
   hasGreeted(from: Node, to: Node): boolean {
@@ -174,8 +284,9 @@ export class ModelCluster implements World {
     return this.#link_checks?.excludes(machine.index, voter) === true;
   }
 
-  /** The others elect a leader without an isolated node. In a pair, that takes a claim, and so a verdict. */
+  /** The others elect a leader without a slow or isolated node. In a pair, that takes a claim, and so a verdict. */
   #mayLead(node: Node): boolean {
+    if (this.traffic?.isSlow(node.machine.index) === true) return false;
     const excludes = (other: Node): boolean =>
       this.#isIsolatedFor(other, node.machine.index) &&
       (!this.#is_pair || (node.is_blocked && this.#observerOf(other).monitor.verdict !== undefined));
@@ -205,7 +316,8 @@ export class ModelCluster implements World {
   #tick(): void {
     this.schedule.after(POLL_MS, () => this.#tick());
     this.#elect();
-    if (!this.#is_prompt) this.waited_ms += POLL_MS;
+    this.#pollTransfers();
+    this.#countWait();
     const running = this.nodes.filter((node) => this.#isRunning(node));
     // After a pause, timers fire before the queued greetings are read.
     for (const node of running) this.#poll(node);
@@ -272,6 +384,10 @@ export class ModelCluster implements World {
     };
   }
 
+  #hasSlowDisk(node: Node): boolean {
+    return this.schedule.now_ms - node.slow_since_ms >= SLOW_PACE_MS;
+  }
+
   #greetingOf(node: Node): Greeting {
     const { now_ms } = this.schedule;
     const silent = [...this.#observerOf(node).greetings].filter(
@@ -280,7 +396,8 @@ export class ModelCluster implements World {
     return {
       at_ms: now_ms,
       report: this.#reportOf(node),
-      is_slow: now_ms - node.slow_since_ms >= SLOW_PACE_MS,
+      is_slow: this.#hasSlowDisk(node) || this.traffic?.isSlow(node.machine.index) === true,
+      is_delayed: this.#isDelayed(node),
       silent_peers: silent.map(([peer]) => peer),
     };
   }
@@ -311,7 +428,9 @@ export class ModelCluster implements World {
         .filter((one) => !this.#isConnected(one))
         .map(({ machine }) => machine.index);
       all.push(
-        this.#isConnected(node) ? { ...own, report: undefined, is_slow: false, silent_peers } : undefined,
+        this.#isConnected(node)
+          ? { ...own, report: undefined, is_slow: false, is_delayed: false, silent_peers }
+          : undefined,
       );
     }
     return all.map((greeting, index) => ({
@@ -321,6 +440,7 @@ export class ModelCluster implements World {
       is_rejected: false,
       is_isolated: this.#isIsolatedFor(node, index),
       is_slow: greeting?.is_slow === true,
+      is_delayed: index !== node.machine.index && greeting?.is_delayed === true,
       flush_ms: 0,
       silent_peers: greeting?.silent_peers ?? [],
     }));
@@ -371,14 +491,18 @@ export class ModelCluster implements World {
     if (observer.slowness?.epoch !== epoch) {
       observer.slowness = { epoch, policy: new SlowPrimary(this.#times) };
     }
-    const to = observer.slowness.policy.poll(this.schedule.now_ms, sample, {
-      primary,
+    const decision = observer.slowness.policy.poll(this.schedule.now_ms, sample, {
+      stage: primary.stage,
       eligible,
       is_serving: incarnation.program?.is_ready === true,
-      longestWait_ms: () => incarnation.longest_wait_ms,
+      paused_ms: incarnation.paused_ms,
+      gate_wait_ms: incarnation.longest_wait_ms,
+      has_slow_disk: this.#hasSlowDisk(node),
+      programWait_ms: () => 0,
       failovers: this.#failovers.records,
     });
-    if (to === undefined) return;
+    if (decision.action !== 'switch-over') return;
+    const { to } = decision;
     const from = node.machine.index;
     this.#failovers.add({ epoch: epoch + 1, from, to: to.node, cause: 'slow', at_ms: 0, waited_ms: 0 });
     node.handle({ type: 'move', to: { ...to, is_failover: true } });

@@ -16,6 +16,8 @@ export interface World extends Environment {
   readonly log: Log;
   /** Whether the program's changes are so large that they are logged as attachments. */
   readonly has_large_writes?: boolean;
+  /** Calls `onComplete` when the data of a chunk has reached a majority. By default, that takes no time. */
+  transferChunk?(from: number, onComplete: () => void): void;
   nextSession(): number;
 }
 
@@ -68,6 +70,7 @@ export class Incarnation {
   #is_idle = false;
   /** When the local replica will have the last changeset. */
   #applied_ms = 0;
+  #pause_began_ms = 0;
 
   constructor(
     private readonly world: World,
@@ -85,6 +88,10 @@ export class Incarnation {
   get longest_wait_ms(): number {
     const { now_ms } = this.world.schedule;
     return now_ms - (this.#waiting[0]?.at_ms ?? now_ms);
+  }
+
+  get paused_ms(): number {
+    return this.state.primary?.is_paused === true ? this.world.schedule.now_ms - this.#pause_began_ms : 0;
   }
 
   /** Ends the process. The program exits after a delay, which is sometimes long. */
@@ -156,6 +163,7 @@ export class Incarnation {
       case 'start':
         return this.#start();
       case 'pause':
+        this.#pause_began_ms = this.world.schedule.now_ms;
         if (this.program?.state === 'runs') this.program.state = 'paused';
         return counters.add('programs paused');
       case 'resume':
@@ -174,7 +182,9 @@ export class Incarnation {
       case 'send': {
         const { epoch, no, chunk, is_last, request_id } = effect;
         const content = this.#found.chunks[chunk] ?? '';
-        return this.#request(request_id, formatChunk({ epoch, no, is_last, content }), false);
+        const submit = (): void =>
+          this.#request(request_id, formatChunk({ epoch, no, is_last, content }), false);
+        return this.world.transferChunk ? this.world.transferChunk(this.state.node, submit) : submit();
       }
       case 'confirmed':
         this.#confirmed = this.#found.upto;
@@ -282,7 +292,7 @@ export class Incarnation {
     }
     const types = effects.map(({ type }) => type).filter((type) => !type.endsWith('-timer'));
     checker.expect(
-      types.join() === 'disconnect,kill,promote',
+      /^disconnect,(kill,)?promote$/.test(types.join()),
       'crash',
       () => `an abrupt switchover has the effects ${types.join()}`,
     );
@@ -357,8 +367,9 @@ export class Incarnation {
       this.#captured = -1;
       this.#found = { upto: this.#confirmed, chunks: [''] };
       const chunks = random.integer(0, 1);
+      const is_large = this.world.has_large_writes === true;
       this.later(random.between(0, 5), () =>
-        this.handle({ type: 'captured', request_id, chunks, is_latest: false, is_partial: true }),
+        this.handle({ type: 'captured', request_id, chunks, is_latest: false, is_partial: true, is_large }),
       );
       return;
     }

@@ -108,6 +108,19 @@ describe('proxy: liveness of a tunnel', () => {
     expect(bytes).to.be.above(1_500);
   });
 
+  it('reports a delay while a Ping lacks its Pong, and a stall when it closes for that', async () => {
+    link = new Link();
+    await link.openStream();
+    await link.check(2);
+    await nextTurn();
+    expect(link.client.delay_ms).to.equal(0);
+    link.isLost = (side) => side === 1;
+    await link.check(1);
+    expect([link.client.delay_ms > 0, link.client.has_stalled]).to.eql([true, false]);
+    await link.check(MAX_SILENT_CHECKS);
+    expect(link.client.has_stalled).to.equal(true);
+  });
+
   it('sends nothing and stays open without streams', async () => {
     link = new Link();
     await nextTurn();

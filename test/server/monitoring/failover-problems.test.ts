@@ -74,7 +74,7 @@ describe('problems of the failovers', () => {
 
   it('calls the service slow only if every majority has a slow disk', () => {
     expect(slowService(listOf({ slow_members: [1] }))).to.eql([]);
-    expect(slowService(listOf({ slow_members: [1, 3] }))[0]?.text).to.include('slow disk on nodes 1 and 3');
+    expect(slowService(listOf({ slow_members: [1, 3] }))[0]?.text).to.include('slow machine: nodes 1 and 3');
   });
 
   it('names the switchover away from a last resort, while an ordinary voter is ready', () => {

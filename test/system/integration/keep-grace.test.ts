@@ -85,9 +85,19 @@ describe('integration: when and where a program fails over', function () {
 
     const move = await all.command('move-program', last_resort.node.name, '--ask', primary.node.name);
     expect(move.code, move.stderr).to.equal(0);
-    await untilView(last_resort.node, 'the note on the last resort', ({ kept }) =>
+    const before = await untilView(last_resort.node, 'the note on the last resort', ({ kept }) =>
       /is a last resort.*move-program/.test(kept?.placement ?? ''),
     );
+
+    const forced = await all.command('move-program', primary.node.name, '--force');
+    expect(forced.code, forced.stderr).to.equal(0);
+    expect((await primary.list()).uploads).to.eql(acknowledged);
+    const after = await untilView(
+      primary.node,
+      'the new primary',
+      ({ kept }) => kept?.primary === primary.node.name,
+    );
+    expect(after.kept?.failovers).to.eql(before.kept?.failovers);
   });
 
   itUnless(NO_STRACE)(

@@ -17,6 +17,7 @@ import { BRIEF_FAULTS, FAULTS, type Fault } from './faults.js';
 import { HAS_CGROUPS } from './machine.js';
 import { OpenConnection } from './open-connection.js';
 import { CHECKOUT, MODES, Service, type Mode } from './service.js';
+import { slow_machine_rows } from './slow-machines.js';
 
 /** If set, each cell appends a JSON line with its times to this file, and fails if they exceed the limits. */
 const REPORT = process.env['FAULTS_REPORT'];
@@ -338,6 +339,7 @@ export const rows: Rows = {
         (world: World) => slowFlushesEverywhere(world, mode),
       ]),
     ),
+    ...slow_machine_rows,
     "an isolated follower still votes when the other follower's disk stalls": stallOtherFollower,
     'the others continue without an isolated leader that has the highest commit index':
       isolateLeaderThatIsAhead,

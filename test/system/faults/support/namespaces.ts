@@ -110,6 +110,27 @@ export class Network {
     await this.#apply(this.#indices());
   }
 
+  /** Drops a share of the packets between a host and the other hosts, in both directions. */
+  async lose(host: number, chance: number): Promise<void> {
+    for (const other of this.#indices().filter((one) => one !== host)) {
+      this.#losses.set(`${host}>${other}`, chance).set(`${other}>${host}`, chance);
+    }
+    await this.#apply(this.#indices());
+  }
+
+  /** Limits the rate of a host's link, with a queue of 100 ms. Resolves to the function that ends the limit. */
+  async throttle(
+    host: number,
+    direction: 'incoming' | 'outgoing',
+    mbit: number,
+  ): Promise<() => Promise<void>> {
+    const device = direction === 'incoming' ? portOf(host) : 'eth0';
+    const within = direction === 'incoming' ? [] : this.hosts[host]!.within;
+    const shape = ['tbf', 'rate', `${mbit}mbit`, 'burst', '16k', 'latency', '100ms'];
+    await tc(['qdisc', 'add', 'dev', device, 'root', ...shape], within);
+    return () => tc(['qdisc', 'del', 'dev', device, 'root'], within);
+  }
+
   /** Removes all packet loss and partitions. */
   async heal(): Promise<void> {
     this.#losses.clear();
