@@ -91,8 +91,9 @@ function stopFollower(state: UpgradeState, stop: Stop, view: View): Transition {
     if (is_closing && stop.expected_ms !== now_ms) {
       return transition(state, { stop: { ...stop, expected_ms: now_ms } });
     }
-    if (now_ms - stop.expected_ms < Math.max(CLOSE_BEGIN_MS, 3 * view.leader_timeout_ms))
+    if (now_ms - stop.expected_ms < Math.max(CLOSE_BEGIN_MS, 3 * view.leader_timeout_ms)) {
       return unchanged(state);
+    }
   }
   if (!is_replaceable && state.copy?.is_over === false) return unchanged(state);
   if (stop.has_saved || app.ability !== 'can-save' || app.saved >= view.committed) return exit(state);

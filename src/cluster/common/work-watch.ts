@@ -4,6 +4,7 @@
  * processes excuses nothing.
  */
 import { readFileSync } from 'node:fs';
+import { performance } from 'node:perf_hooks';
 import { ProcessTree } from '../../process/process-tree.js';
 
 /** Processes that transfer this many bytes per millisecond (10 MB/s) to and from disks are busy. */
