@@ -3,10 +3,10 @@
  * its own, in the directory of the wrapper that starts its runtime (packaging/system). They are never added
  * to PATH, which belongs to the user's program.
  */
-import { accessSync, constants } from 'node:fs';
+import { accessSync, constants, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, resolve } from 'node:path';
-import { isAccessible } from './path-errors.js';
+import { unlessInaccessible } from './path-errors.js';
 
 const BUNDLED_DIRECTORY = '/paxosd/lib/paxosd/system/bin';
 
@@ -25,14 +25,18 @@ export const SHELL_PATH = IS_SELF_CONTAINED ? BUNDLED_DIRECTORY : '/usr/bin:/bin
  */
 export function utility(
   name: 'env' | 'id' | 'mkfifo' | 'nsenter' | 'script' | 'stty' | 'sync' | 'unshare',
+  search_path: string = process.env['PATH'] ?? SHELL_PATH,
 ): string {
   if (IS_SELF_CONTAINED) return `${BUNDLED_DIRECTORY}/${name}`;
-  const directories = [process.env['PATH'] ?? SHELL_PATH, SHELL_PATH].flatMap((path) =>
-    path.split(delimiter),
-  );
-  return (
-    directories.map((directory) => resolve('/', directory, name)).find((file) => isAccessible(file)) ?? name
-  );
+  const directories = [search_path, SHELL_PATH].flatMap((path) => path.split(delimiter));
+  return directories.map((directory) => resolve('/', directory, name)).find(isExecutableFile) ?? name;
+}
+
+function isExecutableFile(path: string): boolean {
+  return unlessInaccessible(() => {
+    accessSync(path, constants.X_OK);
+    return statSync(path).isFile();
+  }, false);
 }
 
 /** An image may have no `/tmp`, or a read-only one, but every container engine mounts `/dev/shm`. */

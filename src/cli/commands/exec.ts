@@ -21,7 +21,7 @@ import { MAX_SWITCHOVER_MS } from '../../cluster/members/switchover.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { onStopSignals } from '../terminal/signals.js';
 import { requestMembers } from './members-request.js';
-import { IS_SELF_CONTAINED, utility } from '../../common/utilities.js';
+import { IS_SELF_CONTAINED, SHELL_PATH, utility } from '../../common/utilities.js';
 
 /** These are unlikely exit codes of a command. Docker and ssh use them in the same way. */
 const NOT_RUN = 125;
@@ -220,19 +220,21 @@ function forwardInput(socket: Socket, is_raw: boolean): void {
  */
 function withTerminal(words: readonly string[]): string[] | undefined {
   if (!isatty(0) || !isatty(1)) return undefined;
-  const version = spawnSync(utility('script'), ['--version'], { encoding: 'utf8' });
+  // The primary runs the result, and may lack the directories in this user's PATH.
+  const locate = (name: 'env' | 'script' | 'stty'): string => utility(name, SHELL_PATH);
+  const version = spawnSync(locate('script'), ['--version'], { encoding: 'utf8' });
   if (version.status !== 0 || !version.stdout.includes('util-linux')) return undefined;
   const { rows, columns } = process.stdout;
   // The bundled `script` runs without some of the program's variables (packaging/system/isolate.sh).
   const exec = IS_SELF_CONTAINED ? 'exec_restored' : 'exec';
   // The terminal of `docker exec --tty` has no size if the caller has none, and BusyBox's stty rejects 0.
-  const resize = rows > 0 && columns > 0 ? `${utility('stty')} rows ${rows} cols ${columns}; ` : '';
+  const resize = rows > 0 && columns > 0 ? `${locate('stty')} rows ${rows} cols ${columns}; ` : '';
   const line = `${resize}${exec} ${commandLine(words)}`;
   return [
-    utility('env'),
+    locate('env'),
     'SHELL=/bin/sh',
     `TERM=${process.env['TERM'] ?? 'dumb'}`,
-    utility('script'),
+    locate('script'),
     '-qefc',
     line,
     '/dev/null',
