@@ -55,6 +55,13 @@ describe('the settings of a unit in config derive', () => {
     expect(() => runWith('1')).to.throw();
   });
 
+  it('evaluate the variables after a privileged ExecStartPre, which may write their file', () => {
+    const start_pre = [command(['/bin/fetch-config'], { is_privileged: true })];
+    const { properties } = unitWith({ User: 'shop', EnvironmentFiles: '/run/shop.env (ignore_errors=yes)' });
+    const { text } = overrideFile(serviceWith('ExecStartPre=x', { start_pre, properties }), KEEP);
+    expect(text).to.match(/fetch-config[^]*env -0/);
+  });
+
   it("keep a privileged ExecStartPre in the node's unit", () => {
     const install = ['/bin/install', '-d', '/run/100% hunter2'];
     const start_pre = [command(install)];

@@ -87,12 +87,13 @@ function overrideText(
       setting('ExecStartPre', `+chgrp ${quoted(main.group)} ${config}`),
     ),
     section(
-      `Evaluates the variables of ${launch.source} for "run-environment". Only the program and its commands get them.`,
-      ...evaluationCommands(service).map(evaluationSetting),
-    ),
-    section(
       `The privileged commands of ${unit?.id}. They now run on every machine, before the node starts.`,
       ...preparationOf(service).before_node.map((command) => `ExecStartPre=${formatCommand(command)}`),
+    ),
+    // This comes second, because a privileged command may write an EnvironmentFile.
+    section(
+      `Evaluates the variables of ${launch.source} for "run-environment". Only the program and its commands get them.`,
+      ...evaluationCommands(service).map(evaluationSetting),
     ),
     section(`Copied from ${unit?.id}.`, ...copied.service.map(lineOf)),
     section(
