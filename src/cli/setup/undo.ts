@@ -9,7 +9,8 @@
  *
  * - The service starts only after the node has stopped, and only if the node's journal then shows that the
  *   cluster has never had another member.
- * - A node whose program has accepted clients is left running.
+ * - A node whose program has accepted clients is left running. So is one that has set files aside, because
+ *   the service may have written them between two attempts.
  * - Nothing is deleted. An interruption at any step leaves a state from which `planOf` continues.
  */
 import { dirname } from 'node:path';
@@ -17,6 +18,7 @@ import { readRecoverySource } from '../../backup/recovery-source.js';
 import { describeError } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
 import { readIdentity } from '../../journal/identity.js';
+import { setAsideDirectories } from '../../keep/checkout/displaced.js';
 import { possibleStatePaths } from '../../keep/fs/state-directory.js';
 import { servedPath } from '../../keep/program/health/first-run.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
@@ -99,6 +101,8 @@ export class Undo {
     const { data } = pathsFor(this.#name);
     if (!hasIdentity(data)) return undefined;
     if (pathExists(servedPath(data))) return 'the program has accepted clients through the cluster';
+    const set_aside = this.#state.flatMap(setAsideDirectories);
+    if (set_aside.length > 0) return `its newest files may have been set aside in ${set_aside.join(', ')}`;
     const { before = [], joined } = await readIdentity(data);
     if (before.length > 0 || joined !== undefined) return 'the node has the data of an existing cluster';
     return (await runningNodes(this.#machine.peers)).length > 0 ? 'another node is running' : undefined;
@@ -134,8 +138,8 @@ export class Undo {
     const outcome = original.is_running ? 'was not stopped' : 'was restored, and runs with its own files';
     if (errors.length === 0) {
       return paragraph(
-        `${id} ${outcome}. The cluster had acknowledged nothing. The files of this attempt are in ${destination}, ` +
-          'which you may delete. Fix the cause, and repeat this command.',
+        `${id} ${outcome}. The cluster had acknowledged nothing. The files of this attempt are in ${destination}. ` +
+          'Fix the cause, and repeat this command.',
       );
     }
     const list = errors.map((text) => paragraph(text, '- ')).join('');

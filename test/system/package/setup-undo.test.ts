@@ -106,6 +106,17 @@ describeSystems('paxosd setup of a service', () => {
     expect((await conditionsAt(system, '127.0.0.1:18000')).rows).to.equal(2);
   });
 
+  it('does not restore it on older files if the node has set some aside', async () => {
+    await startProbe(system, UNIT);
+    await system.run('touch /etc/probe-fails');
+    await sabotage('systemctl start --no-block', 'KILL');
+    await system.until(`test -d ${DATA}.paxosd`);
+    await system.run(`mkdir ${DATA}.paxosd/before-1; echo newer > ${DATA}.paxosd/before-1/file`);
+    expect(await sabotage('sync', 'failure')).to.include(`set aside in ${DATA}.paxosd/before-1`);
+    expect((await system.attempt('systemctl is-active probe')).stdout).to.equal('inactive\n');
+    await system.run(`test -e ${DATA}.paxosd/before-1/file`);
+  });
+
   it('leaves a cluster alone that has served', async () => {
     await startProbe(system, UNIT);
     await system.run(`${SETUP}; curl --fail 127.0.0.1:18000/add`);
