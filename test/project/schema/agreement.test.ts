@@ -5,7 +5,7 @@ import { MAX_ROUND } from '../../../src/core/types/limits.js';
 import { MESSAGE_NAMES, MESSAGES, MessageType, REQUEST } from '../../../src/core/types/message.js';
 import { decodeMessage, encodeMessage } from '../../../src/wire/codec/codec.js';
 import { loadSchema, schemaFileOf } from './files.js';
-import { addMissingFields, sentenceOf } from './missing-fields.js';
+import { addMissingFields, objectsWithin, sentenceOf } from './missing-fields.js';
 import { urlOf } from '../../support/project.js';
 
 /**
@@ -118,9 +118,12 @@ describe('schema: agreement with the types', () => {
     expect(envelope.$defs?.round).to.include({ minimum: 0 });
   });
 
-  it('greeting has the fields of its type', () => {
-    expect(kindsOf(envelope.$defs?.greeting)).to.deep.equal(kindsOfFields(fieldsWithin('greeting')));
-  });
+  // The decoder would pass on a field that the schema lacks, without validating it.
+  for (const [name, fields] of objectsWithin(MESSAGES.Empty)) {
+    it(`${name} has the fields of its type`, () => {
+      expect(kindsOf(envelope.$defs?.[name])).to.deep.equal(kindsOfFields(fields));
+    });
+  }
 
   it('the envelope has type and sender', () => {
     expect(keysOf(envelope.properties)).to.deep.equal(['fromaddress', 'fromport', 'type']);

@@ -26,10 +26,17 @@ export function addMissingFields(): void {
   for (const name of MESSAGE_NAMES) {
     const fields: Fields = MESSAGES[name];
     addTo(schemaFileOf(name), (schema) => schema, fields, name);
-    for (const [object, field] of Object.entries(fields)) {
-      if (field.kind === 'object') addTo('envelope.json', ({ $defs }) => $defs?.[object], field.fields);
+    for (const [object, inner] of objectsWithin(fields)) {
+      addTo('envelope.json', ({ $defs }) => $defs?.[object], inner);
     }
   }
+}
+
+/** Returns the name and the fields of each nested object, at any depth. */
+export function objectsWithin(fields: Fields): [name: string, fields: Fields][] {
+  return Object.entries(fields).flatMap(([name, field]): [string, Fields][] =>
+    field.kind === 'object' ? [[name, field.fields], ...objectsWithin(field.fields)] : [],
+  );
 }
 
 function addTo(
