@@ -77,13 +77,25 @@ describe('keep, a slow primary', () => {
     [
       'it is not known to be slow, but has been paused for five minutes',
       { voters: [{ is_slow: false }], service: { paused_ms: 300_000 } },
-      [500, 2],
+      [20_000, 2],
     ],
   ] as const) {
     it(`switches over after ${expected[0]} ms if ${title}`, () => {
       expect(new Primary().run(600_000, situation)).to.eql(expected);
     });
   }
+
+  it('stays if it resumes soon after a long outage of the whole network', () => {
+    const primary = new Primary();
+    const paused = { wait_ms: 0, service: { paused_ms: 360_000 } };
+    const silent = { is_slow: false, idle_ms: 360_000 };
+    expect(primary.run(60_000, { ...paused, voters: [{ is_slow: false }, silent, silent] })).to.equal(
+      undefined,
+    );
+    expect(primary.reason).to.equal('no-better-machine');
+    expect(primary.run(5_000, { ...paused, voters: [{ is_slow: false }] })).to.equal(undefined);
+    expect(primary.run(60_000, { wait_ms: 0, voters: [{ is_slow: false }] })).to.equal(undefined);
+  });
 
   for (const [title, situation, reason] of [
     ['requests are served promptly', { wait_ms: 900 }, 'no-harm'],

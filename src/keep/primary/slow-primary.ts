@@ -38,9 +38,9 @@ const BACKOFF_FACTOR = 10;
 const PROMPT_MS = 60_000;
 
 /**
- * A primary from which the log has accepted nothing for this long is replaced without a comparison, which a
+ * A primary from which the log has accepted nothing for this long counts as slow without a comparison, which a
  * pair or members of an earlier release may be unable to make. A link of 1 Mbit/s carries the largest chunk
- * sooner.
+ * sooner. The limit of the sum still applies, so that a primary can resume after an outage of all nodes.
  */
 const MAX_PAUSE_MS = 300_000;
 
@@ -95,11 +95,10 @@ export function decide(
       ? { action: 'fail-over', reason: 'switchover-overdue' }
       : { action: 'stay', reason: 'switching-over' };
   }
-  if (is_stuck) return { action: 'switch-over', reason: 'no-progress', to };
-  if (!delaysClients(cluster, service, times)) return { action: 'stay', reason: 'no-harm' };
+  if (!is_stuck && !delaysClients(cluster, service, times)) return { action: 'stay', reason: 'no-harm' };
   const moves = tally.prompt_ms >= PROMPT_MS ? 0 : movesBefore(cluster.epochs.epoch, service.failovers);
   return tally.delayed_ms >= SLOW_GRACE_PERIODS * times.grace_ms * BACKOFF_FACTOR ** moves
-    ? { action: 'switch-over', reason: 'slow', to }
+    ? { action: 'switch-over', reason: is_stuck ? 'no-progress' : 'slow', to }
     : { action: 'stay', reason: 'below-limit' };
 }
 
