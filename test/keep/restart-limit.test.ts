@@ -19,8 +19,8 @@ describe('keep, the limit on restarts that set files aside', () => {
     expect(runsPerDay(5_000, 1)).to.equal(8);
   });
 
-  it('delays no run if nothing is set aside, or if the runs last for hours', () => {
-    expect([runsPerDay(60_000, 0), runsPerDay(DAY_MS / 12, 1)]).to.eql([1_440, 12]);
+  it('delays no run if nothing is set aside, or if the runs last for half an hour', () => {
+    expect([runsPerDay(60_000, 0), runsPerDay(DAY_MS / 48, 1)]).to.eql([1_440, 48]);
   });
 
   it('names the cause and the remedy', () => {

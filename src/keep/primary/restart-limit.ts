@@ -14,7 +14,7 @@ const FIRST_DELAY_MS = 5 * 60_000;
 const DELAY_FACTOR = 4;
 
 /** This much time without a lost epoch, apart from the delay, ends the loop. */
-const STEADY_MS = 3_600_000;
+const STEADY_MS = 10 * 60_000;
 
 export class RestartLimit {
   readonly #now_ms: () => number;
