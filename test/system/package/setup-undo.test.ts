@@ -110,11 +110,11 @@ describeSystems('paxosd setup of a service', () => {
     await startProbe(system, UNIT);
     await system.run('touch /etc/probe-fails');
     await sabotage('systemctl start --no-block', 'KILL');
-    await system.until(`test -d ${DATA}.paxosd`);
-    await system.run(`mkdir ${DATA}.paxosd/before-1; echo newer > ${DATA}.paxosd/before-1/file`);
-    expect(await sabotage('sync', 'failure')).to.include(`set aside in ${DATA}.paxosd/before-1`);
+    await system.until(`test -d ${DATA}/.paxosd`);
+    await system.run(`mkdir ${DATA}/.paxosd/before-1; echo newer > ${DATA}/.paxosd/before-1/file`);
+    expect(await sabotage('sync', 'failure')).to.include(`set aside in ${DATA}/.paxosd/before-1`);
     expect((await system.attempt('systemctl is-active probe')).stdout).to.equal('inactive\n');
-    await system.run(`test -e ${DATA}.paxosd/before-1/file`);
+    await system.run(`test -e ${DATA}/.paxosd/before-1/file`);
   });
 
   it('leaves a cluster alone that has served', async () => {
