@@ -43,8 +43,7 @@ describe('the final snapshot of a stopping node', () => {
     const shell = spawn('sh', ['-c', 'cat >/dev/null; exit']);
     try {
       const isActive = watchActivity(shell.pid!);
-      shell.stdin.write(Buffer.alloc(8 * 1024 * 1024));
-      await once(shell.stdin, 'drain');
+      await new Promise((resolve) => shell.stdin.write(Buffer.alloc(8 * 1024 * 1024), resolve));
       expect(isActive()).to.equal(true);
       await eventually('inactivity', () => !isActive() || undefined);
     } finally {
