@@ -20,6 +20,7 @@ import { keptDirectory } from './measures/kept-directory.js';
 import { keptLarge } from './measures/kept-large.js';
 import { kept, keptDistance, keptHttp } from './measures/kept.js';
 import { largeDirectory } from './measures/large-directory.js';
+import { overload } from './measures/overload.js';
 import { checkouts, proxyModes } from './measures/paired.js';
 import { peersMeasure } from './measures/peers.js';
 import { POSTGRES_MEASURES } from './measures/postgres.js';
@@ -36,6 +37,7 @@ import { figure } from './stats.js';
 const OTHERS: readonly Measure[] = [
   failover,
   catchUp,
+  overload,
   kept,
   keptHttp,
   proxyModes,

@@ -18,6 +18,8 @@ export interface Scale {
   readonly long_history: number;
   /** Entries that a node misses before it catches up. */
   readonly missed: number;
+  /** Duration of the load in the `overload` measurement. */
+  readonly burst_ms: number;
   /** Number of requests in the `core` measurement. */
   readonly core_requests: number;
   /** Size of the large SQLite transaction. */
@@ -48,6 +50,7 @@ export const TINY: Scale = {
   failovers: 1,
   long_history: 600,
   missed: 200,
+  burst_ms: 200,
   core_requests: 500,
   transaction_mb: 3,
   footprint: { idle_ms: 1_000, reclaim_ms: 1_000, backup_ms: 3_000 },
@@ -67,6 +70,7 @@ export const QUICK: Scale = {
   failovers: 2,
   long_history: 20_000,
   missed: 10_000,
+  burst_ms: 5_000,
   core_requests: 50_000,
   transaction_mb: 50,
   footprint: { idle_ms: 5_000, reclaim_ms: 10_000, backup_ms: 10_000 },
@@ -85,6 +89,7 @@ export const USUAL: Scale = {
   failovers: 10,
   long_history: 1_000_000,
   missed: 200_000,
+  burst_ms: 25_000,
   core_requests: 200_000,
   transaction_mb: 200,
   footprint: { idle_ms: 30_000, reclaim_ms: 90_000, backup_ms: 240_000 },
@@ -103,6 +108,7 @@ export const FULL: Scale = {
   failovers: 50,
   long_history: 1_000_000,
   missed: 1_000_000,
+  burst_ms: 60_000,
   core_requests: 500_000,
   transaction_mb: 1_000,
   footprint: { idle_ms: 600_000, reclaim_ms: 300_000, backup_ms: 900_000 },

@@ -177,6 +177,7 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
     case 'app-attached':
     case 'app-version':
     case 'app-busy':
+    case 'app-window':
     case 'app-invalid':
     case 'recalled':
     case 'app-detached':

@@ -3,6 +3,9 @@ import { isQuiesced } from '../core/handover.js';
 import { formatAddress } from '../core/types/address.js';
 import { step as stepOf } from '../core/agent.js';
 import { connectResponse } from '../core/clients/clients.js';
+import { pendingRequests } from '../core/clients/connections.js';
+import { queuedForApp } from '../core/state/app-window.js';
+import { MAX_REQUESTS_PER_CLIENT } from '../core/types/limits.js';
 import { openReads } from '../core/clients/reads.js';
 import { NO_OP, type Decree } from '../core/types/decree.js';
 import { errorText } from '../core/types/errors.js';
@@ -22,6 +25,7 @@ import { MessageType, type PeerMessage } from '../core/types/message.js';
 import type { AgentState } from '../core/state/state.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import type { Journal } from '../journal/journal.js';
+import { AppCapacity } from './app-capacity.js';
 import { AttachmentGate, type AttachmentGateOptions } from './attachment-gate.js';
 import { Staleness } from './staleness.js';
 import { BatchTimers, MAX_BATCH_DELAY_MS } from './batching.js';
@@ -57,6 +61,13 @@ export const MAX_UNFLUSHED_RECORDS = 8192;
  * disk recovers. Without this limit, memory would fill at the speed of the cluster.
  */
 export const MAX_WAITING_BYTES = 32 * 1024 * 1024;
+
+/**
+ * While this many requests wait for the application, each connection may have only a few. Otherwise a few long
+ * pipelines would reach the node's limit on open requests, and no other connection would be read.
+ */
+const CROWDED_QUEUE = 1024;
+const MAX_REQUESTS_IF_CROWDED = 8;
 
 type FetchWait = 'disk' | 'snapshot' | 'attachment';
 
@@ -153,6 +164,8 @@ export class Driver {
   readonly #batch_timers: BatchTimers;
   readonly #probe: LeaderProbe;
   readonly #allowance = new FlushAllowance();
+  /** Absent for the replica of a program, whose primary limits its own writes. */
+  readonly #capacity: AppCapacity | undefined;
 
   constructor(options: DriverOptions) {
     this.#options = options;
@@ -171,6 +184,7 @@ export class Driver {
         receive: (from, message) => this.receive(from, message),
         onFailed: (text) => this.#stopped || options.limited_log('warn', 'attachment-unavailable', text),
       });
+    this.#capacity = options.is_replica === true ? undefined : new AppCapacity(state, now_ms);
     this.#staleness = new Staleness(state.clients.reads, now_ms);
     this.#batch_timers = new BatchTimers(after, () => this.#begin());
     const { heartbeat_ms, leader_timeout_ms } = state.config;
@@ -230,6 +244,7 @@ export class Driver {
     try {
       for (let next = this.#events.shift(); next !== undefined; next = this.#events.shift()) {
         if (log_debug) traceEvent(log, next);
+        this.#capacity?.observe(next);
         for (const effect of this.#step(next)) this.#execute(effect);
       }
     } catch (error) {
@@ -273,6 +288,9 @@ export class Driver {
 
   #followUp(): void {
     if (this.#stopped) return;
+    const window = this.#capacity?.poll();
+    if (window !== undefined) this.dispatch({ type: 'app-window', window });
+    if (this.#hasStopped()) return;
     const { state, journal, callbacks, watch } = this.#options;
     watch?.handled(state);
     this.#attachments?.handled();
@@ -315,6 +333,17 @@ export class Driver {
   get open_requests(): number {
     const { queue, answers, reads } = this.#options.state.clients;
     return queue.length + answers.waiters.size + openReads(reads) + this.#several.length;
+  }
+
+  /** Whether a connection has so many pending requests that its further input must wait. */
+  isAtLimit(connection: ConnectionId): boolean {
+    const { state } = this.#options;
+    const limit =
+      queuedForApp(state.clients) < CROWDED_QUEUE ? MAX_REQUESTS_PER_CLIENT : MAX_REQUESTS_IF_CROWDED;
+    // Any of the collected events may be a request of this connection.
+    if (pendingRequests(state, connection) + this.#several.length < limit) return false;
+    this.settle();
+    return pendingRequests(state, connection) >= limit;
   }
 
   /**

@@ -124,6 +124,7 @@ export function newClientPort(parts: ClientPortOptions): ClientListener {
     admission: {
       openRequests: () => driver.open_requests,
       isHeldUp: () => driver.disk_is_behind,
+      isAtLimit: (connection) => driver.isAtLimit(connection.id),
       isExempt: (connection) => application.reads(connection) || parts.attachments.serves(connection),
     },
     log,
@@ -142,11 +143,15 @@ class ClientRequests {
 
   /** Handles a half-closed connection: the client has stopped sending but still reads. */
   ended(connection: ClientConnection): void {
-    const { driver, application, watches } = this.#options;
+    const { state, driver, application, watches } = this.#options;
     if (application.reads(connection)) application.ended(connection);
     else if (this.#members.ended(connection)) return;
     else if (watches.ended(connection.id)) connection.probeUntilClosed();
-    else driver.clientEnded(connection);
+    else {
+      driver.clientEnded(connection);
+      // The client may have given up. Its queued requests are dropped once the connection is known to be closed.
+      if (state.clients.is_overloaded === true) connection.probeUntilClosed();
+    }
   }
 
   /** Refuses a new write while the pending alarms and calls are at their limit. */

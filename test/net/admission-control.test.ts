@@ -55,6 +55,27 @@ describe('net, admission control (spec.md, "Limits")', () => {
     expect(handled.at(-1)).to.equal('d');
   });
 
+  it('stops reading a source at its own limit, serves the others, and resumes it when woken', async () => {
+    const handled: string[] = [];
+    const [busy, other] = [new Source('busy', 100, handled), new Source('other', 100, handled)];
+    let limit = 3;
+    const admission = new AdmissionControl<Source>({
+      openRequests: () => 0,
+      isAtLimit: ({ name }) => handled.filter((one) => one === name).length >= limit,
+      isExempt: () => false,
+    });
+    busy.waiting = 5;
+    other.waiting = 1;
+    admission.offer(busy);
+    admission.offer(other);
+    await turns();
+    expect(handled).to.deep.equal(['busy', 'busy', 'busy', 'other']);
+    limit = 5;
+    admission.wake();
+    await turns();
+    expect([busy.waiting, admission.waiting]).to.deep.equal([0, 0]);
+  });
+
   it('handles a limited number of messages per turn, and shares later turns evenly among the sources', async () => {
     const { handled, offer, source, admission } = setUp();
     const [a, b] = [source('a'), source('b')];

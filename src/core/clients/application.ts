@@ -31,7 +31,7 @@ type Attached = Event & { readonly type: 'app-attached' };
 type AppEvent = Event & {
   readonly type:
     | ('app-attached' | 'app-version' | 'app-busy' | 'app-detached' | 'app-response')
-    | ('app-invalid' | 'recalled' | 'read-answered');
+    | ('app-window' | 'app-invalid' | 'recalled' | 'read-answered');
 };
 
 export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
@@ -42,6 +42,9 @@ export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
       return onVersion(agent, out, event.version);
     case 'app-busy':
       agent.clients.answers.busy = event.busy;
+      return;
+    case 'app-window':
+      agent.clients.answers.window = event.window;
       return;
     case 'app-invalid':
       agent.clients.answers.invalid = { entry: event.entry, reason: event.reason };

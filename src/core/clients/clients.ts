@@ -29,6 +29,8 @@ import {
   type ClientConnectRequest,
   type ClientRequest,
 } from '../types/message.js';
+import { expireQueue, interleave } from './fair-queue.js';
+import { roomForWrites } from '../state/app-window.js';
 import { unusedNumber } from './numbers.js';
 import { isProposingPaused, drainSystemEntries } from './system-entries.js';
 import { servesReads, admitRead, awaitsReadHandler } from './reads.js';
@@ -330,6 +332,7 @@ function enqueue(agent: ClientContext, out: Outbox, term: LeaderState, queued: Q
     queue.length + system_entries.length === 0 &&
     isSettled(term) &&
     hasCapacity(term) &&
+    roomForWrites(agent.clients) > 0 &&
     !isProposingPaused(agent)
   ) {
     return proposeRequest(agent, out, term, queued);
@@ -383,8 +386,10 @@ export function drainQueue(agent: ClientContext, out: Outbox): void {
   const { term } = agent.proposer;
   const { queue, connections } = agent.clients;
   if (term === undefined || !isSettled(term) || isProposingPaused(agent)) return;
+  const room = roomForWrites(agent.clients);
+  if (room > 0 && room < queue.length) interleave(queue);
   let taken = 0;
-  while (taken < queue.length && hasCapacity(term)) {
+  while (taken < queue.length && hasCapacity(term) && roomForWrites(agent.clients) > 0) {
     const queued = queue[taken++];
     const connection = queued === undefined ? undefined : connections.get(queued.connection);
     if (queued === undefined || connection === undefined) continue;
@@ -450,22 +455,24 @@ export function expireUnproposed(agent: ClientContext, out: Outbox): boolean {
     for (const waiting of connection.waiting) waiting.ticks++;
     if (connection.waiting.length === 0) waiting_connections.delete(connection);
   }
-  while ((queue[0]?.ticks ?? 0) >= TICKS_PER_TIMEOUT) {
-    const old = queue.shift();
-    if (old !== undefined) failQueued(agent, out, old, ...whyQueued(agent));
+  const is_app_full = roomForWrites(agent.clients) === 0;
+  for (const old of expireQueue(agent.clients, queue, is_app_full)) {
+    failQueued(agent, out, old, ...whyQueued(agent, is_app_full));
   }
-  for (const queued of queue) queued.ticks++;
   return any;
 }
 
 /** The error codes and text for a request that timed out in the queue. */
-function whyQueued({ learner, clients, config }: ClientContext): [[ErrorCode, ErrorCode], string] {
+function whyQueued(
+  { learner, clients, config }: ClientContext,
+  is_app_full: boolean,
+): [[ErrorCode, ErrorCode], string] {
   const { active_version } = learner;
   if (runsActiveVersion({ learner, clients }) || active_version === undefined) {
-    return [
-      ['overloaded', 'timeout'],
-      `the request could not be proposed within ${config.request_timeout_ms} ms; try again later`,
-    ];
+    const cause = is_app_full
+      ? 'the application has not completed the earlier requests'
+      : `the request could not be proposed within ${config.request_timeout_ms} ms`;
+    return [['overloaded', 'timeout'], `${cause}; try again later`];
   }
   const text = `version ${active_version.version} of the application is active, but the leader runs a different one; try again`;
   return [['no-leader', 'timeout'], text];

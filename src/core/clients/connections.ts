@@ -32,6 +32,13 @@ export function connectionOf(agent: Connected, name: ConnectionId): Connection {
   return fresh;
 }
 
+/** The number of requests that await a response on a connection, for the limit `MAX_REQUESTS_PER_CLIENT`. */
+export function pendingRequests({ clients }: Pick<AgentState, 'clients'>, name: ConnectionId): number {
+  const connection = clients.connections.get(name);
+  // `waiting` also contains connect requests.
+  return connection === undefined ? 0 : Math.max(connection.outstanding, connection.waiting.length);
+}
+
 /** Counts one request as completed. A half-closed connection is closed after its last response. */
 export function settle(agent: Connected, out: Outbox, name: ConnectionId): void {
   const connection = agent.clients.connections.get(name);

@@ -1,11 +1,12 @@
 import { round, type AgentIndex } from '../types/ids.js';
-import { MAX_READS_SUBMITTED } from '../types/limits.js';
 import { nameOf } from '../types/address.js';
 import { heartbeatOf } from '../types/heartbeat.js';
 import { knownLeader } from '../liveness/election.js';
 import type { Outbox } from '../state/outbox.js';
 import type { LeadershipCheck, ReadIndexRequest } from '../state/reads-state.js';
 import type { AgentState } from '../state/state.js';
+import { roomForReads } from '../state/app-window.js';
+import { takeReads } from './fair-queue.js';
 import { lacksLeader, redirect } from './connections.js';
 
 /**
@@ -27,13 +28,13 @@ export function requestReadIndex(agent: ReadIndexContext, out: Outbox): void {
   if (
     reads.read_index_request !== undefined ||
     reads.waiting.length === 0 ||
-    reads.submitted.size >= MAX_READS_SUBMITTED
+    roomForReads(agent.clients) === 0
   ) {
     return;
   }
   if (knownLeader(agent) === undefined) return;
   reads.read_index_requests++;
-  const ready = reads.waiting.splice(0, MAX_READS_SUBMITTED - reads.submitted.size);
+  const ready = takeReads(agent.clients);
   reads.read_index_request = { no: reads.read_index_requests, reads: ready, sent: 0 };
   sendReadIndexRequest(agent, out, reads.read_index_request);
 }

@@ -9,7 +9,7 @@ import {
   type ReadTicket,
 } from '../types/ids.js';
 import { describeInvalidResponse } from '../types/invalid-response.js';
-import { MAX_OPEN_READS, MAX_READS_SUBMITTED, FIRST_CHECK_ENTRY } from '../types/limits.js';
+import { MAX_OPEN_READS, FIRST_CHECK_ENTRY } from '../types/limits.js';
 import type { Value } from '../types/value.js';
 import {
   MessageType,
@@ -28,6 +28,8 @@ import type { LeaderState } from '../state/proposer-state.js';
 import type { LeadershipCheck, Read, ReadsState } from '../state/reads-state.js';
 import type { AgentState } from '../state/state.js';
 import { fail, settle, startTicking, TICKS_PER_TIMEOUT } from './connections.js';
+import { readsAwaitApp, roomForReads } from '../state/app-window.js';
+import { expireQueue, takeReads } from './fair-queue.js';
 import {
   sendReadIndexResponses,
   requestReadIndex,
@@ -106,7 +108,7 @@ export function admitRead(
   }
   const ticket = readTicket(++reads.tickets);
   const read = { ticket, connection, request, value, index: entryOf(0), ticks: 0 };
-  if (fresh === undefined || reads.submitted.size >= MAX_READS_SUBMITTED) reads.waiting.push(read);
+  if (fresh === undefined || roomForReads(agent.clients) === 0) reads.waiting.push(read);
   else confirm(agent, out, fresh, [read]);
   startTicking(agent, out);
 }
@@ -132,7 +134,8 @@ export function advanceReads(agent: ReadContext, out: Outbox): void {
   cancelReadIndexRequest(agent);
   while (reads.check === undefined || isConfirmed(agent, term, reads.check)) {
     if (reads.check !== undefined) completeCheck(agent, out, reads.check);
-    const is_ready = reads.waiting.length > 0 && reads.submitted.size < MAX_PENDING_READS_AT_CHECK;
+    const has_room = reads.submitted.size < MAX_PENDING_READS_AT_CHECK && roomForReads(clients) > 0;
+    const is_ready = reads.waiting.length > 0 && has_room;
     if ((!is_ready && reads.follower_requests.size === 0) || isHandingOver(agent)) return;
     startCheck(agent, out, term);
   }
@@ -155,7 +158,7 @@ function startCheck(agent: ReadContext, out: Outbox, term: LeaderState): void {
   const { reads } = clients;
   reads.checks++;
   const index = indexOf(agent, term);
-  const ready = reads.waiting.splice(0, MAX_READS_SUBMITTED - reads.submitted.size);
+  const ready = takeReads(clients);
   const isAhead = ready.length > 0 && servesReads(agent) && agent.learner.committed >= index;
   reads.check = {
     entry: entryOf(FIRST_CHECK_ENTRY + reads.checks),
@@ -408,14 +411,18 @@ function failReads(agent: ReadContext, out: Outbox, code: ErrorCode, text: strin
 export function expireReads(agent: ReadContext, out: Outbox): boolean {
   const { reads, answers } = agent.clients;
   const any = openReads(reads) > 0;
-  const isUnexpired = (read: Read): boolean => {
-    read.ticks++;
-    if (read.ticks <= TICKS_PER_TIMEOUT) return true;
+  const is_app_full = readsAwaitApp(agent.clients);
+  const timeOut = (read: Read): void => {
     const is_submitted = reads.submitted.has(read.ticket) && answers.app === 'attached';
     const missing = is_submitted ? 'the application' : 'a majority';
     const cause = is_submitted && answers.invalid ? `; it ${describeInvalidResponse(answers.invalid)}` : '';
     const text = `no response from ${missing} within ${agent.config.request_timeout_ms} ms${cause}; the read had no effect: retry`;
     fail(agent, out, read.connection, read.request, 'timeout', text);
+  };
+  const isUnexpired = (read: Read): boolean => {
+    read.ticks++;
+    if (read.ticks <= TICKS_PER_TIMEOUT) return true;
+    timeOut(read);
     return false;
   };
   for (const read of [...reads.submitted.values()]) {
@@ -428,6 +435,10 @@ export function expireReads(agent: ReadContext, out: Outbox): boolean {
   if (reads.read_index_request !== undefined) {
     reads.read_index_request.reads = reads.read_index_request.reads.filter(isUnexpired);
   }
-  reads.waiting = reads.waiting.filter(isUnexpired);
+  for (const read of expireQueue(agent.clients, reads.waiting, is_app_full)) {
+    const text = 'the application has not completed the earlier reads; try again later';
+    if (is_app_full) fail(agent, out, read.connection, read.request, 'overloaded', text);
+    else timeOut(read);
+  }
   return any;
 }

@@ -14,5 +14,9 @@ export function expireRequests(agent: AgentState, out: Outbox): void {
   const unproposed = expireUnproposed(agent, out);
   const waiters = expireWaiters(agent, out);
   const open = expireReads(agent, out);
+  const { clients } = agent;
+  if (clients.is_overloaded === true && clients.queue.length + clients.reads.waiting.length === 0) {
+    clients.is_overloaded = false;
+  }
   if (unproposed || waiters || open) startTicking(agent, out);
 }

@@ -17,7 +17,7 @@ export interface ClientsState {
    * requests.
    */
   readonly proposed: Map<ClientId, Numbers>;
-  /** Requests that wait for capacity to be proposed, oldest first. */
+  /** Requests that wait for capacity to be proposed. Those of one connection are in order. */
   readonly queue: Queued[];
   /** System entries that wait to be proposed, ahead of `queue`. */
   readonly system_entries: Decree[];
@@ -25,6 +25,8 @@ export interface ClientsState {
   readonly reads: ReadsState;
   /** State of the large-value transport. */
   readonly transport: LargeTransportState;
+  /** Set once a request has timed out while it was queued for the application, until the queues are empty. */
+  is_overloaded?: boolean;
   /** Whether the `requests` timer is running. */
   ticking: boolean;
 }

@@ -1,4 +1,5 @@
 import type { Decree } from '../types/decree.js';
+import type { AppWindow } from '../types/event.js';
 import { EntryMap } from '../collections/entry-map.js';
 import { ResponseCache } from '../collections/response-cache.js';
 import { entry as entryOf, type ConnectionId, type Entry } from '../types/ids.js';
@@ -17,6 +18,8 @@ export interface ResponsesState {
   answered: Entry;
   /** Whether the application is loading or saving its state, and may not respond meanwhile. */
   busy: boolean;
+  /** Limits the requests that await the application; absent until the driver has set it. */
+  window?: AppWindow;
   /** The last invalid response of the attached application. It only explains errors to clients. */
   invalid?: InvalidResponse | undefined;
   /** Version of the local application; undefined if it has no version or there is no application. */

@@ -35,6 +35,12 @@ export const TIMER_NAMES = [
 ] as const;
 export type TimerName = (typeof TIMER_NAMES)[number];
 
+/** The number of writes, and of reads, that may await the application's response at a time. */
+export interface AppWindow {
+  readonly writes: number;
+  readonly reads: number;
+}
+
 /**
  * A condition detected outside the protocol: too few peers are reachable, or this agent may not take part.
  */
@@ -114,6 +120,8 @@ export type Event =
     }
   /** The application has started or finished loading or saving its state. It may not respond while busy. */
   | { readonly type: 'app-busy'; readonly busy: boolean }
+  /** The application can execute this many requests in time. Until the first such event, there is no limit. */
+  | { readonly type: 'app-window'; readonly window: AppWindow }
   /** The application sent an invalid message in place of a response. */
   | ({ readonly type: 'app-invalid' } & InvalidResponse)
   /** Cached responses from the snapshot that the next run of the application starts from. */

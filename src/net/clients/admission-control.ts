@@ -42,6 +42,8 @@ export interface AdmissionControlOptions<Source> {
   readonly openRequests: () => number;
   /** Whether the disk is too far behind to admit more, regardless of `openRequests`. */
   readonly isHeldUp?: () => boolean;
+  /** Whether a source has as many pending requests as it may. */
+  readonly isAtLimit?: (source: Source) => boolean;
   /** Whether a source bypasses backpressure because other requests depend on its input. */
   readonly isExempt: (source: Source) => boolean;
   readonly batch?: Batch | undefined;
@@ -49,14 +51,16 @@ export interface AdmissionControlOptions<Source> {
 
 /**
  * Limits the client input that is handled per tick (spec.md, "Limits"), and pauses it while too many requests
- * are pending or the disk is behind. Sources are served round-robin, each in order. The first input of a tick
- * is handled immediately.
+ * are pending, on the node or on one connection, or the disk is behind. Sources are served round-robin, each
+ * in order. The first input of a tick is handled immediately.
  */
 export class AdmissionControl<Source extends InputSource> {
   readonly #options: AdmissionControlOptions<Source>;
   readonly #batch: Batch;
   /** In round-robin order. */
   readonly #queue = new Set<Source>();
+  /** Sources that wait for responses to their own requests. They are not in `#queue`. */
+  readonly #at_limit = new Set<Source>();
   #left_bytes = TICK_BYTES;
   #scheduled = false;
   #full = false;
@@ -69,7 +73,7 @@ export class AdmissionControl<Source extends InputSource> {
 
   /** Number of waiting sources. */
   get waiting(): number {
-    return this.#queue.size;
+    return this.#queue.size + this.#at_limit.size;
   }
 
   /** Records an accepted connection. More may be waiting in the backlog. */
@@ -79,6 +83,7 @@ export class AdmissionControl<Source extends InputSource> {
 
   /** Signals that a source has messages. */
   offer(source: Source): void {
+    if (this.#at_limit.has(source)) return;
     const is_first = !this.#scheduled;
     this.#scheduleTick();
     if (this.#queue.has(source)) return;
@@ -96,10 +101,15 @@ export class AdmissionControl<Source extends InputSource> {
   /** Removes a source from the queue. */
   leave(source: Source): void {
     this.#queue.delete(source);
+    this.#at_limit.delete(source);
   }
 
   /** Resumes input if possible. Call when requests complete or the disk catches up. */
   wake(): void {
+    for (const source of this.#at_limit) {
+      if (this.#options.isAtLimit?.(source) === true) continue;
+      if (this.#at_limit.delete(source)) this.#queue.add(source);
+    }
     if (this.#queue.size > 0 && !this.#isFull()) this.#scheduleTick();
   }
 
@@ -137,11 +147,16 @@ export class AdmissionControl<Source extends InputSource> {
     if (this.#queue.size > 0 && !this.#isFull()) this.#scheduleTick();
   }
 
-  /** Handles as many of a source's messages as allowed. Returns true if none remains. */
+  /** Handles as many of a source's messages as allowed. Returns true if it needs no place in `#queue`. */
   #serve(source: Source, share_texts: number): boolean {
     for (let texts = 0; source.waiting > 0; texts++) {
       if (texts >= share_texts || this.#left_bytes <= 0) return false;
       if (this.#isFull() && !this.#options.isExempt(source)) return false;
+      if (this.#options.isAtLimit?.(source) === true && !this.#options.isExempt(source)) {
+        // The check may have closed the connection.
+        if (source.waiting > 0) this.#at_limit.add(source);
+        return true;
+      }
       this.#left_bytes -= source.handleNext() + TEXT_OVERHEAD_BYTES;
     }
     return true;

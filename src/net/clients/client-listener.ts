@@ -162,6 +162,7 @@ class Listener implements ClientListener {
     this.#admission = new AdmissionControl({
       openRequests: () => options.admission?.openRequests() ?? 0,
       isHeldUp: () => options.admission?.isHeldUp?.() === true,
+      isAtLimit: (connection) => options.admission?.isAtLimit?.(connection) === true,
       // A connection's first message is always handled: it may be a catch-up request or Done.
       isExempt: (connection) =>
         connection.fresh ||

@@ -74,6 +74,8 @@ export interface ListenerOptions extends Omit<ConnectionHandlers, 'onTicket' | '
     readonly openRequests: () => number;
     /** Whether the disk is too far behind to admit more. */
     readonly isHeldUp?: () => boolean;
+    /** Whether a connection has as many pending requests as it may. */
+    readonly isAtLimit?: (connection: ClientConnection) => boolean;
     /** Whether a connection bypasses backpressure because other requests depend on its input. */
     readonly isExempt: (connection: ClientConnection) => boolean;
   };
