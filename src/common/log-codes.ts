@@ -25,7 +25,8 @@ export const LOG_CODES = {
   'app-hanging': 'A response is overdue by more than the request timeout.',
   'app-listener': "The application's private listener could not be closed.",
   'app-load-failed': 'The application exited while loading a snapshot.',
-  'app-never-connected': 'The application ran for 10 s without requesting the log.',
+  'app-never-connected':
+    'The application has not requested the log after 10 s, or is restarted for that reason.',
   'app-never-sent': 'The application responded to an entry that it was not sent.',
   'app-not-awaited': 'The application sent a response that was not expected.',
   'app-not-started': 'The application is missing or not executable. The node retries.',
@@ -39,6 +40,8 @@ export const LOG_CODES = {
     'A standby version runs on the machine of the active one. They must not write the same files.',
   'app-sockets': 'Pipes could not be created, so the application cannot open `/dev/stdout` by name.',
   'app-started': 'The application was started.',
+  'app-stalled':
+    'The application makes no progress in loading, saving or exiting, or is restarted after `--start-timeout-ms` in any step.',
   'app-state-file':
     'The application could not save or load a snapshot, needs compacted entries, or has state from another log.',
   'app-stopped': 'The node stopped the application.',

@@ -1,5 +1,6 @@
 import type { Entry } from '../../core/types/ids.js';
 import type { AppStatus } from './runner/app-process.js';
+import { describeWait } from './runner/step-watch.js';
 import type { LogReaders } from '../../net/log/app-readers.js';
 import type { Comparisons } from './divergence/standby.js';
 import { suggesting, type Condition } from '../../cluster/common/condition.js';
@@ -124,7 +125,7 @@ export function summaryOfConnection(app: LogReaders['app'], about: CommonInputs)
 }
 
 /** The progress of either kind of application. */
-export interface AppProgress extends Partial<Pick<AppStatus, 'last_end' | 'failing_entry'>> {
+export interface AppProgress extends Partial<Pick<AppStatus, 'last_end' | 'failing_entry' | 'stalled_step'>> {
   readonly state: AppStatus['state'];
   /** It has processed all entries below this one; undefined while it is not connected. */
   readonly done: Entry | undefined;
@@ -146,6 +147,8 @@ export function progressCondition(app: AppProgress): Condition | undefined {
     code,
     text: `${subjectOf(app)} ${predicate}`,
   });
+  const stall = app.state === 'stopped' || app.state === 'failing' ? undefined : stallText(app);
+  if (stall !== undefined) return of('app-hanging', stall);
   switch (app.state) {
     case 'stopped':
       return undefined;
@@ -172,6 +175,12 @@ export function progressCondition(app: AppProgress): Condition | undefined {
   }
 }
 
+/** Completes "the application …" for a stalled step that delays requests, other than its start or an entry. */
+function stallText({ stalled_step: step, busy }: AppProgress): string | undefined {
+  const is_file = (step === 'load' || step === 'save') && busy !== undefined;
+  return is_file || step === 'read' || step === 'exit' ? `${describeWait({ step })} in time` : undefined;
+}
+
 function crashCondition(app: AppProgress): Condition {
   const { failing_entry = 0, last_end = '' } = app;
   const code = 'app-crashing';
@@ -187,7 +196,7 @@ export function divergenceCondition(app: Pick<LocalApp, 'is_replica'>, entry: nu
 
 /**
  * Why a follower's application could not replace the leader's; undefined if it could or if the node runs
- * none. Saving a snapshot does not count, because it ends soon. `is_compared`: its responses have been
+ * none. Saving a snapshot does not count while it makes progress. `is_compared`: its responses have been
  * compared with the leader's.
  */
 export function replacementCondition(app: LocalApp, is_compared: boolean): Condition | undefined {
@@ -196,7 +205,8 @@ export function replacementCondition(app: LocalApp, is_compared: boolean): Condi
   if (!('saves' in summary) || summary.standby !== undefined) return undefined;
   if (summary.differs_at !== undefined) return divergenceCondition(app, summary.differs_at);
   if (!app.is_everywhere) return undefined;
-  if (summary.obstacle !== null && summary.busy !== 'saving') return app.condition;
+  const is_saving = summary.busy === 'saving' && summary.stalled_step === undefined;
+  if (summary.obstacle !== null && !is_saving) return app.condition;
   if (is_compared) return undefined;
   return {
     code: 'app-unverified',

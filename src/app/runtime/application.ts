@@ -45,7 +45,7 @@ export type AppRunner = Pick<
   AppProcess,
   'status' | 'start' | 'stop' | 'skipRestartDelay' | 'restart' | 'save' | 'wake' | 'read'
 > &
-  Partial<Pick<AppProcess, 'pending_actions' | 'invalid_response'>>;
+  Partial<Pick<AppProcess, 'pending_actions' | 'invalid_response' | 'save_failure'>>;
 
 export interface ApplicationOptions extends AppProgramOptions {
   /** Which nodes run the application. */
@@ -56,6 +56,8 @@ export interface ApplicationOptions extends AppProgramOptions {
   readonly user?: string | undefined;
   /** How long a response may be outstanding before the application counts as hung: the request timeout. */
   readonly hang_ms: number;
+  /** How long any step of a child process may make no progress: the start timeout. */
+  readonly step_timeout_ms?: number | undefined;
   /** The snapshots from which it can start. */
   readonly states?: Pick<SnapshotSelector, 'choose' | 'failed' | 'damaged'>;
   /** The responses that clients received, which the application must reproduce. */
@@ -366,6 +368,7 @@ export abstract class Application {
   abstract readonly applied: Entry | undefined;
   abstract readonly is_loading: boolean;
   abstract readonly can_save: boolean;
+  abstract readonly save_failure: string | undefined;
   abstract readonly snapshot_fault: SnapshotFault | undefined;
   abstract readonly divergence_condition: Condition | undefined;
   abstract readonly unsaved_crash: Entry | undefined;

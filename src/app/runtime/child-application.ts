@@ -49,10 +49,8 @@ import { SharedFileGuard } from './shared-files.js';
 import type { SnapshotChecker, SnapshotFault } from './snapshot-check.js';
 import { StartingState } from './starting-state.js';
 
-/**
- * The replica process always connects, but on a slow disk it may first flush its databases for a long time.
- */
-const REPLICA_CONNECT_MS = 600_000;
+/** `--start-timeout-ms` is the program's. On a slow disk, the replica process may flush for a long time. */
+const REPLICA_STEP_TIMEOUT_MS = 600_000;
 
 /** An application that lags by more entries counts as replaying the log. */
 const MAX_LACKING_ENTRIES = 4096;
@@ -160,6 +158,7 @@ export class ChildApplication extends Application {
   #newProcess(command: CommandOptions, source: AppSource, driver: Dispatcher, role: AppRole): AppRunner {
     const { sent_responses = NO_SENT_RESPONSES, log, hang_ms } = this.options;
     const { run = (options: AppProcessOptions) => new AppProcess(options) } = this.options;
+    const step_timeout_ms = this.is_replica ? REPLICA_STEP_TIMEOUT_MS : this.options.step_timeout_ms;
     return run({
       command,
       chooseState: () => this.#chooseState(driver),
@@ -188,7 +187,7 @@ export class ChildApplication extends Application {
       isStandby: () => !role.is_active,
       crash_advice: this.is_replica ? REPLICA_CRASH_ADVICE : undefined,
       log,
-      timing: { hang_ms, ...(this.is_replica && { connect_ms: REPLICA_CONNECT_MS }) },
+      timing: { hang_ms, ...(step_timeout_ms !== undefined && { step_timeout_ms }) },
       ...(this.options.is_guarded && { openListener: openOwnerCheckedListener(this.options.user) }),
     });
   }
@@ -491,6 +490,11 @@ export class ChildApplication extends Application {
   /** Call when the snapshot of the last `save` is complete. */
   onSaved(saved: SavedFile): void {
     this.#snapshot_check?.onSaved(saved);
+  }
+
+  /** See `AppProcess.save_failure`. */
+  get save_failure(): string | undefined {
+    return this.#process?.save_failure;
   }
 
   /** Why the last snapshot was rejected or may be incomplete; undefined if nothing suggests that. */

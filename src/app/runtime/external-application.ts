@@ -19,6 +19,7 @@ export class ExternalApplication extends Application {
   readonly applied = undefined;
   readonly is_loading = false;
   readonly can_save = false;
+  readonly save_failure = undefined;
   readonly snapshot_fault = undefined;
   readonly divergence_condition = undefined;
   readonly unsaved_crash = undefined;

@@ -54,6 +54,7 @@ export async function openApplication(
     place,
     findSharedFile: may_share_files ? findShared : undefined,
     hang_ms: timesFrom(options).request_timeout_ms,
+    step_timeout_ms: options.start_timeout_ms,
     states: exchange?.withCopies(states) ?? states,
     exchange,
     sent_responses: record,

@@ -30,6 +30,7 @@ import {
 import { hasReplicated } from '../../keep/databases/node/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../cluster/common/descriptors.js';
+import { DEFAULT_START_TIMEOUT_MS } from '../../cluster/common/options.js';
 import { joinsLocalCluster } from './local-cluster.js';
 import { DEFAULT_GRACE_MS } from '../../keep/primary/primary-monitor.js';
 import { readRunEnvironment } from './run-environment.js';
@@ -49,7 +50,6 @@ export interface KeepFlags extends ProxyFlags, SupervisionFlags {
   readonly runEnvironment?: string;
   readonly front?: readonly ProxyPorts[];
   readonly frontMaxConnections?: number;
-  readonly startTimeoutMs?: number;
   readonly lastResort?: true;
   readonly keepRenamed?: true;
   readonly keepAdopt?: true;
@@ -67,7 +67,6 @@ const MAX_GRACE_MS = 600_000;
 const MAX_PORT = 65_535;
 
 const DEFAULT_PROXY_CONNECTIONS = 10_000;
-export const DEFAULT_START_TIMEOUT_MS = 120_000;
 
 export function addKeepFlags(command: Command): Command {
   command
@@ -89,11 +88,6 @@ export function addKeepFlags(command: Command): Command {
       '--front-max-connections <count>',
       `limit on proxy connections to this node, if the limit on open files allows it (default: ${DEFAULT_PROXY_CONNECTIONS})`,
       positiveInteger('--front-max-connections'),
-    )
-    .option(
-      '--start-timeout-ms <ms>',
-      `time for the program to become ready or write to its database before failover (default: ${DEFAULT_START_TIMEOUT_MS})`,
-      positiveInteger('--start-timeout-ms'),
     )
     .option(
       '--failover-grace-ms <ms>',
@@ -230,7 +224,7 @@ export function programSupervision(flags: KeepFlags): Supervision {
  * data.
  */
 export function programManagerFrom(
-  flags: KeepFlags & { readonly keepShared?: true },
+  flags: KeepFlags & Pick<NodeFlags, 'startTimeoutMs'> & { readonly keepShared?: true },
   data_dir: string,
   own_directories: readonly string[],
   log: Log,
@@ -283,7 +277,6 @@ export function keepArguments(flags: KeepFlags, node: number): string[] {
     ...(flags.frontMaxConnections === undefined
       ? []
       : ['--front-max-connections', String(flags.frontMaxConnections)]),
-    ...(flags.startTimeoutMs === undefined ? [] : ['--start-timeout-ms', String(flags.startTimeoutMs)]),
     ...(flags.failoverGraceMs === undefined ? [] : ['--failover-grace-ms', String(flags.failoverGraceMs)]),
     ...(flags.keepRenamed === undefined ? [] : ['--keep-renamed']),
   ];

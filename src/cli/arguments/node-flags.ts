@@ -3,7 +3,7 @@ import type { AgentOptions, ListenerLimits } from '../../index.js';
 import { ROLES } from '../../keys/roles.js';
 import { DEFAULT_LISTENER_LIMITS } from '../../net/clients/listener-options.js';
 import { CALL, CALL_ONCE, readCall } from '../../app/calls/programs.js';
-import { APP_PLACEMENTS, parseAppVersion } from '../../cluster/common/options.js';
+import { APP_PLACEMENTS, DEFAULT_START_TIMEOUT_MS, parseAppVersion } from '../../cluster/common/options.js';
 import { wholeNumber } from './values.js';
 
 /**
@@ -16,6 +16,7 @@ export interface NodeFlags {
   readonly callOnce?: readonly string[];
   readonly key?: string;
   readonly recordBytes?: number;
+  readonly startTimeoutMs?: number;
 }
 
 /** The library options and limits that a flag can set. */
@@ -38,6 +39,9 @@ export const KEY_VARIABLE = 'PAXOSD_KEY_FILE';
 
 /** One day. Node.js timers overflow after 24 days. */
 const MAX_TIME_MS = 24 * 3600 * 1000;
+
+/** Eleven days, for a user who wants no limit. */
+const MAX_START_TIMEOUT_MS = 999_999_999;
 
 /** Above any realistic file descriptor limit. */
 const MAX_CONNECTIONS = 1_000_000;
@@ -88,6 +92,11 @@ const NODE_FLAGS: { readonly [Name in keyof Settings]?: NodeFlag<Settings[Name]>
   leader_timeout_ms: time('time without a message from the leader before an election starts (default: 400)'),
   request_timeout_ms: time(
     'time after which a pending request fails with an unknown outcome (default: 5000)',
+  ),
+  start_timeout_ms: number(
+    [1, MAX_START_TIMEOUT_MS],
+    'time for a program to become ready or write to its database before failover, or for an application to ' +
+      `make progress in any step before it is restarted (default: ${DEFAULT_START_TIMEOUT_MS})`,
   ),
   max_connections: number(
     [1, MAX_CONNECTIONS],

@@ -20,7 +20,7 @@ import { formatAddress, OptionError, type Address } from '../../index.js';
 import { ownCredentials } from '../../keys/credentials.js';
 import { readKeyring } from '../../keys/key-file.js';
 import { isWildcard } from '../../net/common/hosts.js';
-import { DEFAULT_START_TIMEOUT_MS } from '../arguments/keep-flags.js';
+import { DEFAULT_START_TIMEOUT_MS } from '../../cluster/common/options.js';
 import { hideOutput } from '../commands/key.js';
 import { hasIdentity } from '../commands/join.js';
 import type { StartFlags } from '../commands/start.js';

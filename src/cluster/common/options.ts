@@ -15,6 +15,9 @@ import type { Log } from '../../common/logging.js';
 export const APP_PLACEMENTS = ['all', 'leader'] as const;
 export type AppPlace = (typeof APP_PLACEMENTS)[number];
 
+/** Enough for a JVM with a framework on a fraction of a core, or for a database's crash recovery. */
+export const DEFAULT_START_TIMEOUT_MS = 120_000;
+
 /**
  * Options for `createAgent`. Only `data_dir` is required; the node's identity is stored there. Times are in
  * milliseconds.
@@ -79,6 +82,8 @@ export interface AgentOptions {
   readonly heartbeat_ms?: number;
   readonly leader_timeout_ms?: number;
   readonly request_timeout_ms?: number;
+  /** Time for which a step of the application, such as its start or a save, may make no progress. */
+  readonly start_timeout_ms?: number;
   /** Accept Done from other machines. */
   readonly allow_remote_done?: boolean;
   /** Accept membership changes from machines that are not members. */

@@ -15,6 +15,13 @@ export interface LoadFile {
   readonly open?: Iterable<PendingAction> | undefined;
 }
 
+/** The application has responded to `save` with an error. */
+export class SaveError extends Error {
+  constructor(readonly reason: string) {
+    super(`the application reported: ${reason}`);
+  }
+}
+
 interface Save {
   readonly entry: Entry;
   readonly file: string;
@@ -38,6 +45,13 @@ export class AppFiles {
   get busy(): 'loading' | 'saving' | undefined {
     if (this.#loading !== undefined) return 'loading';
     return this.#save?.stage === 'sent' ? 'saving' : undefined;
+  }
+
+  /** The operation whose response is outstanding, including a save in the background. */
+  get pending(): { readonly step: 'load' | 'save'; readonly entry: Entry } | undefined {
+    if (this.#loading !== undefined) return { step: 'load', entry: this.#loading.entry };
+    const save = this.#save;
+    return save === undefined || save.stage === 'due' ? undefined : { step: 'save', entry: save.entry };
   }
 
   /** Returns the load request, which must be the application's first message. */
@@ -95,7 +109,7 @@ export class AppFiles {
       this.#save = undefined;
       this.onBusy(false);
       if (reason === '') save.resolve(save.open);
-      else save.reject(new Error(`the application reported: ${reason}`));
+      else save.reject(new SaveError(reason));
       return undefined;
     }
     const loading = this.#loading;

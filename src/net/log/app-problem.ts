@@ -10,6 +10,7 @@ export interface AppProblem {
     | 'not-awaited'
     | 'answer-too-large'
     | 'hanging'
+    | 'stalled'
     | 'refused'
     | 'state-file'
     | 'read-failed'

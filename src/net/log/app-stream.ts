@@ -171,7 +171,9 @@ export class AppStream {
   /** Whether the window is full. Suspects are sent one at a time, so that a crash identifies its cause. */
   get full(): boolean {
     const { first, end } = this.#suspects ?? { first: 0, end: 0 };
-    const is_suspect = this.#next >= first && this.#next < end;
+    const isSuspect = (entry: number): boolean => entry >= first && entry < end;
+    // Nothing follows the last suspect either, not even a save, until it has a response.
+    const is_suspect = isSuspect(this.#next) || isSuspect(this.first_unanswered ?? Infinity);
     return this.#awaited.length >= (is_suspect ? 1 : this.#window);
   }
 

@@ -1,34 +1,80 @@
-import type { AppRead } from '../../core/types/effect.js';
+/** Determines which response a connected application owes, and whether it is overdue. */
 import type { Entry } from '../../core/types/ids.js';
+import type { After } from '../../driver/ports.js';
+import type { AppFiles } from './app-files.js';
+import type { AppReads } from './app-reads.js';
+import type { AppStream } from './app-stream.js';
 
-/** The responses that an application currently owes. */
-export interface Outstanding {
-  /** The entry that the application must respond to or read next. */
-  readonly due: Entry | undefined;
-  readonly read: AppRead | undefined;
-  /** The index that `read` depends on. */
-  readonly read_entry: Entry | undefined;
+/** A message whose response the application owes. For a read, `entry` is the read index. */
+export interface ConnectedStep {
+  readonly step: 'load' | 'entry' | 'read' | 'save';
+  readonly entry: Entry;
 }
 
-/**
- * Polls an application every `hang_ms`. Calls back with the entry that was outstanding for the entire
- * interval, or else with undefined. `owed` returns undefined during a snapshot save or load, which may take
- * long.
- */
-export function watchForHang(
-  hang_ms: number,
-  owed: () => Outstanding | undefined,
-  onPoll: (late: Entry | undefined) => void,
-): NodeJS.Timeout {
-  let before: Entry | undefined;
-  let read_before: AppRead | undefined;
-  const watch = setInterval(() => {
-    const now = owed();
-    if (now === undefined) return;
-    const { due, read, read_entry } = now;
-    onPoll(due !== undefined && due === before ? due : read === read_before ? read_entry : undefined);
-    before = due;
-    read_before = read;
-  }, hang_ms);
-  return watch.unref();
+export interface HangWatchOptions {
+  readonly stream: Pick<AppStream, 'first_unanswered' | 'next'>;
+  readonly reads: Pick<AppReads, 'due'>;
+  readonly files: Pick<AppFiles, 'busy' | 'pending'>;
+  /** Whether the application has stopped reading its input. */
+  readonly isStuck: () => boolean;
+  readonly hang_ms: number;
+  readonly after: After;
+  /** Called once when the response to an entry or a read has been due for an entire interval of `hang_ms`. */
+  readonly onHang: (late: ConnectedStep) => void;
+}
+
+/** A load or a save may take much longer than a request, and is left to `StepWatch`. */
+export class HangWatch {
+  readonly #options: HangWatchOptions;
+  /** The step that was reported, until the application makes progress. */
+  hanging: ConnectedStep | undefined;
+  /** Identifies the response that was due at the last poll. */
+  #owed: unknown;
+  #cancel: () => void;
+
+  constructor(options: HangWatchOptions) {
+    this.#options = options;
+    this.#cancel = options.after(options.hang_ms, () => this.#poll());
+  }
+
+  /** The step whose response must arrive first. A request that merely waits behind others is not due. */
+  get due(): ConnectedStep | undefined {
+    const { stream, reads, files } = this.#options;
+    const { first_unanswered: entry } = stream;
+    const file = files.busy === undefined ? undefined : files.pending;
+    if (file !== undefined && file.entry <= (entry ?? Infinity)) return file;
+    const read = reads.due;
+    if (read !== undefined && read.next <= (entry ?? Infinity)) return { step: 'read', entry: read.entry };
+    return entry === undefined ? undefined : { step: 'entry', entry };
+  }
+
+  /** The step that is overdue, or else a load or save in progress. */
+  get wait(): ConnectedStep | undefined {
+    return this.hanging ?? this.#options.files.pending;
+  }
+
+  /** Call with each response to an entry or a read. */
+  onProgress(): void {
+    this.hanging = undefined;
+  }
+
+  stop(): void {
+    this.#cancel();
+  }
+
+  #poll(): void {
+    const { stream, reads, isStuck, hang_ms, after, onHang } = this.#options;
+    this.#cancel = after(hang_ms, () => this.#poll());
+    const due = this.due ?? (isStuck() ? ({ step: 'entry', entry: stream.next } as const) : undefined);
+    const request = due?.step === 'load' || due?.step === 'save' ? undefined : due;
+    // Consecutive reads may have the same index.
+    const owed = request?.step === 'read' ? reads.due : request?.entry;
+    const is_late = owed === this.#owed;
+    this.#owed = owed;
+    if (request === undefined || !is_late) this.hanging = undefined;
+    else if (this.hanging === undefined) {
+      this.hanging = request;
+      onHang(request);
+    }
+  }
 }

@@ -3,12 +3,13 @@ import type { InvalidResponse } from '../../core/types/invalid-response.js';
 import type { AppResponse, ClientApp } from '../../core/types/message.js';
 import { fitsLog, textOf, type Value } from '../../core/types/value.js';
 import { printable } from '../../common/logging.js';
+import type { After } from '../../driver/ports.js';
 import type { ClientRefusal } from '../clients/client-connection.js';
 import { AppFiles, type LoadFile } from './app-files.js';
 import { AppReads, passOn, whyNoRead, type SentRead } from './app-reads.js';
 import { AppStream, MAX_UNANSWERED_ENTRIES, type AppSource, type Suspects } from './app-stream.js';
 import { refusal, type AppProblem } from './app-problem.js';
-import { watchForHang, type Outstanding } from './hang-watch.js';
+import { HangWatch, type ConnectedStep } from './hang-watch.js';
 import type { LogStreamOptions } from './log-stream.js';
 import { LogTime } from './log-time.js';
 import { countActions, digestOfActions, repeatsCall, type PendingActions } from './pending-actions.js';
@@ -26,9 +27,9 @@ export interface ReaderCallbacks {
   onAttached(first: Entry, reads: boolean, later: boolean): void;
   /**
    * The application detached. `first_unanswered` is its oldest outstanding entry, and `next` the first unsent
-   * one.
+   * one. `step` is the one whose response was due, if any.
    */
-  onDetached(first_unanswered: Entry | undefined, next: Entry): void;
+  onDetached(first_unanswered: Entry | undefined, next: Entry, step?: ConnectedStep['step']): void;
   /** Receives responses in order. The third argument is a digest of the requested actions, or 0. */
   onAnswer(entry: Entry, answer: Value, actions_digest: number): void;
   /** The entry was executed, but its response cannot be delivered (spec.md, "Limits"). */
@@ -54,6 +55,8 @@ export interface AppState {
   /** Present if the application supports snapshots. */
   readonly saves?: { readonly busy: AppFiles['busy'] };
   readonly hanging?: Entry;
+  /** See `HangWatch.wait`. */
+  readonly wait?: ConnectedStep | undefined;
   /** Its last invalid response. */
   readonly invalid?: InvalidResponse;
 }
@@ -77,7 +80,13 @@ export interface RegisteredAppOptions {
 const WITHOUT_TYPE = 'an object without "type" is ignored (field names are lowercase: type, entry, value)';
 
 /** The reason for a rejection may quote the message, and is sent to clients and peers. */
-const MAX_REASON_LENGTH = 200;
+export const MAX_REASON_LENGTH = 200;
+
+/** The watch must not keep the process alive. */
+const afterUnreferenced: After = (ms, done) => {
+  const timer = setTimeout(done, ms).unref();
+  return () => clearTimeout(timer);
+};
 
 /** The registered application: tracks the messages sent to it and validates its responses. */
 export class RegisteredApp {
@@ -89,9 +98,7 @@ export class RegisteredApp {
   readonly #reads: AppReads;
   /** Undefined unless the application receives the time. */
   readonly #time: LogTime | undefined;
-  readonly #watch: NodeJS.Timeout;
-  /** The entry at which it was reported as hung, until it makes progress. */
-  #hanging: Entry | undefined;
+  readonly #watch: HangWatch;
   /** The error in the first invalid message sent in place of the expected response. */
   #fault: string | undefined;
   /** Unlike `#fault`, this outlasts the responses to other requests. */
@@ -113,7 +120,15 @@ export class RegisteredApp {
       suspects,
     );
     this.#reads = new AppReads(time);
-    this.#watch = this.#watchIt();
+    this.#watch = new HangWatch({
+      stream: this.#bookkeeping,
+      reads: this.#reads,
+      files: this.files,
+      isStuck: options.isStuck,
+      hang_ms: options.hang_ms ?? APP_HANG_MS,
+      after: afterUnreferenced,
+      onHang: (late) => this.#reportHanging(late),
+    });
   }
 
   get id(): ConnectionId {
@@ -132,15 +147,17 @@ export class RegisteredApp {
   get state(): AppState {
     const { next, first_unanswered: done = next, unanswered } = this.#bookkeeping;
     const saves = this.#options.message.saves === true && { saves: { busy: this.files.busy } };
+    const { hanging, wait } = this.#watch;
     const state = {
       id: this.id,
       next,
       done,
       unanswered,
+      ...(wait && { wait }),
       ...saves,
       ...(this.#invalid && { invalid: this.#invalid }),
     };
-    return this.#hanging === undefined ? state : { ...state, hanging: this.#hanging };
+    return hanging === undefined ? state : { ...state, hanging: hanging.entry };
   }
 
   /** Its pending alarms and calls. */
@@ -305,37 +322,24 @@ export class RegisteredApp {
 
   /** Handles the application's disconnect. */
   end(): void {
-    clearInterval(this.#watch);
+    this.#watch.stop();
     const { callbacks } = this.#options;
+    const { step } = this.#watch.due ?? this.files.pending ?? {};
     const unloaded = this.files.end();
     if (unloaded !== undefined) callbacks.onLoadFailed?.(unloaded);
-    callbacks.onDetached(this.#bookkeeping.first_unanswered, this.#bookkeeping.next);
+    callbacks.onDetached(this.#bookkeeping.first_unanswered, this.#bookkeeping.next, step);
   }
 
   #onProgress(): void {
-    this.#hanging = undefined;
+    this.#watch.onProgress();
     this.#fault = undefined;
   }
 
-  /** Reports an application that makes no progress in responding or reading for an entire interval. */
-  #watchIt(): NodeJS.Timeout {
-    const { hang_ms = APP_HANG_MS, isStuck } = this.#options;
-    const owed = (): Outstanding | undefined => {
-      if (this.files.busy !== undefined) return undefined;
-      const due = this.#bookkeeping.first_unanswered ?? (isStuck() ? this.#bookkeeping.next : undefined);
-      return { due, read: this.#reads.due?.read, read_entry: this.#reads.due?.entry };
-    };
-    return watchForHang(hang_ms, owed, (late) => {
-      if (late === undefined) this.#hanging = undefined;
-      else if (this.#hanging === undefined) this.#reportHanging(late);
-    });
-  }
-
-  #reportHanging(entry: Entry): void {
-    this.#hanging = entry;
+  #reportHanging({ step, entry }: ConnectedStep): void {
     const { hang_ms = APP_HANG_MS } = this.#options;
+    const what = step === 'read' ? 'a read' : `entry ${entry}`;
     const instead = this.#fault === undefined ? '' : `; it sent an invalid message instead: ${this.#fault}`;
-    const text = `the application has not answered entry ${entry} for ${hang_ms} ms or more${instead}`;
+    const text = `the application has not answered ${what} for ${hang_ms} ms or more${instead}`;
     this.#options.callbacks.onProblem({ kind: 'hanging', text, entry });
   }
 }

@@ -1,3 +1,4 @@
+import type { Backlog } from './backlog-watch.js';
 import type { Role } from '../../core/types/membership.js';
 import type { AlarmsStatus } from '../../app/time/format.js';
 import type { BackupStatus, BackupView } from '../backup/status.js';
@@ -138,6 +139,10 @@ export interface SelfReport {
   readonly invalid_response?: string | undefined;
   /** A key of `SNAPSHOT_FAULTS`, if its application's last snapshot had a fault; absent up to 0.7.0. */
   readonly snapshot_fault?: string | undefined;
+  /** The last of repeated failures of `save`, completing "the application …"; absent up to 0.8.0. */
+  readonly save_failure?: string | undefined;
+  /** Set if its application has not kept up for some time; absent up to 0.8.0. */
+  readonly backlog?: Backlog | undefined;
   /** Whether the node is reachable from other machines without a key and without `--insecure`. */
   readonly is_open: boolean;
   /** The managed program; null if there is none. */

@@ -18,6 +18,8 @@ import { expose } from './exposition.js';
 import { History } from './history.js';
 import { metricsOf } from './metrics.js';
 import { isDiskFull } from './problems.js';
+import { queuedForApp } from '../../core/state/app-window.js';
+import { BacklogWatch } from './backlog-watch.js';
 import { Stopwatch } from './stopwatch.js';
 import { StatusCollector } from './status-collector.js';
 import type { Condition } from '../../cluster/common/condition.js';
@@ -40,7 +42,16 @@ export interface MonitorOptions {
   readonly here: LocalEndpoint;
   readonly peers: Pick<Peers, 'peerState' | 'routes' | 'majority_round_trip_ms' | 'wrong_sources'>;
   readonly list: () => MemberList;
-  readonly application: Pick<Application, 'invalid_response' | 'snapshot_fault'>;
+  readonly application: Pick<
+    Application,
+    | 'invalid_response'
+    | 'snapshot_fault'
+    | 'save_failure'
+    | 'done'
+    | 'condition'
+    | 'is_standby'
+    | 'is_replica'
+  >;
   /** The managed program's statistics; undefined if there is none. */
   readonly kept: () => ProgramReport | undefined;
   /** Latency from an alarm's due time to its delivery to the local application. */
@@ -55,6 +66,7 @@ export class Monitor {
   readonly stopwatch: Stopwatch;
   readonly #options: MonitorOptions;
   readonly #history = new History();
+  readonly #backlog_watch = new BacklogWatch();
   readonly #event_log: EventLog;
   readonly #collector: StatusCollector;
   #stopTicks: (() => void) | undefined;
@@ -147,7 +159,7 @@ export class Monitor {
     const { code, suggestion } = this.#options.whyNotReady() ?? {};
     const program = this.#options.kept();
     const { majority_round_trip_ms, wrong_sources } = this.#options.peers;
-    const { invalid_response, snapshot_fault } = this.#options.application;
+    const { invalid_response, snapshot_fault, save_failure } = this.#options.application;
     return {
       member: idOfAgent(this.#options.state.config.self),
       ready,
@@ -163,6 +175,8 @@ export class Monitor {
       differs_at: ('differs_at' in app ? app.differs_at : undefined) ?? null,
       invalid_response: invalid_response && describeInvalidResponse(invalid_response),
       snapshot_fault,
+      save_failure,
+      backlog: this.#backlog_watch.backlog,
       is_open: security?.is_open ?? false,
       kept: kept ?? null,
       alarms: alarms ?? NO_ALARMS,
@@ -187,6 +201,7 @@ export class Monitor {
     const { membership, committed } = learner;
     this.#history.tick(this.stopwatch, isBehind(state) ? undefined : committed);
     this.stopwatch.tick();
+    this.#sampleBacklog();
     const others = membership.voters.filter((voter) => voter !== config.self);
     this.#event_log.poll({
       reason: whyNotReady()?.text,
@@ -196,6 +211,16 @@ export class Monitor {
       slow_ms: config.leader_timeout_ms * SLOW_FLUSH_SHARE,
     });
     void this.#measureDisk();
+  }
+
+  #sampleBacklog(): void {
+    const { learner, clients } = this.#options.state;
+    const { done, condition, is_standby, is_replica } = this.#options.application;
+    // An application that is not ready has its own problem. Entries may be withheld from a standby.
+    const is_serving = done !== undefined && condition === undefined && !is_standby && !is_replica;
+    this.#backlog_watch.add(
+      is_serving ? { committed: learner.committed, done, queued: queuedForApp(clients) } : undefined,
+    );
   }
 
   async #measureDisk(): Promise<void> {

@@ -76,8 +76,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'app-diverged': forEachMember(divergence),
   'app-invalid-response': forEachMember(invalidResponse),
   'app-snapshot': forEachMember(snapshotFault),
+  'app-save-failed': forEachMember(saveFailure),
   'write-missed': forEachMember(missedWrite),
   'member-not-ready': forEachMember(notReady),
+  'app-backlog': forEachMember(appBacklog),
   alarms: (inputs) => alarmProblems(leaderReport(inputs)?.alarms ?? NO_ALARMS),
   calls: (inputs) => callProblems(leaderReport(inputs)?.calls ?? []),
   backup: ({ list, reports }) => reports.get(list.self)?.backup?.problems ?? [],
@@ -313,6 +315,34 @@ function snapshotFault({ id }: MemberStatus, { reports }: ProblemInputs): Proble
     : 'so the snapshots that replace the log may be incomplete';
   const advice = `${snapshotRemedy(fault)}. Before you restart a node, read "Unfinished snapshots" in the application reference.`;
   return [{ text: `The application on node ${id} ${text}, ${effect}.`, advice }];
+}
+
+function saveFailure({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {
+  const failure = reports.get(id)?.save_failure;
+  if (failure === undefined) return [];
+  const text = `The application on node ${id} fails repeatedly to save a snapshot: it ${failure}.`;
+  const advice =
+    'Without snapshots, the log grows without bound. Check its output, and its limits on memory and disk space.';
+  return [{ text, advice }];
+}
+
+function appBacklog({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {
+  const backlog = reports.get(id)?.backlog;
+  if (backlog === undefined) return [];
+  const subject = `The application on node ${id} cannot keep up`;
+  if (backlog.queued > 0) {
+    const text = `${subject}, so requests wait or are refused (${backlog.queued.toLocaleString('en')} queued).`;
+    return [
+      {
+        text,
+        advice: 'Reduce the load, or make the application faster. More nodes do not add capacity for writes.',
+      },
+    ];
+  }
+  const text = `${subject}: it is ${backlog.entries.toLocaleString('en')} entries behind the log.`;
+  const advice =
+    'It must execute them before it can serve clients. If the lag does not decrease, check the CPU time and disk of that machine.';
+  return [{ text, advice }];
 }
 
 function missedWrite({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {

@@ -46,6 +46,10 @@ function optionalText(fields: Fields, name: string): Record<string, string> {
   return typeof text === 'string' ? { [name]: text } : {};
 }
 
+function backlogIn(backlog: Fields): SelfReport['backlog'] {
+  return { entries: numberIn(backlog, 'entries'), queued: numberIn(backlog, 'queued') };
+}
+
 function reasonIn(report: Fields): Pick<SelfReport, 'reason' | 'reason_code' | 'suggestion'> {
   const condition = readCondition(textOrNull(report['reason']) ?? '', report['reason_code']);
   const { text, command } = fieldsOf(report['suggestion']);
@@ -239,6 +243,8 @@ export function readReport(text: string): SelfReport | undefined {
     flush_ms: numberIn(fields, 'flush_ms'),
     differs_at: numberOrNull(fields['differs_at']),
     ...optionalText(fields, 'invalid_response'),
+    ...optionalText(fields, 'save_failure'),
+    ...('backlog' in fields && { backlog: backlogIn(fieldsOf(fields['backlog'])) }),
     ...optionalText(fields, 'snapshot_fault'),
     ...optionalText(fields, 'proxy_address'),
     is_open: fields['is_open'] === true,

@@ -199,7 +199,7 @@ describe('Application', () => {
       let limit_ms: number | undefined;
       const application = newApplication({
         ...{ command: 'kvapp', place: 'all', hang_ms: 1000, log: () => undefined, is_replica },
-        run: ({ timing }) => ((limit_ms = timing?.connect_ms), {} as never),
+        run: ({ timing }) => ((limit_ms = timing?.step_timeout_ms), {} as never),
       });
       application.attach(new MemoryLog(), {} as Dispatcher, () => entry(0));
       return limit_ms;

@@ -3,6 +3,7 @@ import { indexOf } from '../../../src/core/types/membership.js';
 import type { StepRecorder } from '../../../tools/replay/step-recorder.js';
 import { Nemesis } from './nemesis.js';
 import { Operator } from './operator.js';
+import { StepFault } from './step-fault.js';
 import { Alarms } from './checkers/alarms.js';
 import { Checker } from './checkers/checker.js';
 import { History } from './checkers/history.js';
@@ -141,6 +142,7 @@ class Simulation {
     ];
     this.#nemesis = new Nemesis(world, this.#nodes);
     this.#operator = new Operator(world);
+    world.step_fault = plan.step_fault && new StepFault(world, this.#nodes, plan.step_fault);
   }
 
   async run(): Promise<RunResult> {
@@ -211,6 +213,7 @@ class Simulation {
     this.#intruder.start();
     for (const reader of this.#readers) reader.start();
     this.#nemesis.start();
+    this.#world.step_fault?.start();
     this.#operator.start(this.#nodes);
     await this.#advance(this.plan.duration_ms);
   }

@@ -5,7 +5,7 @@
  * Each start is an `AppRun`. After an unrequested exit, the next begins with a delay that doubles until a run
  * stays healthy. The application replays the log, so an entry that crashes it does so in every run. The next
  * run therefore receives the suspected entries one at a time, and after repeated crashes at the same one,
- * that entry is reported as the cause.
+ * that entry is reported as the cause. `StepWatch` ends a run that hangs, which then counts as a crash.
  *
  * Invariants:
  *
@@ -22,7 +22,6 @@ import type { PendingAction } from '../../../core/types/pending-action.js';
 import { STOP_GRACE_MS } from '../../../process/supervised-process.js';
 import type { CommandOptions } from '../../../process/app-command.js';
 import {
-  APP_CONNECT_TIMEOUT_MS,
   AppRun,
   type AppClientCallbacks,
   type AppRunEnd,
@@ -30,12 +29,15 @@ import {
   type AppTiming,
   type OpenAppListener,
 } from './app-run.js';
-import type { LoadFile } from '../../../net/log/app-files.js';
-import { APP_HANG_MS } from '../../../net/log/registered-app.js';
+import { describeWait, isStartStep, StepWatch, type Step, type Wait, type WaitTimes } from './step-watch.js';
+import { DEFAULT_START_TIMEOUT_MS } from '../../../cluster/common/options.js';
+import { durationText } from '../../../core/types/duration.js';
+import { SaveError, type LoadFile } from '../../../net/log/app-files.js';
+import { APP_HANG_MS, MAX_REASON_LENGTH } from '../../../net/log/registered-app.js';
 import type { AppProblem } from '../../../net/log/app-problem.js';
 import type { AppSource, Suspects } from '../../../net/log/app-stream.js';
 import type { PendingActions } from '../../../net/log/pending-actions.js';
-import { limitedLog, type Log } from '../../../common/logging.js';
+import { limitedLog, printable, type Log } from '../../../common/logging.js';
 import type { After } from '../../../driver/ports.js';
 import type { Value } from '../../../core/types/value.js';
 
@@ -57,10 +59,18 @@ export const APP_STEADY_MS = 10_000;
  */
 const COPY_PAUSE_MS = 500;
 
+/** A run that has lasted this long shows that the earlier timeouts were hangs, and not slow steps. */
+const STEP_TIMEOUT_RESET_MS = 3_600_000;
+
+/** Consecutive failures of `save` after which they are a problem of the cluster. */
+const SAVE_FAILURE_THRESHOLD = 2;
+
 /** Consecutive crashes at one entry after which that entry is reported as the cause. */
 export const CRASH_LOOP_THRESHOLD = 3;
 
 export interface AppProcessTiming extends AppTiming {
+  /** The initial timeout of `StepWatch`. */
+  readonly step_timeout_ms: number;
   readonly restart_min_ms: number;
   readonly restart_max_ms: number;
   readonly steady_ms: number;
@@ -68,7 +78,7 @@ export interface AppProcessTiming extends AppTiming {
 }
 
 export const DEFAULT_APP_TIMING: AppProcessTiming = {
-  connect_ms: APP_CONNECT_TIMEOUT_MS,
+  step_timeout_ms: DEFAULT_START_TIMEOUT_MS,
   grace_ms: STOP_GRACE_MS,
   hang_ms: APP_HANG_MS,
   restart_min_ms: RESTART_MIN_MS,
@@ -107,7 +117,10 @@ export interface AppProcessCallbacks extends AppClientCallbacks {
 }
 
 /** One start of the program. */
-export type ProgramRun = Pick<AppRun, 'pid' | 'app' | 'pending_actions' | 'wake' | 'save' | 'read' | 'end'>;
+export type ProgramRun = Pick<
+  AppRun,
+  'pid' | 'app' | 'pending_actions' | 'wake' | 'save' | 'read' | 'end' | 'wait' | 'watchActivity' | 'abort'
+>;
 
 /** The system services that supervision needs. */
 export interface ProcessHost {
@@ -178,6 +191,8 @@ export interface AppStatus {
   readonly failing_entry: Entry | undefined;
   /** The entry whose response is overdue. */
   readonly hanging_entry: Entry | undefined;
+  /** The step that makes no progress, or has exceeded the timeout. */
+  readonly stalled_step?: Step;
   /**
    * How it last exited, completing "the application …". Empty if it never exited, or was only restarted on
    * purpose after a healthy run.
@@ -193,6 +208,9 @@ export class AppProcess {
   readonly #log: Log;
   readonly #host: ProcessHost;
   #run: ProgramRun | undefined;
+  #step_watch: StepWatch | undefined;
+  /** Number of runs that `StepWatch` has ended. Each doubles its timeout. */
+  #timeouts = 0;
   #wanted = false;
   #cancelRestart: (() => void) | undefined;
   #restarts = 0;
@@ -201,6 +219,9 @@ export class AppProcess {
   #crashEntry: Entry | undefined;
   #crashes = 0;
   #suspects: Suspects | undefined;
+  /** How each save since the last successful one has failed; at most `SAVE_FAILURE_THRESHOLD` are retained. */
+  #save_failures: readonly string[] = [];
+  #is_saving = false;
   #lastEnd = '';
   #stopListeners: (() => void)[] = [];
 
@@ -213,6 +234,7 @@ export class AppProcess {
 
   get status(): AppStatus {
     const app = this.#run?.app;
+    const stalled = this.#step_watch?.stalled ?? (app?.hanging === undefined ? undefined : app.wait);
     return {
       state: this.#state(),
       command: this.#options.command.command,
@@ -225,6 +247,7 @@ export class AppProcess {
       busy: app?.saves?.busy,
       failing_entry: this.#failing_entry,
       hanging_entry: app?.hanging,
+      ...(stalled && { stalled_step: stalled.step }),
       last_end: this.#lastEnd,
       ...(this.#failedRuns > 0 && { has_failed: true }),
     };
@@ -275,7 +298,30 @@ export class AppProcess {
    * rejects on failure.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
-    return this.#run?.save(entry, file) ?? Promise.reject(new Error('the application is not running'));
+    const saved = this.#run?.save(entry, file);
+    this.#is_saving = saved !== undefined;
+    saved?.then(
+      () => {
+        this.#is_saving = false;
+        this.#save_failures = [];
+      },
+      (error: unknown) => {
+        // Otherwise the application has disconnected, and `#onOver` follows.
+        if (!(error instanceof SaveError)) return;
+        this.#is_saving = false;
+        this.#onSaveFailed(`reported: ${printable(error.reason, MAX_REASON_LENGTH)}`);
+      },
+    );
+    return saved ?? Promise.reject(new Error('the application is not running'));
+  }
+
+  #onSaveFailed(failure: string): void {
+    this.#save_failures = [...this.#save_failures, failure].slice(-SAVE_FAILURE_THRESHOLD);
+  }
+
+  /** The last of repeated failures of `save`, completing "the application …". */
+  get save_failure(): string | undefined {
+    return this.#save_failures[SAVE_FAILURE_THRESHOLD - 1];
   }
 
   /** Restarts the application if it is needed, so that it loads another snapshot. */
@@ -313,7 +359,7 @@ export class AppProcess {
 
   #begin(): void {
     const { callbacks, chooseState, mustLoad, command, openListener, source, watch, log } = this.#options;
-    this.#run = this.#host.startRun({
+    const run = this.#host.startRun({
       command,
       openListener,
       source,
@@ -350,6 +396,39 @@ export class AppProcess {
       },
       onOver: (end) => this.#onOver(end),
     });
+    this.#run = run;
+    this.#step_watch = new StepWatch({
+      run,
+      timeout_ms: this.#step_timeout_ms,
+      after: this.#host.after,
+      onReport: (wait, times) => this.#onStalled(wait, times),
+      onRestart: (wait, times) => this.#onTimeout(wait, times),
+    });
+  }
+
+  get #step_timeout_ms(): number {
+    return this.#timing.step_timeout_ms * 2 ** this.#timeouts;
+  }
+
+  #onStalled(wait: Wait, { total_ms }: WaitTimes): void {
+    // `RegisteredApp` has reported these.
+    if (wait.step === 'entry' || wait.step === 'read') return;
+    const outlook =
+      wait.step === 'exit'
+        ? 'it cannot be started again until it does. Check its disks and file systems'
+        : `it is restarted once it has been idle for ${durationText(this.#step_timeout_ms)} (--start-timeout-ms)`;
+    const text = `the application ${describeWait(wait)} after ${durationText(total_ms)}; ${outlook}`;
+    this.#report({ kind: isStartStep(wait) ? 'never-connected' : 'stalled', text });
+  }
+
+  #onTimeout(wait: Wait, { total_ms }: WaitTimes): void {
+    const cause = `${describeWait(wait)} within ${durationText(total_ms)}`;
+    const is_adjustable = wait.step !== 'reconnect';
+    const advice = is_adjustable ? '. If it needs more time, raise --start-timeout-ms' : '';
+    const text = `the application ${cause}; terminating it${advice}`;
+    if (is_adjustable) this.#timeouts++;
+    this.#run?.abort(cause);
+    this.#report({ kind: isStartStep(wait) ? 'never-connected' : 'stalled', text });
   }
 
   /** Resets the crash count once the application gets past the entry at which it crashed. */
@@ -364,6 +443,12 @@ export class AppProcess {
 
   #onOver(end: AppRunEnd): void {
     this.#run = undefined;
+    this.#step_watch?.stop();
+    this.#step_watch = undefined;
+    // `end.step` names an earlier entry if the response to that was still in the application's buffer.
+    const was_saving = this.#is_saving;
+    this.#is_saving = false;
+    if ((end.connected_ms ?? 0) >= STEP_TIMEOUT_RESET_MS) this.#timeouts = Math.min(1, this.#timeouts);
     if (end.is_damaged) {
       const text =
         'the application reports that its state is damaged; rebuilding it from a snapshot and the log';
@@ -388,6 +473,7 @@ export class AppProcess {
       this.#cancelRestart = this.#host.after(this.#timing.copy_pause_ms, () => this.#begin());
       return;
     }
+    if (was_saving) this.#onSaveFailed(end.reason);
     this.#suspects = end.suspects ?? this.#suspects;
     const delay_ms = this.#nextDelay(end);
     // Set before any report, whose handler may call `stop` and must then find the timer to cancel.
@@ -412,10 +498,10 @@ export class AppProcess {
     return delay_ms;
   }
 
-  #countCrash({ entry, connected_ms }: AppRunEnd): void {
-    // A run that never connected implicates no entry. A run with no outstanding response has got past all of
-    // them.
-    if (connected_ms === undefined) return;
+  #countCrash({ step, entry, connected_ms }: AppRunEnd): void {
+    // A run that never connected, or ended in a save or a read, implicates no entry. A run with no outstanding
+    // response has got past all of them.
+    if (connected_ms === undefined || step === 'save' || step === 'read') return;
     if (entry === undefined) {
       this.#resetCrashes();
       return;

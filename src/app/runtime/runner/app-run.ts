@@ -13,7 +13,7 @@
  *   closed.
  * - After an unrequested exit, the responses that are still in the socket are read first. Otherwise an entry
  *   that was executed could be blamed for the crash.
- * - A process that does not request the log in time is terminated.
+ * - `wait` names every step for which the node waits, so that `StepWatch` can limit it.
  * - After `end`, no response is passed on.
  */
 import type { Address } from '../../../core/types/address.js';
@@ -32,8 +32,11 @@ import {
 } from '../../../process/app-command.js';
 import type { VersionWatch } from './version-watch.js';
 import { LogReaders } from '../../../net/log/app-readers.js';
+import type { Wait } from './step-watch.js';
+import { watchActivity } from '../../../process/activity.js';
+import type { ConnectedStep } from '../../../net/log/hang-watch.js';
 import type { ReaderCallbacks } from '../../../net/log/registered-app.js';
-import { refusal, type AppProblem } from '../../../net/log/app-problem.js';
+import { refusal } from '../../../net/log/app-problem.js';
 import type { LoadFile } from '../../../net/log/app-files.js';
 import type { AppSource, Suspects } from '../../../net/log/app-stream.js';
 import type {
@@ -50,9 +53,6 @@ import {
 } from '../../../net/clients/client-listener.js';
 import { STATE_DAMAGED_EXIT_CODE } from '../../../common/exit-codes.js';
 import type { Log } from '../../../common/logging.js';
-
-/** Time for a new process to request the log, including the startup of an interpreter or virtual machine. */
-export const APP_CONNECT_TIMEOUT_MS = 10_000;
 
 /** How long to keep reading from an exited process, whose last responses may still be buffered. */
 const EXIT_DRAIN_MS = 1000;
@@ -77,6 +77,14 @@ const MAX_APP_LINE_BYTES = DEFAULT_LISTENER_LIMITS.max_line_bytes;
 
 /** An entry in the environment of every application that a node has started. */
 export const APP_MARK = `PAXOS_MAX_LINE_BYTES=${MAX_APP_LINE_BYTES}`;
+
+/** Suffixes of the reason for an exit. An entry is reported separately. */
+const EXIT_CONTEXTS: Readonly<Record<ConnectedStep['step'], string>> = {
+  load: ' while loading a snapshot',
+  entry: '',
+  read: ' while serving a read',
+  save: ' while saving a snapshot',
+};
 
 /** A private loopback listener for one process, implemented by `ClientListener`. */
 export interface AppListener {
@@ -103,7 +111,6 @@ export const openAppListener: OpenAppListener = (handlers, log) =>
   });
 
 export interface AppTiming {
-  readonly connect_ms: number;
   readonly grace_ms: number;
   readonly hang_ms: number;
 }
@@ -125,7 +132,9 @@ export interface AppRunEnd {
   readonly reason: string;
   /** Whether it exited with STATE_DAMAGED_EXIT_CODE. No entry is then suspected. */
   readonly is_damaged: boolean;
-  /** The entry whose response was outstanding at the disconnect, if any. */
+  /** The step whose response was due at the disconnect, if any. */
+  readonly step?: ConnectedStep['step'] | undefined;
+  /** The entry of that step, if it was an entry. */
   readonly entry: Entry | undefined;
   /** That entry and all others that may have caused the exit. */
   readonly suspects: Suspects | undefined;
@@ -133,6 +142,21 @@ export interface AppRunEnd {
   readonly connected_ms: number | undefined;
   /** Whether it was stopped because its program files changed during startup. */
   readonly was_copied: boolean;
+}
+
+/** Attributes an exit to the `step` that was due. `unanswered` are the entries that had no response. */
+export function attributeExit(
+  exit: string,
+  step: ConnectedStep['step'] | undefined,
+  unanswered: Suspects | undefined,
+): Pick<AppRunEnd, 'reason' | 'step' | 'entry' | 'suspects'> {
+  return {
+    reason: `${exit}${step === undefined ? '' : EXIT_CONTEXTS[step]}`,
+    step,
+    entry: step === 'entry' ? unanswered?.first : undefined,
+    // Entries that follow a save or a read remain suspects, because a buffered response is lost in a crash.
+    suspects: step === 'load' ? undefined : unanswered,
+  };
 }
 
 export interface AppRunOptions {
@@ -162,7 +186,6 @@ export class AppRun {
   readonly #readers: LogReaders;
   #listener: AppListener | undefined;
   #child: SupervisedProcess | undefined;
-  #connectTimer: NodeJS.Timeout | undefined;
   #drainTimer: NodeJS.Timeout | undefined;
   #exitTimer: NodeJS.Timeout | undefined;
   #attached_ms: number | undefined;
@@ -172,10 +195,13 @@ export class AppRun {
   #gone: string | undefined;
   /** Why the node terminated it, if it did. */
   #cause: string | undefined;
-  /** Suffix for the exit reason if it was loading a snapshot. */
-  #when = '';
+  #last_step: ConnectedStep['step'] | undefined;
+  #has_sent_message = false;
+  /** Whether the node is choosing or verifying a snapshot, for which the application waits. */
+  #is_choosing = false;
   #is_damaged = false;
   #was_copied = false;
+  #is_aborted = false;
   #ending = false;
   #closing = false;
 
@@ -184,11 +210,10 @@ export class AppRun {
     const callbacks: ReaderCallbacks = {
       ...options.callbacks,
       onAttached: (first, reads, later) => this.#onAttached(first, reads, later),
-      onDetached: (first_unanswered, next) => this.#onDetached(first_unanswered, next),
+      onDetached: (first_unanswered, next, step) => this.#onDetached(first_unanswered, next, step),
       onLoadFailed: (state) => {
         // An application that is stopped while loading has not failed to load.
         if (this.#ending && !this.#closing) return;
-        this.#when = ' while loading a snapshot';
         options.callbacks.onLoadFailed?.(state);
       },
       onProblem: (problem) => {
@@ -224,6 +249,28 @@ export class AppRun {
     return this.#readers.pending_actions;
   }
 
+  /** See `WatchedRun.wait`. */
+  get wait(): Wait | undefined {
+    if (this.pid === undefined || this.#is_choosing) return undefined;
+    if (this.#ending || this.#is_aborted) return { step: 'exit' };
+    const { app } = this.#readers;
+    if (app !== undefined) return app.wait;
+    if (this.#attached_ms !== undefined) return { step: 'reconnect' };
+    return { step: this.#has_sent_message ? 'register' : 'connect' };
+  }
+
+  watchActivity(): () => boolean {
+    const { pid } = this;
+    return pid === undefined ? () => false : watchActivity(pid);
+  }
+
+  /** Terminates the process, which counts as a crash. `cause` completes "the application …". */
+  abort(cause: string): void {
+    this.#cause = cause;
+    this.#is_aborted = true;
+    this.#child?.terminate(this.#options.timing.grace_ms);
+  }
+
   /** Call when the commit index advances. */
   wake(): void {
     this.#readers.wake();
@@ -249,7 +296,6 @@ export class AppRun {
   end(exit_ms = 0): void {
     if (this.#ending) return;
     this.#ending = true;
-    clearTimeout(this.#connectTimer);
     this.#readers.stop();
     const terminate = (): void => this.#child?.terminate(this.#options.timing.grace_ms);
     if (exit_ms === 0) terminate();
@@ -294,7 +340,6 @@ export class AppRun {
       this.#is_damaged = code === STATE_DAMAGED_EXIT_CODE;
       this.#onGone(reason);
     });
-    this.#awaitConnection();
     const { pid } = this.#child;
     if (pid !== undefined) log('info', 'app-started', `started ${command.command}`, { pid });
   }
@@ -309,6 +354,7 @@ export class AppRun {
     return {
       onMessage: (connection, message) => {
         if (this.#ending) return;
+        this.#has_sent_message = true;
         if (message.type === MessageType.ClientApp || message.type === MessageType.AppResponse) {
           this.#readers.handle(connection, message);
         } else {
@@ -341,11 +387,11 @@ export class AppRun {
   }
 
   #onAttached(first: Entry, reads: boolean, later: boolean): void {
-    clearTimeout(this.#connectTimer);
     // The process has loaded its program by now, so later changes affect only the next run.
     if (this.#attached_ms === undefined) void this.#recheckVersion();
     this.#attached_ms = performance.now();
     this.#suspects = undefined;
+    this.#last_step = undefined;
     this.#options.callbacks.onAttached(first, reads, later);
   }
 
@@ -358,40 +404,31 @@ export class AppRun {
     this.end();
   }
 
-  #onDetached(first_unanswered: Entry | undefined, next: Entry): void {
+  #onDetached(
+    first_unanswered: Entry | undefined,
+    next: Entry,
+    step: ConnectedStep['step'] | undefined,
+  ): void {
+    // A requested stop is not the fault of any step.
+    this.#last_step = this.#ending && !this.#closing ? undefined : step;
     this.#connected_ms = performance.now() - (this.#attached_ms ?? performance.now());
     this.#suspects = first_unanswered === undefined ? undefined : { first: first_unanswered, end: next };
     this.#options.callbacks.onDetached(first_unanswered, next);
     if (this.#gone !== undefined) void this.#close();
-    else if (!this.#ending) this.#awaitConnection();
   }
 
-  /** Suspends the connect timeout, because verifying a snapshot takes time in proportion to its size. */
   async #choose(choose: () => Promise<LoadFile | undefined>): Promise<LoadFile | undefined> {
-    clearTimeout(this.#connectTimer);
+    this.#is_choosing = true;
     try {
       return await choose();
     } finally {
-      if (!this.#ending && this.#gone === undefined) this.#awaitConnection();
+      this.#is_choosing = false;
     }
-  }
-
-  /** Terminates a process that does not connect, or reconnect, in time. */
-  #awaitConnection(): void {
-    const { connect_ms } = this.#options.timing;
-    clearTimeout(this.#connectTimer);
-    this.#connectTimer = setTimeout(() => {
-      const text = `the application did not connect and request the log within ${connect_ms} ms; terminating it`;
-      this.#cause = `did not connect within ${connect_ms} ms`;
-      this.#options.callbacks.onProblem({ kind: 'never-connected', text } satisfies AppProblem);
-      this.#child?.terminate(this.#options.timing.grace_ms);
-    }, connect_ms);
   }
 
   #onGone(reason: string): void {
     this.#gone = reason;
     clearTimeout(this.#exitTimer);
-    clearTimeout(this.#connectTimer);
     if (this.#readers.app === undefined) {
       void this.#close();
       return;
@@ -413,13 +450,11 @@ export class AppRun {
       const text = `cannot close the application's listener: ${error instanceof Error ? error.message : String(error)}`;
       this.#options.log('warn', 'app-listener', text);
     }
-    // A failure to load a snapshot is not the fault of the entry that follows it.
-    const suspects = this.#when === '' && !this.#is_damaged ? this.#suspects : undefined;
+    const step = this.#is_damaged ? undefined : this.#last_step;
     this.#options.onOver({
-      reason: this.#cause ?? `${this.#gone ?? 'exited'}${this.#when}`,
+      ...attributeExit(this.#gone ?? 'exited', step, this.#is_damaged ? undefined : this.#suspects),
+      ...(this.#cause !== undefined && { reason: this.#cause }),
       is_damaged: this.#is_damaged,
-      entry: suspects?.first,
-      suspects,
       connected_ms: this.#connected_ms,
       was_copied: this.#was_copied,
     });

@@ -18,7 +18,6 @@ import { urlOf } from '../../../support/project.js';
 
 /** Like the production timing, but with short restart delays. */
 const QUICK: Partial<AppProcessTiming> = {
-  connect_ms: 10_000,
   grace_ms: 3000,
   hang_ms: 60_000,
   restart_min_ms: 1,
@@ -340,16 +339,20 @@ describe('the application process (spec.md, "Applications")', () => {
     expect(harness.kinds()).to.deep.equal(['out-of-order 1', 'out-of-order 3']);
   });
 
-  it('is killed and restarted if it never connects', async () => {
-    const harness = play('unconnected', ['a'], { connect_ms: 300, grace_ms: 300 });
-    await harness.until(() => harness.kinds().filter((kind) => kind === 'never-connected').length === 2);
+  it('is reported if it never connects, and then restarted with twice the timeout', async () => {
+    const harness = play('unconnected', ['a'], { step_timeout_ms: 1000, grace_ms: 300 });
+    await harness.until(() => harness.problems.length === 4);
     expect(harness.events).to.deep.equal([]);
-    expect(harness.problems[1]!.text).to.include('did not connect within 300 ms; restarting it');
+    const [report, timeout, exit, second_report] = harness.problems.map(({ text }) => text);
+    expect(report).to.match(/has not connected to the node after .* idle for 1 s \(--start-timeout-ms\)/);
+    expect(timeout).to.include('terminating it');
+    expect(exit).to.match(/has not connected to the node within \d+ s; restarting it/);
+    expect(second_report).to.include('idle for 2 s');
     expect(harness.app.status.restarts).to.equal(1);
   });
 
   it('is killed and restarted if it closes its connection without exiting', async () => {
-    const harness = play('leaver', ['a'], { connect_ms: 1000 });
+    const harness = play('leaver', ['a'], { step_timeout_ms: 1000 });
     await harness.until(() => harness.events.filter((event) => event === '0 = gone').length === 2);
     // On a busy machine an earlier process may time out before it connects.
     const first = harness.events.indexOf('0 = gone') - 1;

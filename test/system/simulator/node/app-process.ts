@@ -11,6 +11,9 @@ import {
   type AnswerVerdict,
   type AppSource,
 } from '../../../../src/net/log/app-stream.js';
+import { HangWatch, type ConnectedStep } from '../../../../src/net/log/hang-watch.js';
+import type { After } from '../../../../src/driver/ports.js';
+import type { AppStep } from '../world/plan.js';
 import { LogTime } from '../../../../src/net/log/log-time.js';
 import { digestOfActions, type PendingActions } from '../../../../src/net/log/pending-actions.js';
 import { Program, alarmsOf, requestsCall, type Rules } from '../checkers/program.js';
@@ -49,8 +52,10 @@ export interface AppHost<State extends LoadFile = LoadFile> {
   onLoadFailed(state: LoadFile): void;
   /** It crashed while the response to `entry` was due. */
   onEnded(entry: Entry | undefined): void;
-  /** Set if the host starts the next process. It is called after an exit at which `entry` was due. */
-  readonly onExited?: (entry: Entry | undefined) => void;
+  /** Set if the host starts the next process. It is called after an exit, with the step that was due. */
+  readonly onExited?: (due: ConnectedStep | undefined) => void;
+  /** Set if the host is told of overdue responses. */
+  readonly hangs?: { readonly after: After; readonly onHang: (late: ConnectedStep) => void };
 }
 
 /** The allowed verdicts on a duplicate response. Its entry may already be forgotten. */
@@ -77,6 +82,12 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   #has_reordered = false;
   #hangs_until_ms = 0;
   #slow_until_ms = 0;
+  /** Undefined until it attaches, or if the host has no use for it. */
+  hang_watch: HangWatch | undefined;
+  /** Whether it is blocked in a step, without using the CPU. */
+  is_idle = false;
+  /** The entries below this one were chosen before it attached. */
+  #replay_end = 0;
 
   constructor(
     private readonly process: Process,
@@ -94,14 +105,43 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     schedule.after(random.between(1, RESTART_MS), () =>
       this.process.arrive(() => {
         if (this.#killed || run !== this.#run) return;
-        if (this.host.choose === undefined) return this.#attach();
-        this.process.world.stir();
-        this.host.choose().then(
-          (state) => this.#deliver(run, () => this.#attach(state)),
-          (error: unknown) => this.#deliver(run, () => this.#refused(error)),
-        );
+        this.#perform('connect', () => this.#connect(run));
       }),
     );
+  }
+
+  #connect(run: number): void {
+    if (this.host.choose === undefined) return this.#attach();
+    this.process.world.stir();
+    this.host.choose().then(
+      (state) => this.#deliver(run, () => this.#attach(state)),
+      (error: unknown) => this.#deliver(run, () => this.#refused(error)),
+    );
+  }
+
+  /** Calls `complete` at once, unless the plan has a fault in this step. */
+  #perform(step: AppStep, complete: () => void): void {
+    const { world, machine } = this.process;
+    const outcome = world.step_fault?.outcomeOf(machine.index, step);
+    if (outcome === undefined) return complete();
+    const run = this.#run;
+    this.#working = true;
+    this.is_idle = outcome.delay_ms === undefined;
+    if (outcome.delay_ms === undefined) return;
+    world.schedule.after(outcome.delay_ms, () =>
+      this.#deliver(run, () => {
+        this.#working = false;
+        if (outcome.dies === true) this.exit();
+        else complete();
+      }),
+    );
+  }
+
+  #stepOf({ load, save, read, entry }: LogResponse): AppStep {
+    if (load !== undefined) return 'load';
+    if (save !== undefined) return 'save';
+    if (read === true) return 'read';
+    return entry < this.#replay_end ? 'replay' : 'write';
   }
 
   /** Delivers an input to this run, unless it has ended. */
@@ -135,6 +175,10 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const time = source && new LogTime(source, state?.time_ms);
     this.#stream = new AppStream(first, this.host.source, MAX_UNANSWERED_ENTRIES, time, state?.open);
     this.#reads = new AppReads(time);
+    this.#replay_end = learner.committed;
+    const parts = { stream: this.#stream, reads: this.#reads, files: this.#files, isStuck: () => false };
+    const hang_ms = this.core.state.config.request_timeout_ms;
+    this.hang_watch = this.host.hangs && new HangWatch({ ...parts, ...this.host.hangs, hang_ms });
     const reads = this.process.world.plan.seed % CLUSTERS_WITH_IGNORANT_APP !== 0;
     this.host.onAttached(first, reads, state);
     this.feed();
@@ -193,19 +237,21 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     if (this.#killed || this.#stream === undefined) return;
     this.process.world.trace.note('app-crash', this.process.machine.index);
     const due = this.#stream.first_unanswered;
-    this.#restart();
+    this.exit();
     this.host.onEnded(due);
   }
 
   /** Restarts it, because its state is older than the start of the log. */
   restart(): void {
-    if (!this.#killed && this.#stream !== undefined) this.#restart();
+    if (!this.#killed && this.#stream !== undefined) this.exit();
   }
 
-  #restart(): void {
-    const due = this.#stream?.first_unanswered;
+  /** Ends the process in whichever step it is. */
+  exit(): void {
+    const due = this.hang_watch?.due;
+    const was_attached = this.#stream !== undefined;
     this.#drop();
-    this.host.onDetached();
+    if (was_attached) this.host.onDetached();
     if (this.host.onExited === undefined) return this.#start();
     this.#killed = true;
     this.host.onExited(due);
@@ -229,6 +275,8 @@ export class AppProcess<State extends LoadFile = LoadFile> {
 
   #drop(): void {
     this.#stream = undefined;
+    this.hang_watch?.stop();
+    this.hang_watch = undefined;
     const unloaded = this.#files.end();
     if (unloaded !== undefined) this.host.onLoadFailed(unloaded);
     this.#files = new AppFiles();
@@ -288,7 +336,9 @@ export class AppProcess<State extends LoadFile = LoadFile> {
         if (this.#killed || run !== this.#run) return;
         this.#working = false;
         const wait_ms = this.#hangs_until_ms - schedule.now_ms;
-        if (wait_ms <= 0) return this.#respond();
+        const [next] = this.#queue;
+        if (next === undefined) return;
+        if (wait_ms <= 0) return this.#perform(this.#stepOf(next), () => this.#respond());
         // A process that hangs beyond the timeout is replaced. A shorter hang only delays it.
         this.#working = true;
         schedule.after(wait_ms, () =>
@@ -307,6 +357,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const stream = this.#stream;
     if (sent === undefined || stream === undefined) return;
     if (sent.save !== undefined || sent.load !== undefined) return this.#useFile(sent);
+    this.hang_watch?.onProgress();
     if (sent.time_ms !== undefined) {
       this.process.world.checker.times.mustBe(sent.entry, sent.time_ms, sent.read === true);
     }

@@ -1,4 +1,7 @@
-import type { AppRunOptions } from '../../../../src/app/runtime/runner/app-run.js';
+import type { Wait } from '../../../../src/app/runtime/runner/step-watch.js';
+import type { After } from '../../../../src/driver/ports.js';
+import type { ConnectedStep } from '../../../../src/net/log/hang-watch.js';
+import { attributeExit, type AppRunOptions } from '../../../../src/app/runtime/runner/app-run.js';
 import type { ProgramRun } from '../../../../src/app/runtime/runner/app-process.js';
 import type { AppRead } from '../../../../src/core/types/effect.js';
 import { entry as entryOf, type Entry } from '../../../../src/core/types/ids.js';
@@ -12,6 +15,7 @@ import type { Records } from './records.js';
 export interface AppRunDeps {
   readonly core: Core;
   readonly records: Records;
+  readonly after: After;
   /** See `AppHost.counts`. */
   readonly counts: () => boolean;
 }
@@ -23,6 +27,8 @@ export class AppRun implements ProgramRun {
   program: AppProcess | undefined;
   #attached_ms: number | undefined;
   #is_over = false;
+  #is_choosing = false;
+  #cause: string | undefined;
 
   constructor(
     private readonly process: Process,
@@ -49,7 +55,8 @@ export class AppRun implements ProgramRun {
       ...(rules && { rules }),
       counts: this.deps.counts,
       diesOf: (value) => isPoison(value, deadly_one_of),
-      choose: world.plan.snapshots === undefined ? undefined : chooseState,
+      choose:
+        world.plan.snapshots === undefined ? undefined : chooseState && (() => this.#choose(chooseState)),
       mayChooseAgain: () => true,
       onAttached: (first, reads) => {
         this.#attached_ms = world.schedule.now_ms;
@@ -63,21 +70,47 @@ export class AppRun implements ProgramRun {
       onBusy: (busy) => callbacks.onBusy?.(busy),
       onLoadFailed: (state) => !this.#is_over && callbacks.onLoadFailed?.(state),
       onEnded: () => undefined,
-      onExited: (entry) => {
-        world.crashed_at ??= entry;
+      onExited: (due) => {
+        if (due?.step === 'entry') world.crashed_at ??= due.entry;
         this.#is_over = true;
         this.program = undefined;
-        this.#report(entry, false);
+        this.#report(due, false);
+      },
+      hangs: {
+        after: this.deps.after,
+        onHang: ({ entry }) => callbacks.onProblem({ kind: 'hanging', text: 'the application hangs', entry }),
       },
     };
   }
 
+  #choose<State>(choose: () => Promise<State>): Promise<State> {
+    this.#is_choosing = true;
+    return choose().finally(() => (this.#is_choosing = false));
+  }
+
   get app(): ProgramRun['app'] {
-    const { progress, busy } = this.program ?? {};
+    const { progress, busy, hang_watch } = this.program ?? {};
     if (progress === undefined) return undefined;
     const { next, first_unanswered: done = next, unanswered } = progress;
     const saves = this.process.world.plan.snapshots === undefined ? undefined : { busy };
-    return { next, done, unanswered, saves } as ProgramRun['app'];
+    const { hanging, wait } = hang_watch ?? {};
+    return { next, done, unanswered, saves, hanging: hanging?.entry, wait } as ProgramRun['app'];
+  }
+
+  get wait(): Wait | undefined {
+    if (this.#is_over) return { step: 'exit' };
+    // A prestarted process waits for the node.
+    if (this.program === undefined || this.#is_choosing) return undefined;
+    return this.program.progress === undefined ? { step: 'connect' } : this.app?.wait;
+  }
+
+  watchActivity(): () => boolean {
+    return () => this.program?.is_idle === false;
+  }
+
+  abort(cause: string): void {
+    this.#cause = cause;
+    this.program?.exit();
   }
 
   get pending_actions(): ProgramRun['pending_actions'] {
@@ -108,17 +141,18 @@ export class AppRun implements ProgramRun {
     this.#report(undefined, was_copied);
   }
 
-  #report(entry: Entry | undefined, was_copied: boolean): void {
-    const { schedule } = this.process.world;
+  #report(due: ConnectedStep | undefined, was_copied: boolean): void {
+    const { world, machine } = this.process;
+    const { schedule } = world;
     const connected_ms = this.#attached_ms === undefined ? undefined : schedule.now_ms - this.#attached_ms;
     const end = {
-      reason: 'has exited',
+      ...attributeExit('has exited', due?.step, due && { first: due.entry, end: due.entry }),
+      ...(this.#cause !== undefined && { reason: this.#cause }),
       is_damaged: false,
-      entry,
-      suspects: undefined,
       connected_ms,
       was_copied,
     };
-    schedule.after(1, () => this.process.arrive(() => this.options.onOver(end)));
+    const { delay_ms = 1 } = world.step_fault?.outcomeOf(machine.index, 'exit') ?? {};
+    schedule.after(delay_ms, () => this.process.arrive(() => this.options.onOver(end)));
   }
 }

@@ -109,7 +109,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
     const { machine, world } = process;
     const { is_named = false, leaves_file_open = false } = world.plan.versions ?? {};
     const given = machine.given_version ?? (is_named ? machine.app_version : undefined);
-    const run_deps = { core, records, counts: () => this.#counts };
+    const run_deps = { core, records, after, counts: () => this.#counts };
     return new ChildApplication({
       hang_ms: core.state.config.request_timeout_ms,
       states: snapshots.states,

@@ -231,6 +231,18 @@ export interface BucketPlan {
   readonly faults: number;
 }
 
+export const APP_STEPS = ['connect', 'load', 'replay', 'write', 'read', 'save', 'exit'] as const;
+export type AppStep = (typeof APP_STEPS)[number];
+
+/** A lasting fault in one step of the application. */
+export interface StepFaultPlan {
+  readonly step: AppStep;
+  readonly effect: 'slow' | 'hung' | 'crashed' | 'out of memory';
+  readonly on: 'the leader' | 'a follower' | 'all nodes';
+  readonly at_ms: number;
+  readonly for_ms: number;
+}
+
 /** Added to the index of a version whose crash on a poison request has been fixed. */
 export const FIXED = 100;
 
@@ -294,6 +306,8 @@ export interface Plan {
   readonly snapshots?: SnapshotPlan;
   /** If absent, the application version never changes. */
   readonly versions?: VersionsPlan;
+  /** Requires `versions`, with which the real code supervises the application. */
+  readonly step_fault?: StepFaultPlan;
   /** If absent, the application does not receive the time. */
   readonly time?: TimePlan;
   /** If set, all nodes have a tiebreaker. Requires `spares`. */

@@ -13,6 +13,7 @@ import type { Random } from './random.js';
 import type { Schedule } from './schedule.js';
 import { Drafts } from './attachments.js';
 import { SimulatedBucket } from './bucket.js';
+import type { StepFault } from '../step-fault.js';
 import type { LinkChecks } from './link-checks.js';
 
 /** Wall time at the start of a run, in milliseconds since 1970. */
@@ -36,6 +37,8 @@ export class World {
   readonly drafts: Drafts | undefined;
   /** Set if the plan has a firewall. */
   link_checks: LinkChecks | undefined;
+  /** Set if the plan has one. */
+  step_fault: StepFault | undefined;
   /** The end of the latest fault. Orderly stops and installations are not faults. */
   disturbed_ms = -Infinity;
   /** The entry at which an application has crashed since the last response, if any. */
