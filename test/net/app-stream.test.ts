@@ -32,6 +32,19 @@ describe('an application\'s log stream (spec.md, "Applications")', () => {
     expect(stream.unanswered).to.equal(2);
   });
 
+  it('sends nothing after a suspected entry until that has a response, even after the last one', () => {
+    const log = new MemoryLog().add('a', 'b', 'c', 'd');
+    const suspects = { first: entry(0), end: entry(2) };
+    const stream = new AppStream(entry(0), log, MAX_UNANSWERED_ENTRIES, undefined, [], suspects);
+    for (const at of [0, 1]) {
+      stream.offer(log.stored(at));
+      expect(stream.full, `after entry ${at}`).to.equal(true);
+      stream.check(answer(at));
+    }
+    stream.offer(log.stored(2));
+    expect(stream.full).to.equal(false);
+  });
+
   it('omits no-ops and duplicates, and requests no response for an evicted request', () => {
     const log = new MemoryLog().add('a').addNoOp().add('again', 'old');
     log.skipped.add(2);
