@@ -29,28 +29,40 @@ export class WindowEstimate {
   window = INITIAL_WINDOW;
   #responses = 0;
   #busy_ms = 0;
+  #longest_ms = 0;
 
   /** `backlog_ms` is the work that a full window should represent. */
   constructor(private readonly backlog_ms: number) {}
 
   /**
-   * Records that the application needed `busy_ms` for `responses`. A sample ends after one window, or after
-   * half the time that a window should take. The window at most doubles, because a few cheap requests say
-   * little about the next thousand.
+   * Records that `responses` arrived after `busy_ms`. A sample ends after one window, or after half the time
+   * that a window should take. The longest pause does not count towards that, so that the sample includes all
+   * responses of an application that commits in groups.
    */
   add(responses: number, busy_ms: number): void {
     this.#responses += responses;
     this.#busy_ms += busy_ms;
-    if (this.#responses < this.window && this.#busy_ms < this.backlog_ms / 2) return;
+    this.#longest_ms = Math.max(this.#longest_ms, busy_ms);
+    if (this.#responses < this.window && this.#busy_ms - this.#longest_ms < this.backlog_ms / 2) return;
     const capacity = Math.floor((this.#responses * this.backlog_ms) / this.#busy_ms);
-    this.window = Math.max(MIN_WINDOW, Math.min(capacity, 2 * this.window, MAX_WINDOW));
+    // A few cheap requests say little about the next thousand.
+    this.#resize(Math.min(capacity, 2 * this.window));
+  }
+
+  /** Call when the application has stopped responding. */
+  close(): void {
+    this.#resize(MIN_WINDOW);
+  }
+
+  #resize(window: number): void {
+    this.window = Math.max(MIN_WINDOW, Math.min(window, MAX_WINDOW));
     this.#responses = 0;
     this.#busy_ms = 0;
+    this.#longest_ms = 0;
   }
 }
 
 export class AppCapacity {
-  readonly #backlog_ms: number;
   readonly #writes: WindowEstimate;
   readonly #reads: WindowEstimate;
   /** The responses since the last `poll`. */
@@ -63,9 +75,9 @@ export class AppCapacity {
     private readonly state: Pick<AgentState, 'clients' | 'learner' | 'config'>,
     private readonly now_ms: () => number,
   ) {
-    this.#backlog_ms = state.config.request_timeout_ms * BACKLOG_SHARE;
-    this.#writes = new WindowEstimate(this.#backlog_ms);
-    this.#reads = new WindowEstimate(this.#backlog_ms);
+    const backlog_ms = state.config.request_timeout_ms * BACKLOG_SHARE;
+    this.#writes = new WindowEstimate(backlog_ms);
+    this.#reads = new WindowEstimate(backlog_ms);
   }
 
   /** Call with every event of the core. */
@@ -100,15 +112,18 @@ export class AppCapacity {
 
   /**
    * Charges the time to each kind of request that has received a response, because an application that
-   * buffers its output does not show which one took the time. A long silence is charged to the kinds that wait.
+   * buffers its output does not show which one took the time.
    */
   #record(since_ms: number, owes_write: boolean, owes_read: boolean): void {
     const now_ms = this.now_ms();
     const busy_ms = now_ms - since_ms;
-    const is_silent = this.#write_responses + this.#read_responses === 0;
-    if (is_silent && busy_ms < this.#backlog_ms / 2) return;
-    if (is_silent ? owes_write : this.#write_responses > 0) this.#writes.add(this.#write_responses, busy_ms);
-    if (is_silent ? owes_read : this.#read_responses > 0) this.#reads.add(this.#read_responses, busy_ms);
+    if (this.#write_responses + this.#read_responses === 0) {
+      if (busy_ms < this.state.config.request_timeout_ms) return;
+      if (owes_write) this.#writes.close();
+      if (owes_read) this.#reads.close();
+    }
+    if (this.#write_responses > 0) this.#writes.add(this.#write_responses, busy_ms);
+    if (this.#read_responses > 0) this.#reads.add(this.#read_responses, busy_ms);
     this.#busy_since_ms = now_ms;
   }
 }

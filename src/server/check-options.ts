@@ -13,6 +13,10 @@ export function checkOptions(options: AgentOptions): void {
     );
   }
   timesFrom(options);
+  const { start_timeout_ms = 1 } = options;
+  if (!Number.isSafeInteger(start_timeout_ms) || start_timeout_ms < 1) {
+    throw new OptionError(`--start-timeout-ms: ${start_timeout_ms} is not a positive whole number`);
+  }
   parseCalls(options);
   checkSecurityOptions(options);
   checkHttpOptions(options);

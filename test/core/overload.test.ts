@@ -74,6 +74,29 @@ describe('core, overload (spec.md, "Overload")', () => {
     expect(one.state.clients.is_overloaded, 'once the queue is empty').to.equal(false);
   });
 
+  it('refuses no queued write while the application saves a snapshot', () => {
+    const one = slowLeader(1).step({ type: 'app-busy', busy: true });
+    write(one, 1, 20);
+    expect(tick(one, 3 * TICKS_PER_TIMEOUT).filter((text) => text.endsWith('overloaded'))).to.deep.equal([]);
+  });
+
+  it('serves more stale reads than one window without a leader', () => {
+    const one = new OneAgent(0, 3, { has_app: true });
+    one.step({ type: 'app-attached', first: entry(0), reads: true });
+    one.step({ type: 'app-window', window: { writes: 2, reads: 2 } });
+    for (let no = 1; no <= 5; no++) {
+      const message = { ...ask(no, 'get'), read: true };
+      one.step({ type: 'client', connection: connection(1), message, fresh: entry(0) });
+    }
+    for (let no = 1; no <= 5; no++) {
+      const [ticket, ...others] = one.state.clients.reads.submitted.keys();
+      expect(others.length).to.be.below(2);
+      expect(one.step({ type: 'read-answered', ticket: ticket!, value: 'v' }).replyTexts()).to.deep.equal([
+        `${no}: v at 0`,
+      ]);
+    }
+  });
+
   it('opens the window again if the application never responds', () => {
     const one = slowLeader(1);
     write(one, 1, 2);

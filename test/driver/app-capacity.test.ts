@@ -71,8 +71,17 @@ describe('the window of an application', () => {
     expect(windowAfter([INITIAL_WINDOW, 0.1])).to.equal(2 * INITIAL_WINDOW);
   });
 
-  it('shrinks within a second when the requests become expensive', () => {
-    expect(windowAfter([20_000, 0.1], [20, 50])).to.equal(20);
+  it('shrinks within about a second when the requests become expensive', () => {
+    expect(windowAfter([20_000, 0.1], [22, 50])).to.equal(20);
+  });
+
+  it('grows for an application that commits any number of writes every 600 ms', () => {
+    const estimate = new WindowEstimate(1000);
+    for (let group = 0; group < 6; group++) {
+      const { window } = estimate;
+      for (let i = 0; i < window; i++) estimate.add(1, i === 0 ? 600 : 0);
+    }
+    expect(estimate.window).to.be.above(300);
   });
 
   it('ignores idle time and a slow disk', () => {
@@ -93,11 +102,14 @@ describe('the window of an application', () => {
     expect(node.one.state.clients.answers.window).to.deep.equal({ writes: 20, reads: 512 });
   });
 
-  it('closes while the application is silent', () => {
+  it('closes once the application has been silent for a request timeout', () => {
     const node = new Measured();
     node.one.client(1, ask(1, 'put'));
     node.poll();
-    node.now_ms += 500;
+    node.now_ms += 4_999;
+    node.poll();
+    expect(node.one.state.clients.answers.window?.writes).to.equal(INITIAL_WINDOW);
+    node.now_ms += 1;
     node.poll();
     expect(node.one.state.clients.answers.window).to.deep.equal({ writes: 2, reads: INITIAL_WINDOW });
   });

@@ -456,6 +456,8 @@ export function expireUnproposed(agent: ClientContext, out: Outbox): boolean {
     if (connection.waiting.length === 0) waiting_connections.delete(connection);
   }
   const is_app_full = roomForWrites(agent.clients) === 0;
+  // A snapshot is no overload, and must not cause a gap in a long pipeline. The node limits its duration.
+  if (is_app_full && agent.clients.answers.busy) return any;
   for (const old of expireQueue(agent.clients, queue, is_app_full)) {
     failQueued(agent, out, old, ...whyQueued(agent, is_app_full));
   }

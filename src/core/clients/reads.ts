@@ -108,7 +108,8 @@ export function admitRead(
   }
   const ticket = readTicket(++reads.tickets);
   const read = { ticket, connection, request, value, index: entryOf(0), ticks: 0 };
-  if (fresh === undefined || roomForReads(agent.clients) === 0) reads.waiting.push(read);
+  if (fresh === undefined) reads.waiting.push(read);
+  else if (roomForReads(agent.clients) === 0) reads.waiting.push({ ...read, fresh });
   else confirm(agent, out, fresh, [read]);
   startTicking(agent, out);
 }
@@ -130,6 +131,7 @@ export function advanceReads(agent: ReadContext, out: Outbox): void {
   const { proposer, clients } = agent;
   const { reads } = clients;
   const { term } = proposer;
+  if (reads.waiting.length > 0) submitStaleReads(agent, out);
   if (term === undefined) return requestReadIndex(agent, out);
   cancelReadIndexRequest(agent);
   while (reads.check === undefined || isConfirmed(agent, term, reads.check)) {
@@ -139,6 +141,17 @@ export function advanceReads(agent: ReadContext, out: Outbox): void {
     if ((!is_ready && reads.follower_requests.size === 0) || isHandingOver(agent)) return;
     startCheck(agent, out, term);
   }
+}
+
+/** Submits the queued reads that need no check, and therefore no leader, as far as the application has room. */
+function submitStaleReads(agent: ReadContext, out: Outbox): void {
+  const { reads } = agent.clients;
+  const ready = reads.waiting
+    .filter(({ fresh }) => fresh !== undefined)
+    .slice(0, roomForReads(agent.clients));
+  if (ready.length === 0) return;
+  reads.waiting = reads.waiting.filter((read) => !ready.includes(read));
+  for (const read of ready) confirm(agent, out, read.fresh ?? reads.index, [{ ...read, ticks: 0 }]);
 }
 
 /**

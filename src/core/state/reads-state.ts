@@ -44,6 +44,8 @@ export interface Read extends AppRead {
   readonly connection: ConnectionId;
   /** The read index, once confirmed. The response reflects every entry below it. */
   index: Entry;
+  /** Set if it may be served from this index without a check, because its client accepts stale data. */
+  fresh?: Entry;
   /** The application's response, if it arrived before the check completed. */
   response?: { readonly answer: Value | undefined } | undefined;
   ticks: number;

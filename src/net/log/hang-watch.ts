@@ -63,10 +63,14 @@ export class HangWatch {
   }
 
   #poll(): void {
-    const { stream, reads, isStuck, hang_ms, after, onHang } = this.#options;
+    const { stream, reads, files, isStuck, hang_ms, after, onHang } = this.#options;
     this.#cancel = after(hang_ms, () => this.#poll());
-    const due = this.due ?? (isStuck() ? ({ step: 'entry', entry: stream.next } as const) : undefined);
-    const request = due?.step === 'load' || due?.step === 'save' ? undefined : due;
+    // The responses to earlier entries may stay in the application's buffer until it has finished.
+    if (files.busy !== undefined) {
+      this.#owed = undefined;
+      return;
+    }
+    const request = this.due ?? (isStuck() ? ({ step: 'entry', entry: stream.next } as const) : undefined);
     // Consecutive reads may have the same index.
     const owed = request?.step === 'read' ? reads.due : request?.entry;
     const is_late = owed === this.#owed;
