@@ -9,12 +9,15 @@ import (
 // session.
 const numberWindow = 128
 
+var queuedBehindOthers = problem{"overloaded", "the request was queued behind earlier requests"}
+
 // core is the client state machine (clients/README.md, "Client"). Its methods require the loop to be locked.
 type core struct {
 	*loop
 	servers     []server
 	limits      limits
 	maxInFlight int
+	throttle    throttle
 	credentials *credentials
 	session     *Session
 	isClosed    bool
@@ -184,8 +187,8 @@ func (c *core) time(p *pending, call *Call) {
 	if call.until.IsZero() {
 		return
 	}
-	limit := time.Until(call.until).Round(time.Millisecond)
-	call.timer = c.after(limit, func() { c.expire(p, call, limit) })
+	call.limit = time.Until(call.until).Round(time.Millisecond)
+	call.timer = c.after(call.limit, func() { c.expire(p, call, call.limit) })
 }
 
 // pump sends all requests that are ready, connecting first if necessary.
@@ -193,28 +196,50 @@ func (c *core) pump() {
 	if c.isClosed {
 		return
 	}
+	if c.throttle.hasAbandonedBacklog() {
+		c.disconnect() // a node drops the queued requests of a closed connection
+	}
 	if c.connection == nil {
 		if c.isWaiting() {
 			c.finder.start(server{})
 		}
 		return
 	}
-	for _, p := range c.numbered {
-		if !p.inFlight && !p.isPaused {
-			c.send(p)
-		}
-	}
-	for len(c.waiting) > 0 && c.mayNumber(c.waiting[0]) {
-		p := c.waiting[0]
-		c.waiting = c.waiting[1:]
-		c.number(p, c.session.No)
-		c.send(p)
+	c.sendInOrder()
+	if len(c.waiting) == 0 {
+		c.throttle.queueEmptied()
 	}
 	c.watch()
 }
 
+// sendInOrder sends retries and then new requests. None overtakes a request that waits for its backoff.
+func (c *core) sendInOrder() {
+	for _, p := range c.numbered {
+		if p.isPaused {
+			return
+		}
+		if !p.inFlight {
+			c.send(p)
+		}
+	}
+	for len(c.waiting) > 0 {
+		p := c.waiting[0]
+		if c.throttle.shouldShed(p.calls[0]) {
+			c.waiting = c.waiting[1:]
+			p.reject(Definite, queuedBehindOthers)
+			continue
+		}
+		if !c.mayNumber(p) {
+			return
+		}
+		c.waiting = c.waiting[1:]
+		c.number(p, c.session.No)
+		c.send(p)
+	}
+}
+
 func (c *core) mayNumber(next *pending) bool {
-	if c.isRetiring || len(c.numbered) >= c.maxInFlight {
+	if c.isRetiring || len(c.numbered) >= c.maxInFlight || c.throttle.isFull(len(c.numbered)) {
 		return false
 	}
 	for _, p := range c.numbered {
@@ -260,10 +285,12 @@ func (c *core) watch() {
 	}
 	for _, p := range c.numbered {
 		if p.inFlight {
+			c.throttle.setBusy(true)
 			c.detector.begin()
 			return
 		}
 	}
+	c.throttle.setBusy(false)
 	c.detector.end()
 }
 
@@ -314,6 +341,7 @@ func (c *core) disconnect() {
 		c.connection.drop()
 	}
 	c.connection = nil
+	c.throttle.disconnected()
 	for _, p := range c.numbered {
 		p.disconnected()
 	}
@@ -384,6 +412,7 @@ func (c *core) reject(p *pending, certainty Certainty, why problem) {
 }
 
 func (c *core) expire(p *pending, call *Call, limit time.Duration) {
+	c.throttle.timedOut(limit, p.inFlight, len(c.waiting))
 	if p.doubt || p.inFlight {
 		text := fmt.Sprintf("no response within %d ms", limit.Milliseconds())
 		if why := c.problem(); why != nil {
@@ -400,7 +429,7 @@ func (c *core) whyUnsent(p *pending) problem {
 		return *p.refusal
 	}
 	if c.connection != nil {
-		return problem{"overloaded", "the request was queued behind earlier requests"}
+		return queuedBehindOthers
 	}
 	if reason := c.finder.reason(); reason != nil {
 		return *reason

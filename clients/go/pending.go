@@ -114,8 +114,9 @@ type Call struct {
 	done   chan struct{}
 	answer Answer
 	err    error
-	// The deadline.
+	// The deadline, and the time that was left when the timer started.
 	until time.Time
+	limit time.Duration
 	timer *timer
 }
 

@@ -28,6 +28,7 @@ func (c *core) take(m *message) {
 
 func (c *core) answered(m *message) {
 	p := c.find(m)
+	c.throttle.responded(p == nil)
 	if p == nil {
 		return
 	}

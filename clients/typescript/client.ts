@@ -17,6 +17,7 @@ import { ClusterInfo } from './cluster-info.js';
 import { FollowerReads } from './follower-reads.js';
 import type { ClientOptions, ReadOptions, RequestOptions, Session, WatchOptions } from './options.js';
 import { Caller, Pending, type Answer } from './pending.js';
+import { Throttle } from './throttle.js';
 import { Timer } from './timer.js';
 import { FailureDetector } from './failure-detector.js';
 import { Watches, type WatchEvent } from './watch.js';
@@ -41,6 +42,8 @@ const DEFAULT_BESIDE_MS = 200;
  */
 const NUMBER_WINDOW = 128;
 
+const QUEUED = { code: 'overloaded', text: 'the request was queued behind earlier requests' };
+
 /** Errors after which the request is retried on the same connection after a delay. */
 const ASK_AGAIN = new Set(['overloaded', 'too-many-requests', 'timeout', 'app-left']);
 /** Errors that concern the node rather than the request. The request is retried on another node. */
@@ -55,6 +58,7 @@ export class Client {
   readonly #servers: readonly ServerAddress[];
   readonly #timeout_ms: number;
   readonly #max_in_flight: number;
+  readonly #throttle = new Throttle();
   /** Timeouts for unresponsive nodes. */
   readonly #limits: { readonly beside_ms: number; readonly greeting_ms: number; readonly silence_ms: number };
   readonly #credentials: ClientFile | undefined;
@@ -241,6 +245,8 @@ export class Client {
       return Promise.reject(new DefiniteError('closed', 'the client was closed', pending.asked));
     }
     pending.order = ++this.#enqueued;
+    pending.timeout_ms = options.timeout_ms ?? this.#timeout_ms;
+    pending.deadline_ms = performance.now() + pending.timeout_ms;
     this.#waiting.push(pending);
     return this.#start(pending, options);
   }
@@ -264,25 +270,41 @@ export class Client {
   /** Sends all requests that are ready, connecting first if necessary. */
   #pump(): void {
     if (this.#closed) return;
+    // A node drops the queued requests of a closed connection.
+    if (this.#throttle.hasAbandonedBacklog) this.#disconnect();
     const connection = this.#connection;
     if (connection === undefined) {
       if (this.#numbered.size + this.#waiting.length > 0) this.#finder.start();
       return;
     }
-    for (const pending of this.#numbered.values()) if (pending.isReady) this.#send(pending, connection);
-    while (this.#waiting.length > 0 && this.#mayNumber()) {
-      const pending = this.#waiting.shift();
-      if (pending === undefined || this.#session === undefined) break;
+    this.#sendInOrder(connection);
+    if (this.#waiting.length === 0) this.#throttle.queueEmptied();
+    this.#watch();
+  }
+
+  /** Sends retries and then new requests. None overtakes a request that waits for its backoff. */
+  #sendInOrder(connection: Connection): void {
+    for (const pending of this.#numbered.values()) {
+      if (pending.isBackingOff) return;
+      if (!pending.inFlight) this.#send(pending, connection);
+    }
+    for (let pending = this.#waiting[0]; pending !== undefined; pending = this.#waiting[0]) {
+      if (this.#throttle.shouldShed(pending.timeout_ms, pending.deadline_ms)) {
+        this.#reject(pending, 'definite', QUEUED.code, QUEUED.text);
+        continue;
+      }
+      if (this.#session === undefined || !this.#mayNumber()) return;
+      this.#waiting.shift();
       this.#number(pending, this.#session.no);
       this.#send(pending, connection);
     }
-    this.#watch();
   }
 
   #mayNumber(): boolean {
     if (this.#retiring || this.#session === undefined || this.#numbered.size >= this.#max_in_flight) {
       return false;
     }
+    if (this.#throttle.isFull(this.#numbered.size)) return false;
     // The map is ordered by request number, except for retries of earlier requests.
     const oldest = first(this.#numbered, (pending) => !pending.isOld)?.no ?? this.#session.no;
     if (this.#session.no >= oldest + NUMBER_WINDOW) return false;
@@ -308,8 +330,10 @@ export class Client {
 
   /** Runs the failure detector while requests are in flight. The node may be suspended or partitioned. */
   #watch(): void {
-    if (first(this.#numbered, (pending) => pending.inFlight) === undefined) this.#detector?.end();
-    else this.#detector?.begin();
+    const isBusy = first(this.#numbered, (pending) => pending.inFlight) !== undefined;
+    this.#throttle.setBusy(isBusy);
+    if (isBusy) this.#detector?.begin();
+    else this.#detector?.end();
   }
 
   #adopt(result: Extract<HandshakeResult, { kind: 'connected' }>, asked: number): void {
@@ -351,6 +375,7 @@ export class Client {
 
   #answered(message: Received): void {
     const pending = this.#find(message);
+    this.#throttle.responded(pending === undefined);
     if (pending === undefined) return;
     this.#finder.succeeded();
     this.#forget(pending);
@@ -435,6 +460,7 @@ export class Client {
     this.#detector = undefined;
     this.#connection?.drop();
     this.#connection = undefined;
+    this.#throttle.disconnected();
     for (const pending of this.#numbered.values()) pending.disconnected();
   }
 
@@ -499,6 +525,7 @@ export class Client {
   }
 
   #expire(pending: Pending, caller: Caller, timeout_ms: number): void {
+    this.#throttle.timedOut(timeout_ms, pending.inFlight, this.#waiting.length);
     if (pending.doubt || pending.inFlight) {
       const why = this.trouble === undefined ? '' : `; ${this.trouble}`;
       this.#dismiss(pending, caller, 'unknown', 'timeout', `no response within ${timeout_ms} ms${why}`);
@@ -510,9 +537,7 @@ export class Client {
 
   #whyUnsent(pending: Pending): { code: string; text: string } {
     if (pending.refusal !== undefined) return pending.refusal;
-    if (this.#connection !== undefined) {
-      return { code: 'overloaded', text: 'the request was queued behind earlier requests' };
-    }
+    if (this.#connection !== undefined) return QUEUED;
     return this.#finder.reason ?? { code: UNREACHABLE, text: 'no server responded' };
   }
 }

@@ -35,7 +35,7 @@ export interface ClientOptions {
    * Default 3,000.
    */
   readonly silence_ms?: number;
-  /** Maximum requests in flight. Further requests are queued. Nodes refuse more than 128. Default 64. */
+  /** Maximum requests in flight. Further requests are queued. A node accepts 128 at a time. Default 64. */
   readonly max_in_flight?: number;
   /**
    * The path of a client file from `paxosd key client`, for a cluster with a key. The client then uses only

@@ -70,6 +70,9 @@ export class Pending {
   readonly callers = new Set<Caller>();
   /** The position in submission order. */
   order = 0;
+  /** The timeout and the deadline of the caller that submitted the request. */
+  timeout_ms = Infinity;
+  deadline_ms = Infinity;
   /** The session id and request number, or 0 if not assigned yet. */
   id = 0;
   no = 0;
@@ -95,9 +98,9 @@ export class Pending {
     return this.value.length > LARGE_LENGTH;
   }
 
-  /** Whether the request should be sent now. */
-  get isReady(): boolean {
-    return !this.inFlight && this.#retry === undefined;
+  /** Whether the request waits for its retry backoff. */
+  get isBackingOff(): boolean {
+    return this.#retry !== undefined;
   }
 
   sent(): void {

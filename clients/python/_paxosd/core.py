@@ -28,11 +28,14 @@ from .messages import (
     well_formed,
 )
 from .pending import Pending, backoff_ms
+from .throttle import Throttle, now_ms
 from .watch import WatchStream
 
 # Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a
 # session.
 NUMBER_WINDOW = 128
+
+QUEUED = ("overloaded", "the request was queued behind earlier requests")
 
 # Errors after which the request is retried on the same connection after a delay.
 ASK_AGAIN = {"overloaded", "too-many-requests", "timeout", "app-left"}
@@ -57,6 +60,7 @@ class Core:
         self.timeout_ms = timeout_ms
         self.limits = limits
         self.max_in_flight = max_in_flight
+        self.throttle = Throttle()
         self.credentials = credentials
         self.closed = False
         # The session has ended. No new request is sent in it, but requests in flight may still complete.
@@ -217,6 +221,8 @@ class Core:
         self._join(pending, future, timeout_ms)
         self.enqueued += 1
         pending.order = self.enqueued
+        pending.timeout_ms = self.timeout_ms if timeout_ms is None else timeout_ms
+        pending.deadline_ms = now_ms() + pending.timeout_ms
         self.waiting.append(pending)
         self._pump()
 
@@ -229,21 +235,38 @@ class Core:
         """Sends all requests that are ready, connecting first if necessary."""
         if self.closed:
             return
+        if self.throttle.has_abandoned_backlog():
+            # A node drops the queued requests of a closed connection.
+            self._disconnect()
         if self.connection is None:
             if self.numbered or self.waiting:
                 self.finder.start()
             return
-        for pending in self.numbered.values():
-            if pending.is_ready:
-                self._send(pending, self.connection)
-        while self.waiting and self.session is not None and self._may_number(self.session):
-            pending = self.waiting.popleft()
-            self._number(pending, self.session.no)
-            self._send(pending, self.connection)
+        self._send_in_order(self.connection)
+        if not self.waiting:
+            self.throttle.queue_emptied()
         self._watch()
 
+    def _send_in_order(self, connection: Connection) -> None:
+        """Sends retries and then new requests. None overtakes a request that waits for its backoff."""
+        for pending in self.numbered.values():
+            if pending.is_backing_off:
+                return
+            if not pending.in_flight:
+                self._send(pending, connection)
+        while self.waiting:
+            pending = self.waiting[0]
+            if self.throttle.should_shed(pending.timeout_ms, pending.deadline_ms):
+                self._reject(pending, "definite", *QUEUED)
+                continue
+            if self.session is None or not self._may_number(self.session):
+                return
+            self.waiting.popleft()
+            self._number(pending, self.session.no)
+            self._send(pending, connection)
+
     def _may_number(self, session: Session) -> bool:
-        if self.retiring or len(self.numbered) >= self.max_in_flight:
+        if self.retiring or len(self.numbered) >= self.max_in_flight or self.throttle.is_full(len(self.numbered)):
             return False
         oldest = next((pending.no for pending in self.numbered.values() if not pending.is_old), session.no)
         if session.no >= oldest + NUMBER_WINDOW:
@@ -273,7 +296,9 @@ class Core:
         """
         if self.detector is None:
             return
-        if any(pending.in_flight for pending in self.numbered.values()):
+        is_busy = any(pending.in_flight for pending in self.numbered.values())
+        self.throttle.set_busy(is_busy)
+        if is_busy:
             self.detector.begin()
         else:
             self.detector.end()
@@ -314,6 +339,7 @@ class Core:
 
     def _answered(self, message: Received) -> None:
         pending = self._find(message)
+        self.throttle.responded(is_late=pending is None)
         if pending is None:
             return
         self.finder.succeeded()
@@ -405,6 +431,7 @@ class Core:
         if self.connection is not None:
             self.connection.drop()
         self.connection = None
+        self.throttle.disconnected()
         for pending in self.numbered.values():
             pending.disconnected()
 
@@ -453,6 +480,7 @@ class Core:
         pending.reject(certainty, code, text)
 
     def _expire(self, pending: Pending, future: Waiter, limit_ms: float) -> None:
+        self.throttle.timed_out(limit_ms, pending.in_flight, len(self.waiting))
         if pending.doubt or pending.in_flight:
             trouble = self.trouble()
             why = "; " + trouble if trouble else ""
@@ -467,7 +495,7 @@ class Core:
         if pending.refusal is not None:
             return pending.refusal
         if self.connection is not None:
-            return "overloaded", "the request was queued behind earlier requests"
+            return QUEUED
         return self.finder.reason() or (UNREACHABLE, "no server responded")
 
 

@@ -1,6 +1,7 @@
 """Pending requests and their retry backoff."""
 
 import asyncio
+import math
 import random
 from typing import Any, Dict, Optional, Tuple
 
@@ -33,6 +34,9 @@ class Pending:
         self.futures: Dict[Waiter, Optional[asyncio.TimerHandle]] = {}
         # The position in submission order.
         self.order = 0
+        # The timeout and the deadline of the caller that submitted the request.
+        self.timeout_ms = math.inf
+        self.deadline_ms = math.inf
         self.id = 0
         self.no = 0
         # A retry of an earlier request, with a number below those of the current requests.
@@ -55,8 +59,8 @@ class Pending:
         return len(self.value) > LARGE_LENGTH
 
     @property
-    def is_ready(self) -> bool:
-        return not self.in_flight and self.retry_timer is None
+    def is_backing_off(self) -> bool:
+        return self.retry_timer is not None
 
     def resolve(self, message: Any) -> None:
         self._settle(Answer(message.value, message.entry, self.id, self.no))

@@ -16,6 +16,7 @@ use crate::leader_finder::{Demand, Found, LeaderFinder};
 use crate::message::{Received, ping};
 use crate::pending::Pending;
 use crate::server::Server;
+use crate::throttle::Throttle;
 use crate::ticket::{Slot, Ticket};
 use crate::watch::Watches;
 use crate::{Asked, Certainty, Error, Session};
@@ -55,6 +56,7 @@ pub(crate) struct Core {
     /// Detects a server that stops responding on the current connection.
     pub(crate) detector: Option<FailureDetector>,
     pub(crate) finder: LeaderFinder,
+    pub(crate) throttle: Throttle,
     follower_reads: FollowerReads,
     watches: Watches,
     /// Requests that have no number yet.
@@ -82,6 +84,7 @@ impl Core {
             connection: None,
             detector: None,
             finder: LeaderFinder::new(setup.servers.clone()),
+            throttle: Throttle::default(),
             follower_reads: FollowerReads::new(setup.servers.clone(), reads_only),
             watches: Watches::new(setup.servers.clone()),
             waiting: VecDeque::new(),
@@ -326,22 +329,45 @@ impl Core {
         if self.is_closed {
             return;
         }
+        if self.throttle.has_abandoned_backlog() {
+            // A node drops the queued requests of a closed connection.
+            self.disconnect();
+        }
         let Some((link, _)) = self.connection else {
             if self.is_waiting() {
                 self.finder.start(None, self.demand(), &mut self.event_loop);
             }
             return;
         };
-        for pending in self.numbered.iter_mut().filter(|pending| pending.is_ready()) {
-            self.event_loop.send(link, pending.send());
+        self.send_in_order(link);
+        if self.waiting.is_empty() {
+            self.throttle.queue_emptied();
         }
-        while let Some(no) = self.waiting.front().and_then(|next| self.number_for(next)) {
-            let Some(mut pending) = self.waiting.pop_front() else { break };
+        self.watch();
+    }
+
+    /// Sends retries and then new requests. None overtakes a request that waits for its backoff.
+    fn send_in_order(&mut self, link: u64) {
+        for pending in &mut self.numbered {
+            if pending.is_backing_off() {
+                return;
+            }
+            if !pending.in_flight {
+                self.event_loop.send(link, pending.send());
+            }
+        }
+        while let Some(mut pending) = self.waiting.pop_front() {
+            if pending.tickets.iter().all(|ticket| self.throttle.should_shed(ticket)) {
+                pending.reject(Certainty::Definite, &queued(), &mut self.event_loop);
+                continue;
+            }
+            let Some(no) = self.number_for(&pending) else {
+                return self.waiting.push_front(pending);
+            };
             (pending.asked.id, pending.asked.no) = (self.session.map_or(0, |session| session.id), no);
             self.event_loop.send(link, pending.send());
             self.number(pending, no);
         }
-        self.watch();
     }
 
     /// Returns the number for the next request, or `None` if it must wait.
@@ -351,7 +377,8 @@ impl Core {
         let is_far = oldest.is_some_and(|oldest| session.no >= oldest.asked.no + NUMBER_WINDOW);
         // Only one large request may be in flight, because a ping would be queued behind a second one.
         let is_second = next.is_long && self.numbered.iter().any(|pending| pending.is_long);
-        let may = !self.is_retiring && self.numbered.len() < self.setup.max_in_flight && !is_far && !is_second;
+        let is_full = self.numbered.len() >= self.setup.max_in_flight || self.throttle.is_full(self.numbered.len());
+        let may = !self.is_retiring && !is_full && !is_far && !is_second;
         may.then_some(session.no)
     }
 
@@ -367,6 +394,7 @@ impl Core {
     /// Runs the failure detector while requests are in flight. The node may be suspended or partitioned.
     pub(crate) fn watch(&mut self) {
         let is_asking = self.numbered.iter().any(|pending| pending.in_flight);
+        self.throttle.set_busy(is_asking);
         let act = match &mut self.detector {
             Some(detector) if is_asking => detector.begin(&mut self.event_loop),
             Some(detector) => {
@@ -444,10 +472,15 @@ impl Core {
         if let Some((link, _)) = self.connection.take() {
             self.event_loop.drop_link(link);
         }
+        self.throttle.disconnected();
         for pending in &mut self.numbered {
             pending.disconnected(&mut self.event_loop);
         }
     }
+}
+
+pub(crate) fn queued() -> Problem {
+    Problem::new("overloaded", "the request was queued behind earlier requests")
 }
 
 fn closed() -> Problem {

@@ -20,6 +20,7 @@ mod pending;
 mod replies;
 mod request;
 mod server;
+mod throttle;
 mod ticket;
 #[cfg_attr(not(feature = "tls"), path = "no_tls.rs")]
 mod tls;

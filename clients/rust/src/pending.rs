@@ -69,8 +69,8 @@ impl Pending {
         self.asked.entry.is_some()
     }
 
-    pub fn is_ready(&self) -> bool {
-        !self.in_flight && self.retry.is_none()
+    pub fn is_backing_off(&self) -> bool {
+        self.retry.is_some()
     }
 
     /// Encodes the request and marks it as in flight.

@@ -1,7 +1,7 @@
 //! Handles the messages from the connected node and completes requests (clients/README.md, "Client").
 
 use crate::Certainty;
-use crate::core::Core;
+use crate::core::{Core, queued};
 use crate::error::Problem;
 use crate::failure_detector::{Act, Input};
 use crate::leader_finder::redirect_of;
@@ -30,7 +30,9 @@ impl Core {
     }
 
     fn answered(&mut self, message: Received) {
-        let Some(at) = self.find(&message) else { return };
+        let at = self.find(&message);
+        self.throttle.responded(at.is_none());
+        let Some(at) = at else { return };
         self.finder.succeeded();
         self.numbered.remove(at).resolve(message, &mut self.event_loop);
         self.settled();
@@ -158,10 +160,12 @@ impl Core {
 
     /// Handles the timeout of one caller.
     pub(crate) fn expire(&mut self, key: u64) {
+        let queued = self.waiting.len();
         let mut all = self.numbered.iter_mut().chain(&mut self.waiting);
         let Some(pending) = all.find(|pending| pending.key == key) else { return };
         let Some(ticket) = pending.take_late() else { return };
         let limit_ms = ticket.limit_ms;
+        self.throttle.timed_out(limit_ms, pending.in_flight, queued);
         if pending.doubt || pending.in_flight {
             let trouble = self.trouble().map_or(String::new(), |trouble| format!("; {trouble}"));
             let why = Problem::new("timeout", format!("no response within {limit_ms} ms{trouble}"));
@@ -175,7 +179,7 @@ impl Core {
 
     fn why_unsent(&self) -> Problem {
         if self.connection.is_some() {
-            return Problem::new("overloaded", "the request was queued behind earlier requests");
+            return queued();
         }
         self.trouble().unwrap_or_else(|| Problem::unreachable("no server responded"))
     }

@@ -92,6 +92,7 @@ export const SHELL: Language = {
     'has printed every value that it responded to, even with a slow reader': BYTE_BY_BYTE,
     'limits requests in flight to 64, and their numbers to a window of 128': ONE_BY_ONE,
     'all fail over when the leader dies': ONE_BY_ONE,
+    '… and is not overtaken by a later one with a shorter backoff': ONE_BY_ONE,
     'A query of an entry': ONE_BY_ONE,
     'Closing: sent requests are unknown, and unsent ones were not executed': ONE_BY_ONE,
     '… including a retry in another session': ONE_BY_ONE,

@@ -18,6 +18,7 @@ import paxosd.wire.Received;
 final class Core implements LeaderFinder.Callbacks {
   static final Reason CLOSED = new Reason("closed", "the client was closed");
   static final Reason CANCELLED = new Reason("cancelled", "the request was cancelled");
+  private static final Reason QUEUED = new Reason("overloaded", "the request was queued behind earlier requests");
 
   /**
    * Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a
@@ -39,6 +40,7 @@ final class Core implements LeaderFinder.Callbacks {
   private final Loop loop;
   private final LeaderFinder finder;
   private final FollowerReads followerReads;
+  private final Throttle throttle;
   private final LinkedList<Pending> waiting = new LinkedList<>();
 
   /** The number of requests submitted so far. */
@@ -70,6 +72,7 @@ final class Core implements LeaderFinder.Callbacks {
     loop = context.loop();
     finder = new LeaderFinder(context, this);
     followerReads = new FollowerReads(context);
+    throttle = new Throttle(loop);
   }
 
   Session session() {
@@ -194,6 +197,8 @@ final class Core implements LeaderFinder.Callbacks {
       return;
     }
     pending.order = ++enqueued;
+    pending.timeoutMs = timeoutMs;
+    pending.deadlineMs = loop.nowMs() + timeoutMs;
     waiting.add(pending);
     pump();
   }
@@ -207,21 +212,39 @@ final class Core implements LeaderFinder.Callbacks {
   /** Sends all requests that are ready, connecting first if necessary. */
   private void pump() {
     if (isClosed) return;
+    // A node drops the queued requests of a closed connection.
+    if (throttle.hasAbandonedBacklog()) disconnect();
     if (connection == null) {
       if (isWaiting()) finder.start(null);
       return;
     }
-    for (Pending pending : numbered.values()) if (pending.isReady()) send(pending);
-    while (!waiting.isEmpty() && session != null && mayNumber()) {
-      Pending pending = waiting.poll();
+    sendInOrder();
+    if (waiting.isEmpty()) throttle.queueEmptied();
+    watch();
+  }
+
+  /** Sends retries and then new requests. None overtakes a request that waits for its backoff. */
+  private void sendInOrder() {
+    for (Pending pending : numbered.values()) {
+      if (pending.isBackingOff()) return;
+      if (!pending.isInFlight) send(pending);
+    }
+    while (!waiting.isEmpty()) {
+      Pending pending = waiting.peek();
+      if (throttle.shouldShed(pending.timeoutMs, pending.deadlineMs)) {
+        reject(pending, Certainty.DEFINITE, QUEUED);
+        continue;
+      }
+      if (session == null || !mayNumber()) return;
+      waiting.poll();
       number(pending, session.no());
       send(pending);
     }
-    watch();
   }
 
   private boolean mayNumber() {
     if (isRetiring || numbered.size() >= context.limits().maxInFlight()) return false;
+    if (throttle.isFull(numbered.size())) return false;
     long oldest = session.no();
     // Only one large request may be in flight, because a ping would be queued behind a second one.
     boolean hasLarge = false;
@@ -248,7 +271,9 @@ final class Core implements LeaderFinder.Callbacks {
   /** Runs the failure detector while requests are in flight. The node may be suspended or partitioned. */
   private void watch() {
     if (detector == null) return;
-    if (numbered.values().stream().anyMatch(pending -> pending.isInFlight)) detector.begin();
+    boolean isBusy = numbered.values().stream().anyMatch(pending -> pending.isInFlight);
+    throttle.setBusy(isBusy);
+    if (isBusy) detector.begin();
     else detector.end();
   }
 
@@ -327,6 +352,7 @@ final class Core implements LeaderFinder.Callbacks {
 
   private void answered(Received message) {
     Pending pending = find(message);
+    throttle.responded(pending == null);
     if (pending == null) return;
     finder.succeeded();
     forget(pending);
@@ -419,6 +445,7 @@ final class Core implements LeaderFinder.Callbacks {
     detector = null;
     if (connection != null) connection.drop();
     connection = null;
+    throttle.disconnected();
     for (Pending pending : numbered.values()) pending.disconnected();
   }
 
@@ -463,6 +490,7 @@ final class Core implements LeaderFinder.Callbacks {
   }
 
   private void expire(Pending pending, AnswerFuture future, double limitMs) {
+    throttle.timedOut(limitMs, pending.isInFlight, waiting.size());
     if (pending.isInDoubt || pending.isInFlight) {
       String trouble = trouble();
       String text = "no response within " + Math.round(limitMs) + " ms" + (trouble == null ? "" : "; " + trouble);
@@ -476,7 +504,7 @@ final class Core implements LeaderFinder.Callbacks {
 
   private Reason whyUnsent(Pending pending) {
     if (pending.refusal != null) return pending.refusal;
-    if (connection != null) return new Reason("overloaded", "the request was queued behind earlier requests");
+    if (connection != null) return QUEUED;
     Reason reason = finder.reason();
     return reason == null ? new Reason(Handshake.UNREACHABLE, "no server responded") : reason;
   }

@@ -28,6 +28,11 @@ final class Pending {
   /** The position in submission order. */
   long order;
 
+  /** The timeout of the caller that submitted the request. */
+  double timeoutMs = Double.POSITIVE_INFINITY;
+
+  double deadlineMs = Double.POSITIVE_INFINITY;
+
   long id;
   long no;
 
@@ -61,8 +66,8 @@ final class Pending {
     return value.length() > LARGE_LENGTH;
   }
 
-  boolean isReady() {
-    return !isInFlight && pause == null;
+  boolean isBackingOff() {
+    return pause != null;
   }
 
   Message toMessage() {
