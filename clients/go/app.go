@@ -229,6 +229,10 @@ func (app TimedApp) serve(node *bufio.Reader, answers *bufio.Writer) error {
 			return err
 		}
 		for _, m := range messages {
+			// A save can take minutes, and the earlier responses must not wait for it.
+			if m.Save != "" && answers.Flush() != nil {
+				return nil
+			}
 			if err := app.take(m, answers); err != nil {
 				return err
 			}

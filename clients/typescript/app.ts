@@ -143,6 +143,8 @@ async function serve(node: ServerAddress, application: Application): Promise<voi
       }
       if (line === undefined) break;
       for (const message of readLine(line, socket.destroyed)) {
+        // A save can take minutes, and the earlier responses must not wait for it.
+        if (message.save !== '') await answers.flush();
         const isAboutState = message.save !== '' || message.load !== '';
         const applied = isAboutState
           ? saveOrLoad(message, application.state, answers)

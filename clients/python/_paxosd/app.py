@@ -164,6 +164,10 @@ def _serve_lines(connection: socket.socket, handlers: _Handlers) -> None:
         try:
             for line in lines:
                 for message in decode_line(line):
+                    # A save can take minutes, and the earlier responses must not wait for it.
+                    if message.save:
+                        connection.sendall(answers)
+                        answers.clear()
                     answers += _serve(message, handlers)
                 if answers and time.monotonic() - left > _MAX_BATCH_DELAY_S:
                     connection.sendall(answers)

@@ -269,6 +269,10 @@ pub fn serve_app<S>(node: &str, mut app: App<S>) -> Result<(), FatalError> {
             began = Instant::now();
         }
         for message in Received::read_all(&line).map_err(FatalError)? {
+            // A save can take minutes, and the earlier responses must not wait for it.
+            if !message.save.is_empty() && answers.flush().is_err() {
+                return Ok(());
+            }
             if let Err(error) = app.take(&message, &mut answers) {
                 let _ = answers.flush();
                 leave(last);

@@ -73,7 +73,11 @@ final class AppConnection implements AutoCloseable {
       }
       if (messages == null) return;
       try {
-        for (Received message : messages) serve(message, application);
+        for (Received message : messages) {
+          // A save can take minutes, and the earlier responses must not wait for it.
+          if (!message.save().isEmpty() && !tryFlush()) return;
+          serve(message, application);
+        }
       } catch (Exception error) {
         flushAndDrain();
         throw error;
@@ -99,6 +103,16 @@ final class AppConnection implements AutoCloseable {
       }
     } catch (IOException ignored) {
       // The caller reports the original failure.
+    }
+  }
+
+  /** Returns false if the node has closed the connection. */
+  private boolean tryFlush() {
+    try {
+      flush();
+      return true;
+    } catch (IOException error) {
+      return false;
     }
   }
 
