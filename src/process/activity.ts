@@ -1,7 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { unlessInaccessible } from '../common/path-errors.js';
-import { ProcessTree } from './process-tree.js';
-import { inspectProcess, processInfo } from './processes.js';
+import { inspectProcess, processInfo, type ProcessInfo } from './processes.js';
 
 /** Timers, heartbeats and these checks stay below both limits in an interval of a few seconds. */
 const MIN_BYTES = 1024 * 1024;
@@ -13,13 +12,13 @@ const MIN_CPU_TICKS = 20;
  * the disk, as in a long flush. It returns true if `/proc` cannot be read, so the caller needs a time limit.
  */
 export function watchActivity(root: number): () => boolean {
-  const tree = new ProcessTree({ roots: [root] });
   let previous = new Map<number, { readonly bytes: number; readonly cpu_ticks: number }>();
   const isActive = (): boolean => {
     const before = previous;
     try {
-      tree.update();
-      previous = new Map(tree.members.map(({ pid, cpu_ticks }) => [pid, { bytes: ioBytes(pid), cpu_ticks }]));
+      const processes = descendants(root);
+      if (processes.length === 0) return true;
+      previous = new Map(processes.map(({ pid, cpu_ticks }) => [pid, { bytes: ioBytes(pid), cpu_ticks }]));
       return [...previous].some(
         ([pid, { bytes, cpu_ticks }]) =>
           bytes - (before.get(pid)?.bytes ?? 0) >= MIN_BYTES ||
@@ -34,6 +33,24 @@ export function watchActivity(root: number): () => boolean {
   return isActive;
 }
 
+/**
+ * Returns `pid` and its descendants. `ProcessTree` would also find detached ones, but it examines every process
+ * of the machine, which can block a node for longer than the leader timeout.
+ */
+function descendants(pid: number): ProcessInfo[] {
+  const info = processInfo(pid);
+  if (info === undefined) return [];
+  const children = threadsOf(pid).flatMap((thread) => {
+    const read = (): string => readFileSync(`/proc/${pid}/task/${thread}/children`, 'latin1');
+    return unlessInaccessible(read, '').match(/\d+/g) ?? [];
+  });
+  return [info, ...children.flatMap((child) => descendants(Number(child)))];
+}
+
+function threadsOf(pid: number): string[] {
+  return unlessInaccessible(() => readdirSync(`/proc/${pid}/task`), []);
+}
+
 function ioBytes(pid: number): number {
   const read = (): string => readFileSync(`/proc/${pid}/io`, 'latin1');
   const text = unlessInaccessible(() => inspectProcess(pid, read), '');
@@ -41,6 +58,5 @@ function ioBytes(pid: number): number {
 }
 
 function waitsForDisk(pid: number): boolean {
-  const threads = unlessInaccessible(() => readdirSync(`/proc/${pid}/task`), []);
-  return threads.some((thread) => processInfo(Number(thread))?.is_blocked === true);
+  return threadsOf(pid).some((thread) => processInfo(Number(thread))?.is_blocked === true);
 }
