@@ -42,10 +42,13 @@ import { countWitnesses, keepsOwnState, type StandbyReport } from './version-ste
 export const MAX_WAIT_MS = 3_000;
 
 /**
- * Maximum time for members to load a large snapshot in the trial and to prestart a process. Clients are
+ * The first limit for members to load a large snapshot in the trial and to prestart a process. Clients are
  * served meanwhile, but blocked in the cutover for about as long as loading took. Also the longest backoff.
  */
-const MAX_TRIAL_MS = 60_000;
+const TRIAL_MS = 60_000;
+
+/** The limit doubles after each failed attempt, up to about half an hour, so that a slow application can be upgraded. */
+const MAX_TRIAL_DOUBLINGS = 5;
 
 /** The cutover may take this many times as long as the trial. */
 const TOLERANCE = 2;
@@ -75,7 +78,8 @@ export function beginCutover(state: UpgradeState, view: View, version: string, r
   }
   if (unsupported !== undefined) return failCutover(state, view, version, unsupported);
   const source = app.ability === 'can-save' && standbys.every(({ loads }) => loads) ? 'snapshot' : 'log';
-  const attempt: CutoverAttempt = { ...common, source, until_ms: now_ms + MAX_TRIAL_MS };
+  const trial_ms = TRIAL_MS * 2 ** Math.min(state.failure?.count ?? 0, MAX_TRIAL_DOUBLINGS);
+  const attempt: CutoverAttempt = { ...common, source, until_ms: now_ms + trial_ms };
   if (source === 'log') return drainCalls(state, attempt);
   const phase: Trial = { purpose: 'cutover', name: 'trial', step: 'saving', attempt };
   return transition(state, { phase }, { type: 'save' });
@@ -224,7 +228,7 @@ function finish(
 function failCutover(state: UpgradeState, view: View, version: string, reason: string): Transition {
   const count = (state.failure?.count ?? 0) + 1;
   // The old version serves clients for longer than the next attempt may block them.
-  const backoff_ms = Math.min(MAX_TRIAL_MS, MAX_WAIT_MS * 2 ** count);
+  const backoff_ms = Math.min(TRIAL_MS, MAX_WAIT_MS * 2 ** count);
   const retry_at_ms = view.now_ms + (isActiveVersion(view.active, view.app.version) ? backoff_ms : RETRY_MS);
   const text = `cutover to version ${version} of the application failed: ${reason}`;
   const failed = { ...state, failure: { version, reason, count }, retry_at_ms };

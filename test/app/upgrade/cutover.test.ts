@@ -1,10 +1,11 @@
 import { expect } from 'chai';
+import { beginCutover } from '../../../src/app/upgrade/cutover.js';
 import type { Event } from '../../../src/core/types/event.js';
 import { entry, type Entry } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import { withMutantAsync } from '../../../tools/mutants/switches.js';
 import { isQuiesced } from '../../../src/core/handover.js';
-import type { View, Voter } from '../../../src/app/upgrade/state.js';
+import { INITIAL_STATE, type View, type Voter } from '../../../src/app/upgrade/state.js';
 import { UpgradeRunner } from '../../../src/app/upgrade/upgrade-runner.js';
 import type { StandbyReport } from '../../../src/app/upgrade/version-step.js';
 import { accepted, agent } from '../../support/make.js';
@@ -164,6 +165,17 @@ async function takeOver(): Promise<(string | undefined)[]> {
 }
 
 describe('the cutover to another version', () => {
+  it('gives the trial twice as long after each failure, so that a large state is eventually loaded', () => {
+    const app = { version: 'old', ability: 'can-save' };
+    const view = { now_ms: 0, voters: [], active: { version: 'old' }, app } as unknown as View;
+    const limits_s = [0, 1, 2, 20].map((count) => {
+      const failure = count === 0 ? undefined : { version: 'new', reason: '', count };
+      const { phase } = beginCutover({ ...INITIAL_STATE, failure }, view, 'new', 1).state;
+      return phase.purpose === 'cutover' ? phase.attempt.until_ms / 1000 : undefined;
+    });
+    expect(limits_s).to.deep.equal([60, 120, 240, 1920]);
+  });
+
   it("completes when a majority has loaded the old version's final snapshot", async () => {
     expect(await takeOver()).to.deep.equal(['old', 'new']);
   });
