@@ -74,6 +74,13 @@ describe('core, overload (spec.md, "Overload")', () => {
     expect(one.state.clients.is_overloaded, 'once the queue is empty').to.equal(false);
   });
 
+  it('refuses pipelines that advance only slowly because there are many of them', () => {
+    const one = slowLeader(4);
+    for (let n = 1; n <= 4; n++) write(one, n, 10);
+    const replies = Array.from({ length: TICKS_PER_TIMEOUT + 1 }, () => tick(respond(one), 1, 4)).flat();
+    expect(replies).to.include('10: overloaded');
+  });
+
   it('refuses no queued write while the application saves a snapshot', () => {
     const one = slowLeader(1).step({ type: 'app-busy', busy: true });
     write(one, 1, 20);

@@ -458,7 +458,8 @@ export function expireUnproposed(agent: ClientContext, out: Outbox): boolean {
   const is_app_full = roomForWrites(agent.clients) === 0;
   // A snapshot is no overload, and must not cause a gap in a long pipeline. The node limits its duration.
   if (is_app_full && agent.clients.answers.busy) return any;
-  for (const old of expireQueue(agent.clients, queue, is_app_full)) {
+  const window = is_app_full ? agent.clients.answers.window?.writes : undefined;
+  for (const old of expireQueue(agent.clients, queue, window)) {
     failQueued(agent, out, old, ...whyQueued(agent, is_app_full));
   }
   return any;

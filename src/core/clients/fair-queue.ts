@@ -3,7 +3,8 @@
  * have separate queues with the same rules.
  *
  * Connections take turns, so that one with many requests does not starve the others. Only the oldest request
- * of each connection ages. A long pipeline is therefore slowed, and does not fail while it advances.
+ * of each connection ages. A long pipeline is therefore slowed, and does not fail while it advances. If more
+ * connections wait than the window has places, they mostly wait for each other, and all their requests age.
  */
 import type { ConnectionId } from '../types/ids.js';
 import { limitsReads, roomForReads } from '../state/app-window.js';
@@ -47,18 +48,20 @@ export function takeReads(clients: ClientsState): Read[] {
 }
 
 /**
- * Ages the oldest request of each connection. If that has waited too long, removes and returns all requests
- * of the connection, so that none of them overtakes it. `is_app_full`: the queue waits for the application.
+ * Ages the queue, and removes and returns all requests of the connections whose oldest has waited too long, so
+ * that none of them overtakes it. `window` is set if the queue waits for the application.
  */
 export function expireQueue<Request extends QueuedRequest>(
   clients: Pick<ClientsState, 'is_overloaded'>,
   queue: Request[],
-  is_app_full: boolean,
+  window: number | undefined,
 ): Request[] {
+  const is_app_full = window !== undefined;
   const max_ticks = is_app_full && clients.is_overloaded === true ? OVERLOAD_TICKS : TICKS_PER_TIMEOUT;
   const oldest = new Map<ConnectionId, Request>();
   for (const request of queue) if (!oldest.has(request.connection)) oldest.set(request.connection, request);
-  for (const request of oldest.values()) request.ticks++;
+  const is_contended = is_app_full && oldest.size > window;
+  for (const request of is_contended ? queue : oldest.values()) request.ticks++;
   const isExpired = ({ connection }: Request): boolean => (oldest.get(connection)?.ticks ?? 0) > max_ticks;
   const expired = queue.filter(isExpired);
   if (expired.length === 0) return expired;

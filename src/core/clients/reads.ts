@@ -448,7 +448,11 @@ export function expireReads(agent: ReadContext, out: Outbox): boolean {
   if (reads.read_index_request !== undefined) {
     reads.read_index_request.reads = reads.read_index_request.reads.filter(isUnexpired);
   }
-  for (const read of expireQueue(agent.clients, reads.waiting, is_app_full)) {
+  for (const read of expireQueue(
+    agent.clients,
+    reads.waiting,
+    is_app_full ? answers.window?.reads : undefined,
+  )) {
     const text = 'the application has not completed the earlier reads; try again later';
     if (is_app_full) fail(agent, out, read.connection, read.request, 'overloaded', text);
     else timeOut(read);
