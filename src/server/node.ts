@@ -97,7 +97,7 @@ import { AddressWatch } from '../cluster/common/address-watch.js';
 import { watchActivity } from '../process/activity.js';
 import { FLUSHES_PER_TEST, PaceMonitor } from '../cluster/members/pace-monitor.js';
 import { flushRepeatedly } from '../common/probe-file.js';
-import { watchWork } from '../cluster/common/work-watch.js';
+import { WorkWatch } from '../cluster/common/work-watch.js';
 import { journalPath } from '../journal/segment.js';
 import { FlushTimes } from '../cluster/members/flush-times.js';
 
@@ -408,7 +408,7 @@ export class Node implements StatusSource {
     const pace = new PaceMonitor({
       leader_timeout_ms: state.config.leader_timeout_ms,
       test: (directory) => flushRepeatedly(directory, FLUSHES_PER_TEST),
-      watchWork,
+      work: new WorkWatch(),
       now_ms: clock.now_ms,
     });
     const directory = journalPath(options.data_dir);

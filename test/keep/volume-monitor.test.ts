@@ -91,7 +91,7 @@ describe('keep: the volume monitor', () => {
     const timer = new PaceMonitor({
       leader_timeout_ms: 400,
       test: () => Promise.resolve(),
-      watchWork: () => () => false,
+      work: { poll: () => false },
       now_ms: () => now_ms,
     });
     const onCall = (call: string): undefined => {

@@ -10,6 +10,7 @@
  * replica of a pair, or mark a node as faulty. Time in which the node's own processes do much work is therefore
  * not counted (`work-watch.ts`).
  */
+import type { WorkWatch } from '../common/work-watch.js';
 import { SETTLE_MS, type Pace } from './isolation.js';
 
 /**
@@ -48,14 +49,12 @@ export interface PaceMonitorOptions {
   readonly leader_timeout_ms: number;
   /** Writes and flushes `FLUSHES_PER_TEST` times. */
   readonly test: (directory: string) => Promise<void>;
-  /** Returns a function that tells whether the node's processes have recently done much work. */
-  readonly watchWork: () => () => boolean;
+  readonly work: Pick<WorkWatch, 'poll'>;
   readonly now_ms: () => number;
 }
 
 /** The tests of one volume, from a slow flush until the recovery. */
 interface Check {
-  readonly isBusy: () => boolean;
   busy_ms: number;
   failed_ms: number;
   passed_tests: number;
@@ -104,9 +103,10 @@ export class PaceMonitor {
     const now_ms = this.#options.now_ms();
     const elapsed_ms = Math.min(now_ms - this.#ticked_ms, MAX_TICK_MS);
     this.#ticked_ms = now_ms;
+    const is_busy = this.#options.work.poll(this.is_in_doubt);
     let failed_ms = 0;
     for (const [directory, check] of this.#checks) {
-      if (check.busy_ms < MAX_BUSY_MS && check.isBusy()) check.busy_ms += elapsed_ms;
+      if (check.busy_ms < MAX_BUSY_MS && is_busy) check.busy_ms += elapsed_ms;
       else check.failed_ms += elapsed_ms;
       failed_ms = Math.max(failed_ms, check.failed_ms);
       // A test behind a hung flush would only occupy another thread.
@@ -145,8 +145,7 @@ export class PaceMonitor {
 
   #startCheck(directory: string): void {
     if (this.#checks.has(directory)) return;
-    const isBusy = this.#options.watchWork();
-    this.#checks.set(directory, { isBusy, busy_ms: 0, failed_ms: 0, passed_tests: 0, due_ms: 0 });
+    this.#checks.set(directory, { busy_ms: 0, failed_ms: 0, passed_tests: 0, due_ms: 0 });
   }
 
   async #test(directory: string, check: Check): Promise<void> {

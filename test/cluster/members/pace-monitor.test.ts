@@ -21,7 +21,7 @@ class Machine {
         this.tests++;
         this.#test = { started_ms: this.now_ms, resolve };
       }),
-    watchWork: () => () => this.is_busy,
+    work: { poll: () => this.is_busy },
     now_ms: () => this.now_ms,
   });
 
