@@ -249,9 +249,11 @@ abstract class Tunnel {
   /** A peer ignores unknown frames, so its silence is a failure only if it has sent Ping or Pong before. */
   #supports_ping = false;
   #onProbeSuccess: (() => void) | undefined;
-  /** The number of the last Ping of a liveness check, and when each that still awaits its Pong was sent. */
+  /** The number of the last numbered Ping, and when each that still awaits its Pong was sent. */
   #last_ping = 0;
   readonly #pings_ms = new Map<number, number>();
+  /** Releases up to 0.8.0 send no numbers, and omit Pongs whenever they have other output. */
+  #numbers_pongs = false;
   #has_queued_pong = false;
   /** Whether the tunnel was closed because nothing arrived. */
   has_stalled = false;
@@ -284,10 +286,11 @@ abstract class Tunnel {
     return this.#socket.destroyed;
   }
 
-  /** How long the oldest Ping has been waiting for its Pong; 0 without clients. */
+  /** How long the oldest Ping has been waiting for its Pong; 0 without clients, or if that proves nothing. */
   get delay_ms(): number {
     const [sent_ms] = this.#pings_ms.values();
-    return sent_ms === undefined || this.#streams.size === 0 ? 0 : performance.now() - sent_ms;
+    if (sent_ms === undefined || this.#streams.size === 0 || !this.#numbers_pongs) return 0;
+    return performance.now() - sent_ms;
   }
 
   get remote_host(): string {
@@ -317,11 +320,11 @@ abstract class Tunnel {
     this.#silent_checks = is_silent ? this.#silent_checks + 1 : 0;
     if (this.#silent_checks >= this.#max_silent_checks) this.closeAsStalled();
     // A side that receives data pings too: on a slow link, the sender's own Ping is queued behind that data.
-    else if (expects_input) this.#ping();
+    else if (expects_input) this.ping();
     else this.#pings_ms.clear();
   }
 
-  #ping(): void {
+  protected ping(): void {
     this.#last_ping++;
     if (this.#pings_ms.size < MAX_TIMED_PINGS) this.#pings_ms.set(this.#last_ping, performance.now());
     this.send(Frame.Ping, this.#last_ping);
@@ -336,6 +339,7 @@ abstract class Tunnel {
 
   /** A Pong covers all Pings up to its number. Releases up to 0.8.0 always send 0, which covers all. */
   #onPong(number: number): void {
+    this.#numbers_pongs ||= number > 0;
     for (const ping of this.#pings_ms.keys()) if (number === 0 || ping <= number) this.#pings_ms.delete(ping);
     this.#onProbeSuccess?.();
     this.#onProbeSuccess = undefined;
@@ -490,8 +494,9 @@ export class TunnelClient extends Tunnel {
       clearTimeout(this.#timer);
       this.#has_hello = true;
       this.mappings = decodeMappings(payload);
-      // Before the first stream, this exchange shows each side that the other supports Ping.
-      this.send(Frame.Ping);
+      // Before the first stream, this exchange shows each side that the other supports Ping, and this
+      // side whether Pongs have numbers.
+      this.ping();
     }
   }
 }

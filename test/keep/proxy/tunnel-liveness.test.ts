@@ -11,10 +11,12 @@ import {
 
 const CLIENT = { address: '127.0.0.1', port: 1, local_address: '127.0.0.1', local_port: 2 };
 const PING = 11;
+const PONG = 12;
 
 /** Both sides of a tunnel over a link in memory. Side 0 is the forwarding node. */
 class Link {
   isLost: (from: number, chunk: Buffer) => boolean = () => false;
+  numbers_pongs = true;
   writes = 0;
   readonly #sockets: Socket[] = [0, 1].map((side) => this.#socket(side));
   readonly #streams: TunnelStream[] = [];
@@ -45,7 +47,9 @@ class Link {
   #socket(side: number): Socket {
     const write = (chunk: Buffer, _: unknown, done: () => void): void => {
       this.writes++;
-      if (!this.isLost(side, chunk)) this.#sockets[1 - side]!.push(Buffer.from(chunk));
+      const copy = Buffer.from(chunk);
+      if (chunk[0] === PONG && !this.numbers_pongs) copy.fill(0, 1);
+      if (!this.isLost(side, chunk)) this.#sockets[1 - side]!.push(copy);
       done();
     };
     return new Duplex({ read: () => undefined, write }) as Socket;
@@ -119,6 +123,24 @@ describe('proxy: liveness of a tunnel', () => {
     expect([link.client.delay_ms > 0, link.client.has_stalled]).to.eql([true, false]);
     await link.check(MAX_SILENT_CHECKS);
     expect(link.client.has_stalled).to.equal(true);
+  });
+
+  it('reports a delay from the first Ping after the first stream', async () => {
+    link = new Link();
+    await link.openStream();
+    link.isLost = (side) => side === 1;
+    await link.check(1);
+    expect(link.client.delay_ms).to.be.above(0);
+  });
+
+  it('reports no delay if the primary omits Pongs while it has other output, as 0.8.0 does', async () => {
+    link = new Link();
+    link.numbers_pongs = false;
+    await link.openStream();
+    await link.check(1);
+    link.isLost = (side, chunk) => side === 1 && chunk[0] === PONG;
+    await link.check(2);
+    expect([link.client.delay_ms, link.client.is_open]).to.eql([0, true]);
   });
 
   it('sends nothing and stays open without streams', async () => {
