@@ -52,6 +52,7 @@ class Replica {
       is_rejected: false,
       is_isolated: false,
       is_slow: false,
+      is_fast: false,
       is_delayed: false,
       flush_ms: 0,
       silent_peers: is_silent ? [1] : [],

@@ -30,7 +30,13 @@ class Primary {
     const { wait_ms = 3_000, is_pair = false, eligible = [1, 2, 3], moves = [] } = situation;
     const voters = (is_pair ? [1, 2] : [1, 2, 3]).map((node) => ({
       ...{ node, report: REPORT, idle_ms: 0, is_rejected: false, is_isolated: false, silent_peers: [] },
-      ...{ is_slow: node === 1, is_delayed: false, flush_ms: 0, ...situation.voters?.[node - 1] },
+      ...{
+        is_slow: node === 1,
+        is_fast: false,
+        is_delayed: false,
+        flush_ms: 0,
+        ...situation.voters?.[node - 1],
+      },
     }));
     const epochs = { epoch: 3, node: 1, session: 7 };
     const cluster = { epochs, voters, leadership: 'other', is_pair, is_refusing: false } as const;
@@ -69,6 +75,11 @@ describe('keep, a slow primary', () => {
     [
       'the program may be waiting for its slow disk',
       { wait_ms: 0, service: { ...LONG_REQUEST, has_slow_disk: true } },
+      [20_000, 2],
+    ],
+    [
+      'the others have passed a test since their long flush',
+      { voters: [{}, { flush_ms: 600, is_fast: true }, { flush_ms: 3_000, is_fast: true }] },
       [20_000, 2],
     ],
     ['the program would fail on the first candidate', { voters: [{}, FAILED] }, [20_000, 3]],

@@ -155,7 +155,8 @@ export class PaceMonitor {
     // Only the duration matters here. The journal and the volume monitor report failed writes.
     await test(directory).catch(() => undefined);
     const flush_ms = (now_ms() - started_ms) / FLUSHES_PER_TEST;
-    this.#addToAverage(flush_ms);
+    // The earlier flushes may be outdated, and few others follow while a slow primary holds up the log.
+    this.#average_ms = Math.min(flush_ms, this.#options.leader_timeout_ms);
     check.passed_tests = flush_ms > this.#slow_flush_ms ? 0 : check.passed_tests + 1;
     const is_lasting = check.failed_ms >= this.#lasting_ms;
     check.due_ms = is_lasting && check.passed_tests === 0 ? now_ms() + RETEST_MS : 0;

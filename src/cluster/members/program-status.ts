@@ -58,7 +58,9 @@ export interface VoterContact {
   readonly is_rejected: boolean;
   /** Whether it lacks working links to a majority. In a pair: whether this node cannot connect to it. */
   readonly is_isolated: boolean;
+  /** Its pace, which is neither of these if it is `moderate` or unknown. */
   readonly is_slow: boolean;
+  readonly is_fast: boolean;
   /** Whether it is another node, and reports that a request has been waiting there for `DELAYED_MS`. */
   readonly is_delayed: boolean;
   /** How long its journal's flushes take now; 0 for a fast disk. This is known seconds before `is_slow`. */

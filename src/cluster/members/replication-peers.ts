@@ -275,6 +275,7 @@ export class ReplicationPeers {
         is_rejected: !is_self && refusal !== undefined,
         is_isolated: exclusion === 'isolated' || (this.is_pair && checks?.own_fault === 'tcp'),
         is_slow: pace === 'slow',
+        is_fast: pace === 'fast',
         is_delayed: is_delayed === true,
         flush_ms: peers.flushOf_ms(voter),
         silent_peers: [...faults].filter(([, fault]) => fault === 'down').map(([peer]) => idOfAgent(peer)),

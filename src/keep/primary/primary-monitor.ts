@@ -137,14 +137,18 @@ function isOnlyOwnLinkBroken(sample: ClusterSample, times: MonitorTimes): boolea
   return activeOthers(sample, times).some(({ silent_peers }) => !silent_peers.includes(sample.epochs.node));
 }
 
-/** Whether the other voters could commit without the primary. */
+/** Whether a voter may be the reason why a primary waits for the log. */
+export function mayBlock({ is_slow, flush_ms }: VoterContact): boolean {
+  return is_slow || flush_ms >= BLOCKING_FLUSH_MS;
+}
+
+/** Whether the other voters that satisfy `isAble` could commit without the primary. */
 export function couldCommitWithout(
   sample: ClusterSample,
   times: MonitorTimes,
-  { needs_fast_disks }: { readonly needs_fast_disks: boolean },
+  isAble: (voter: VoterContact) => boolean,
 ): boolean {
-  const mayBlock = ({ is_slow, flush_ms }: VoterContact): boolean => is_slow || flush_ms >= BLOCKING_FLUSH_MS;
-  const able = activeOthers(sample, times).filter((voter) => !(needs_fast_disks && mayBlock(voter)));
+  const able = activeOthers(sample, times).filter(isAble);
   return able.length >= (sample.is_pair ? 1 : quorumSize(sample.voters.length));
 }
 
@@ -246,7 +250,8 @@ export class PrimaryMonitor {
     }
     // If the disks of the others are slow, they may be what blocks the primary.
     const needs_fast_disks = health.type === 'stalled' && health.cause === 'blocked';
-    this.#count(now_ms, health, couldCommitWithout(sample, this.#times, { needs_fast_disks }));
+    const isAble = (voter: VoterContact): boolean => !needs_fast_disks || !mayBlock(voter);
+    this.#count(now_ms, health, couldCommitWithout(sample, this.#times, isAble));
     this.#stalled_ms = Math.min(this.#stalled_ms, limit_ms + OVERSHOOT_MS);
     this.#health = health;
     this.has_seen_primary ||= health.type === 'working';

@@ -18,6 +18,7 @@ import {
   couldCommitWithout,
   DECAY,
   MAX_POLL_MS,
+  mayBlock,
   type ClusterSample,
   type MonitorTimes,
 } from './primary-monitor.js';
@@ -115,7 +116,9 @@ function betterMachine(
   eligible: readonly Member[],
   times: MonitorTimes,
 ): Member | undefined {
-  if (!couldCommitWithout(cluster, times, { needs_fast_disks: true })) return undefined;
+  // A voter reports one long flush until several more have followed, and this node may be what prevents them.
+  // Its pace is the later result.
+  if (!couldCommitWithout(cluster, times, (voter) => voter.is_fast || !mayBlock(voter))) return undefined;
   return eligible.find(({ node }) => {
     const contact = contactOf(cluster, node);
     return (

@@ -81,6 +81,13 @@ describe('the pace of a machine', () => {
     expect(await machine.run(600)).to.equal('fast');
   });
 
+  it('is fast again after several slow flushes without further writes', async () => {
+    const machine = new Machine();
+    expect(await machine.run(2_000, 400)).to.equal('moderate');
+    machine.is_writing = false;
+    expect(await machine.run(1_000)).to.equal('fast');
+  });
+
   it('is not slow after a pause of the process, or in the first five minutes of much work', async () => {
     const machine = new Machine();
     await machine.run(1_000);

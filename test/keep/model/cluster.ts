@@ -440,6 +440,7 @@ export class ModelCluster implements World {
       is_rejected: false,
       is_isolated: this.#isIsolatedFor(node, index),
       is_slow: greeting?.is_slow === true,
+      is_fast: greeting?.is_slow === false,
       is_delayed: index !== node.machine.index && greeting?.is_delayed === true,
       flush_ms: 0,
       silent_peers: greeting?.silent_peers ?? [],
