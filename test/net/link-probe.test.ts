@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { onFirstByte } from '../../src/net/common/first-byte.js';
-import { probeLink, type ProbeSize } from '../../src/net/common/link-probe.js';
+import { probeLink, transferOverLink, type ProbeSize } from '../../src/net/common/link-probe.js';
 
 describe('the TCP probe of a link', () => {
   let server: Server;
@@ -30,6 +30,23 @@ describe('the TCP probe of a link', () => {
       'jumbo',
     );
     expect(bytes).to.be.above(9_216);
+  });
+
+  it('sends the data of a trial over four connections, one after another', async () => {
+    const events: string[] = [];
+    let bytes = 0;
+    server = createServer({ allowHalfOpen: true }, (socket) => {
+      events.push('open');
+      socket.on('data', ({ length }) => (bytes += length));
+      socket.on('end', () => {
+        events.push('end');
+        socket.end();
+      });
+    }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const address = { address: '127.0.0.1', port: `${(server.address() as AddressInfo).port}` };
+    await new Promise<void>((resolve) => transferOverLink(address, address, 400_000, resolve));
+    expect([bytes, events.join()]).to.eql([400_000, 'open,end,open,end,open,end,open,end']);
   });
 
   it('does not succeed on a reset', async () => {

@@ -13,8 +13,8 @@ export const TRIAL_BYTES = 1024 * 1024;
 /** A transfer within this time is fast enough, however much faster the others are. */
 const PROMPT_MS = 1_000;
 
-/** A new connection needs about this many round trips for `TRIAL_BYTES`, so distance alone is no slowness. */
-const ROUND_TRIPS = 10;
+/** The connections of a transfer need about this many round trips, so distance alone is no slowness. */
+const ROUND_TRIPS = 25;
 
 /** The queue of an overloaded link lengthens the round trip too, so the allowance has a limit. */
 const MAX_DISTANCE_MS = 3_000;

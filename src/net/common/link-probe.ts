@@ -25,6 +25,12 @@ export function probeLink(self: Address, peer: Address, size: ProbeSize, onSucce
   return sendPadding(self, peer, size === 'empty' ? undefined : PADDING[size], onSuccess);
 }
 
+/**
+ * The time of a single connection varies so much, if packets are lost, that a poor link would often pass a trial.
+ * Concurrent connections would get more of a shared link than a write does, so these follow each other.
+ */
+const TRANSFER_PARTS = 4;
+
 /** The same with any number of bytes, for a trial (spec.md, "Slow machines"). */
 export function transferOverLink(
   self: Address,
@@ -32,7 +38,14 @@ export function transferOverLink(
   bytes: number,
   onSuccess: () => void,
 ): () => void {
-  return sendPadding(self, peer, Buffer.alloc(bytes, '\t'), onSuccess);
+  const padding = Buffer.alloc(Math.ceil(bytes / TRANSFER_PARTS), '\t');
+  let cancel: (() => void) | undefined;
+  const sendParts = (count: number): void => {
+    if (count === 0) onSuccess();
+    else cancel = sendPadding(self, peer, padding, () => sendParts(count - 1));
+  };
+  sendParts(TRANSFER_PARTS);
+  return () => cancel?.();
 }
 
 function sendPadding(
