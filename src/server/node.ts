@@ -452,6 +452,7 @@ export class Node implements StatusSource {
       }),
       probeTunnel: (peer, onSuccess) => this.replication.probeTunnel(peer, onSuccess),
       proxyWait_ms: () => this.replication.proxy_wait_ms,
+      takeClientTransfer_ms: () => this.#listener.takeLongestTransfer_ms(),
       whyNoFailover: () => pairText(this.#tiebreaker?.status, 'waiting'),
       onBlocked: (not_ready) => this.#driver.dispatch({ type: 'not-ready', not_ready }),
       onOlder: (members) => this.#driver.dispatch({ type: 'older', members }),

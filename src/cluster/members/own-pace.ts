@@ -24,6 +24,8 @@ export interface OwnPaceOptions {
   readonly addressOf: (peer: AgentIndex) => Address | undefined;
   /** The longest current wait of the managed program's clients on this node, without the program's own time. */
   readonly proxyWait_ms: () => number;
+  /** See `ClientListener.takeLongestTransfer_ms`. */
+  readonly takeClientTransfer_ms: () => number;
   /** Whether this node is the primary, and the clients of another node are delayed. */
   readonly hasDelayedReplica: () => boolean;
   readonly now_ms: () => number;
@@ -32,6 +34,11 @@ export interface OwnPaceOptions {
 export class OwnPace {
   readonly #options: OwnPaceOptions;
   readonly #commit_wait = new CommitWait();
+  /**
+   * Whether a client's request or response had been in transit for `DELAYED_MS` at the last tick. The client's
+   * own link may be the reason, so this starts a trial, but is not reported as a delay.
+   */
+  #has_slow_transfer = false;
   readonly trials: LinkTrials;
   /** Whether a request had been waiting here for `DELAYED_MS` at the last tick. */
   is_delayed = false;
@@ -51,7 +58,7 @@ export class OwnPace {
         const address = addressOf(peer);
         return address ? transferOverLink(here, address, TRIAL_BYTES, onComplete) : () => undefined;
       },
-      isDelayed: () => this.is_delayed || hasDelayedReplica(),
+      isDelayed: () => this.is_delayed || this.#has_slow_transfer || hasDelayedReplica(),
       roundTrip_ms: () => links.majority_round_trip_ms ?? 0,
       writtenBytes,
       now_ms,
@@ -64,9 +71,10 @@ export class OwnPace {
 
   /** Call once per greeting interval. */
   tick(): void {
-    const { state, disk, proxyWait_ms, now_ms } = this.#options;
+    const { state, disk, proxyWait_ms, takeClientTransfer_ms, now_ms } = this.#options;
     disk.tick();
     this.is_delayed = Math.max(this.#commit_wait.poll(state, now_ms()), proxyWait_ms()) >= DELAYED_MS;
+    this.#has_slow_transfer = takeClientTransfer_ms() >= DELAYED_MS;
     this.trials.tick();
   }
 }

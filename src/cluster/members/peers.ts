@@ -143,6 +143,7 @@ export interface PeersOptions {
   readonly probeTunnel?: (peer: AgentIndex, onSuccess: () => void) => void;
   /** See `OwnPaceOptions`. */
   readonly proxyWait_ms?: () => number;
+  readonly takeClientTransfer_ms?: () => number;
   /** The application state to include in greetings. */
   application(): AppReport;
   /** Called when a condition starts to block all requests, and with undefined when it clears. */
@@ -260,11 +261,19 @@ export class Peers {
   }
 
   #newOwnPace(): OwnPace {
-    const { state, here, pace, clock, proxyWait_ms = () => 0 } = this.#options;
+    const {
+      state,
+      here,
+      pace,
+      clock,
+      proxyWait_ms = () => 0,
+      takeClientTransfer_ms = () => 0,
+    } = this.#options;
     return new OwnPace({
       state,
       here,
       proxyWait_ms,
+      takeClientTransfer_ms,
       disk: pace,
       links: this.#links,
       addressOf: (peer) => this.#addressOf(peer),

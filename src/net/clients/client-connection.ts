@@ -84,6 +84,8 @@ export interface ConnectionHandlers {
   onRefused(code: ClientRefusal, connection?: ClientConnection, why?: string): void;
   /** An object without a type arrived. It is ignored and is not an error. */
   onEmpty?(connection: ClientConnection): void;
+  /** Part of a message has arrived or a response has left, `ms` after that transfer began. */
+  onTransfer?(connection: ClientConnection, ms: number): void;
   /** Whether a request or stream is active, which suspends the idle timeout. */
   isBusy?(connection: ClientConnection): boolean;
   /** Whether it has a watch. That also suspends the idle timeout, but holds no slot for a large message. */
@@ -183,6 +185,9 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
   #awaits_end = false;
   #drain_listeners: (() => void)[] = [];
   #active_ms: number;
+  /** When the unfinished message began to arrive, and since when responses have waited for the kernel. */
+  #input_began_ms: number | undefined;
+  #output_began_ms: number | undefined;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(socket: Socket, context: ConnectionContext) {
@@ -308,6 +313,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
     this.#pending_bytes = 0;
     this.#written_bytes += bytes;
     write_buffer.send(this.#socket, lines, (error) => this.#written(bytes, error));
+    if (this.#socket.writableLength > 0) this.#output_began_ms ??= this.#context.now_ms();
   }
 
   #written(bytes: number, error: Error | null | undefined): void {
@@ -374,11 +380,13 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
         this.#socket.off('data', onData).off('end', onEnd).off('close', onClose);
         return onClose();
       }
-      this.#input.put(chunk);
+      this.#putAndTime(chunk);
       this.#offer();
       this.#held_up = this.#state === 'open' && !context.large_messages.mayContinueReading(this);
       if (this.#held_up) this.#socket.pause();
       if (this.#pre_auth !== undefined) this.#limitPreAuthInput(this.#pre_auth);
+      // The time of a pause is not the link's.
+      if (this.#socket.isPaused()) this.#input_began_ms = undefined;
     };
     const onEnd = (): void => {
       this.#input_over = true;
@@ -388,6 +396,15 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
       if (this.waiting === 0) this.#inputEnded();
     };
     this.#socket.once('close', onClose).on('data', onData).once('end', onEnd);
+  }
+
+  #putAndTime(chunk: Buffer): void {
+    const { handlers, tick } = this.#context;
+    const { waiting } = this;
+    this.#input.put(chunk);
+    if (this.#input_began_ms !== undefined) handlers.onTransfer?.(this, tick.now_ms() - this.#input_began_ms);
+    if (this.unfinished_bytes === 0 || this.waiting > waiting) this.#input_began_ms = undefined;
+    if (this.unfinished_bytes > 0) this.#input_began_ms ??= tick.now_ms();
   }
 
   get unfinished_bytes(): number {
@@ -560,6 +577,10 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
     this.#written_bytes -= bytes;
     this.#context.budget.release(bytes);
     this.#active_ms = this.#context.now_ms();
+    if (this.#output_began_ms !== undefined) {
+      this.#context.handlers.onTransfer?.(this, this.#active_ms - this.#output_began_ms);
+      this.#output_began_ms = undefined;
+    }
     this.#notifyDrained();
   }
 

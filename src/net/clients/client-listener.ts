@@ -142,6 +142,7 @@ class Listener implements ClientListener {
   readonly #authentication: Authentication | undefined;
   #address: Address;
   #writer: MessageWriter;
+  #longest_transfer_ms = 0;
   #closing: Promise<void> | undefined;
   #onAllGone: (() => void) | undefined;
 
@@ -238,6 +239,17 @@ class Listener implements ClientListener {
   /** Number of free unreserved slots. */
   #ordinaryLeft(): number {
     return this.#limits.max_connections - this.#reserved.slots - this.#taken.ordinary;
+  }
+
+  takeLongestTransfer_ms(): number {
+    const longest_ms = this.#longest_transfer_ms;
+    this.#longest_transfer_ms = 0;
+    return longest_ms;
+  }
+
+  #onTransfer(connection: ClientConnection, ms: number): void {
+    if (this.#slots.get(connection) !== 'ordinary') return;
+    this.#longest_transfer_ms = Math.max(this.#longest_transfer_ms, ms);
   }
 
   wake(): void {
@@ -442,6 +454,7 @@ class Listener implements ClientListener {
       },
       onRefused: (code, connection, why) => options.onRefused(code, connection, why),
       onEmpty: (connection) => options.onEmpty?.(connection),
+      onTransfer: (connection, ms) => this.#onTransfer(connection, ms),
       isBusy: (connection) => this.#isPeer(connection) || options.isBusy?.(connection) === true,
       isWatching: (connection) => options.isWatching?.(connection) === true,
       settle: () => options.settle?.(),

@@ -114,6 +114,11 @@ export interface ClientListener {
   readonly connection_counts?: ConnectionCounts | undefined;
   /** Binds the port. Call once; rejects with a `ListenError` on failure. */
   listen(): Promise<void>;
+  /**
+   * Returns the longest time that a client's message has taken to arrive, or a response to leave, since the
+   * last call. Log streams and the messages of peers do not count.
+   */
+  takeLongestTransfer_ms(): number;
   /** Resumes paused clients if possible. Call when requests complete or the disk catches up. */
   wake(): void;
   /** Closes connections whose credentials are no longer valid. Call after the keys change. */
