@@ -347,7 +347,9 @@ class Simulation {
     const prepares = counters.get('sent: Prepare');
     const terms = counters.get('terms');
     const changes = changesOf(majority);
+    const is_transfer_due = majority.some(leadsWithoutVote);
     await this.#advance(schedule.now_ms + QUIET_MS);
+    if (is_transfer_due && !majority.some(leadsWithoutVote)) return this.#expectQuiet(majority);
     // A membership change may still have been in progress, and new voters need a new round.
     if (changesOf(majority) > changes) return this.#expectQuiet(majority);
     if (counters.get('sent: Prepare') !== prepares || counters.get('terms') !== terms) {
@@ -443,6 +445,11 @@ function hasLastingFaults({ network, snapshots, odd_answers = 0 }: Plan): boolea
 
 function votersOf(node: Node): readonly number[] {
   return node.state?.learner.membership.voters ?? [];
+}
+
+/** Such a leader transfers the leadership as the last step of a change of voters. */
+function leadsWithoutVote(node: Node): boolean {
+  return node.state?.proposer.term !== undefined && !votersOf(node).includes(node.self);
 }
 
 /** The highest configuration number among these nodes. */
