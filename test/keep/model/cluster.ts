@@ -44,7 +44,7 @@ const POLL_MS = 100;
 
 /** The times after which real nodes report a silent peer and a slow disk. */
 const LINK_DOWN_MS = 1_200;
-const SLOW_PACE_MS = 2_700;
+export const SLOW_PACE_MS = 2_700;
 
 /** A node that has started needs this long, with a majority, to check its files. */
 const CHECK_MS = 3_000;

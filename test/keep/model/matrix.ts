@@ -22,9 +22,14 @@ const READERS = 4;
 /** Applies a fault to a machine, and runs `action`. */
 type Fault = (cluster: ModelCluster, node: Node, action: () => void) => void;
 
-function withLink(change: Partial<Link>, flush_ms = 0): Fault {
+export interface SlowParts {
+  readonly link?: Partial<Link>;
+  readonly flush_ms?: number;
+}
+
+function withSlowParts({ link, flush_ms = 0 }: SlowParts): Fault {
   return (cluster, node, action) => {
-    Object.assign(cluster.traffic!.links[node.machine.index]!, change);
+    Object.assign(cluster.traffic!.links[node.machine.index]!, link);
     if (flush_ms > 0) Object.assign(node, { flush_ms, slow_since_ms: cluster.schedule.now_ms });
     action();
   };
@@ -43,15 +48,19 @@ const withSmallMtu: Fault = (cluster, node, action) => {
 /** A healthy link has this rate. */
 export const LINK_RATE = 100 * MBIT;
 
+export const SLOW_PARTS: Readonly<Record<string, SlowParts>> = {
+  'flushes of 3 s': { flush_ms: 3_000 },
+  'an uplink of 10 Mbit/s': { link: { up: 10 * MBIT } },
+  'an uplink of 1 Mbit/s': { link: { up: MBIT } },
+  'a downlink of 10 Mbit/s': { link: { down: 10 * MBIT } },
+  'a downlink of 1 Mbit/s': { link: { down: MBIT } },
+  'packet loss': { link: { per_connection: MBIT / 2 } },
+  'a CPU quota': { link: { up: 4 * MBIT, down: 4 * MBIT }, flush_ms: 500 },
+};
+
 export const FAULTS: Readonly<Record<string, Fault>> = {
-  'flushes of 3 s': withLink({}, 3_000),
-  'an uplink of 10 Mbit/s': withLink({ up: 10 * MBIT }),
-  'an uplink of 1 Mbit/s': withLink({ up: MBIT }),
-  'a downlink of 10 Mbit/s': withLink({ down: 10 * MBIT }),
-  'a downlink of 1 Mbit/s': withLink({ down: MBIT }),
-  'packet loss': withLink({ per_connection: MBIT / 2 }),
+  ...Object.fromEntries(Object.entries(SLOW_PARTS).map(([name, parts]) => [name, withSlowParts(parts)])),
   'a small path MTU': withSmallMtu,
-  'a CPU quota': withLink({ up: 4 * MBIT, down: 4 * MBIT }, 500),
 };
 
 /** A read is forwarded to the primary, and its response returns over the primary's uplink. */
