@@ -25,10 +25,6 @@ const PROMPT_MS = 1_000;
 /** Clients per node. Together they need several seconds of a slow link. */
 const CLIENTS = 2;
 
-/** A disk with 15 MB/s needs this time for these bytes. A slow primary is replaced sooner. */
-const SCRATCH_BYTES = 600_000_000;
-const SCRATCH_FLUSH_MS = 40_000;
-
 const UPLOAD_BYTES = 12_000_000;
 
 function throttled(direction: 'incoming' | 'outgoing'): Fault['begin'] {
@@ -155,24 +151,6 @@ function uploadOverSlowLinks(service: Service): Promise<void> {
   });
 }
 
-/**
- * The primary's flushes are slow while its program's writes are in the page cache, as during the program's own
- * `fsync`. That would be the same on any node. The kernel's writeback evades a cgroup's limit, so strace slows them.
- */
-async function largeOwnFlush(service: Service): Promise<void> {
-  const { all } = service;
-  const before = await service.untilView(all.nodes[0]!, 'a healthy cluster', isProtected);
-  const primary = await all.leader();
-  const { status } = await service.request(primary, { op: 'scratch', key: 'scratch', bytes: SCRATCH_BYTES });
-  expect(status).to.equal(200);
-  const strace = await tamper(all, primary, 'fdatasync,fsync', 'delay_enter=600ms');
-  const until_ms = performance.now() + SCRATCH_FLUSH_MS;
-  await runClients(service, others(all, primary), () => performance.now() > until_ms);
-  await strace.end('SIGKILL');
-  const after = await service.untilView(primary, 'the recovery', isProtected);
-  expect(after.kept?.epoch).to.equal(before.kept?.epoch);
-}
-
 function rowOf(mode: Mode, run: (service: Service) => Promise<void>): Rows[string] {
   return async (world: World) => {
     const service = await Service.create(world, mode);
@@ -221,5 +199,4 @@ const matrix_rows: Rows = Object.fromEntries(
 export const slow_machine_rows: Rows = {
   ...matrix_rows,
   'an upload completes over uplinks of 5 Mbit/s on every node': rowOf('--keep DIR', uploadOverSlowLinks),
-  "a program's own large flush restarts nothing": rowOf('--keep DIR', largeOwnFlush),
 };

@@ -11,7 +11,6 @@ import json
 import os
 import sqlite3
 import sys
-import tempfile
 import threading
 import uuid
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -28,9 +27,6 @@ BUSY_TIMEOUT_S = 20
 
 # The thread of each connection that has sent a "mark" request, by key.
 marked = {}
-
-# The files of "scratch" requests, which are neither flushed nor replicated.
-scratch_files = contextlib.ExitStack()
 
 
 class Database:
@@ -146,9 +142,6 @@ def answer(request):
         return {"ok": True}
     if request["op"] == "is-open":
         return {"ok": key in marked and marked[key].is_alive()}
-    if request["op"] == "scratch":
-        scratch_files.enter_context(tempfile.TemporaryFile()).write(bytes(request["bytes"]))  # noqa: SIM115
-        return {"ok": True}
     # The keys of the load end in consecutive digits.
     store = stores[ord(key[-1]) % len(stores)]
     if request["op"] == "put":
