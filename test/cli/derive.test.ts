@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
+import { createServer as createHttp2Server } from 'node:http2';
 import { createServer, type AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import { readSettings } from '../../src/cli/config/config-file.js';
@@ -269,6 +270,23 @@ describe('paxosd config derive', function () {
       other.close();
       expect(is_http).to.equal(false);
     }
+  });
+
+  it('does not select HTTP mode for a port that also serves HTTP/2, as for gRPC', async () => {
+    const http2 = createHttp2Server();
+    const both = createServer((socket) => {
+      socket.on('error', () => socket.destroy());
+      socket.once('readable', () => {
+        const first = socket.read() as Buffer;
+        socket.unshift(first);
+        if (first.toString().startsWith('PRI')) http2.emit('connection', socket);
+        else socket.resume().end('HTTP/1.0 404 Not Found\r\n\r\n');
+      });
+    });
+    await once(both.listen(0, '127.0.0.1'), 'listening');
+    const is_http = await servesHttp({ host: '127.0.0.1', port: (both.address() as AddressInfo).port });
+    both.close();
+    expect(is_http).to.equal(false);
   });
 });
 

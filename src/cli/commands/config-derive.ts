@@ -29,7 +29,7 @@ export function addDerive(config: Command): void {
     )
     .argument('<service>', 'name of a systemd unit, or a pid')
     .option('--join <host:port,…>', 'node addresses of all machines, including this one', targetsOf('--join'))
-    .option('--probe', 'send one HTTP request to each port of the service, to select the proxy mode')
+    .option('--probe', 'test each port of the service for HTTP, to select the proxy mode')
     .option('--write', 'also create the files in /etc; replaces no file, and starts or stops no service')
     .action(derive);
 }

@@ -241,7 +241,7 @@ function proxySettings(ports: readonly ProxiedPort[]): Setting[] {
       '127.0.0.1 to 0.0.0.0, but only if the program authenticates local connections: every client appears as one.',
   };
   const results = ports.map(
-    ({ port, is_http }) => `port ${port} ${is_http ? 'served' : 'did not serve'} HTTP`,
+    ({ port, is_http }) => `port ${port} ${is_http ? 'served HTTP' : 'did not serve HTTP, or also HTTP/2'}`,
   );
   const mode = {
     name: 'front-mode',

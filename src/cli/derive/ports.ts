@@ -15,6 +15,12 @@ const PROBE_TIMEOUT_MS = 5_000;
 /** Without a Host header, which Redis would log as an attack. */
 const PROBE = 'HEAD / HTTP/1.0\r\n\r\n';
 
+/** The connection preface of HTTP/2, with an empty SETTINGS frame. A server of HTTP/1 rejects it. */
+const HTTP2_PROBE = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0';
+
+/** Enough for a status code, and for the header of an HTTP/2 frame. */
+const RESPONSE_BYTES = 'HTTP/1.1 200'.length;
+
 /** The loopback address that reaches each bound address. The proxy connects to no other. */
 const LOOPBACK_FOR: Readonly<Record<string, string>> = {
   '127.0.0.1': '127.0.0.1',
@@ -66,19 +72,27 @@ export function proxiedPorts(
 }
 
 /**
- * Many TLS servers reject plain text with status 400. TCP mode suits every protocol, so any doubt yields
- * false.
+ * Whether the port serves HTTP/1 and nothing else that the probes can detect. TCP mode suits every protocol, so
+ * any doubt yields false. Many TLS servers reject plain text with status 400. A server such as etcd also accepts
+ * HTTP/2 on the same port, for gRPC, which HTTP mode would not forward.
  */
-export function servesHttp(listener: Listener): Promise<boolean> {
+export async function servesHttp(listener: Listener): Promise<boolean> {
+  if (!/^HTTP\/1\.[01] (?!400)\d{3}/.test(await responseTo(PROBE, listener))) return false;
+  const is_settings_frame = (await responseTo(HTTP2_PROBE, listener)).startsWith('\x04\0\0\0\0\0', 3);
+  return !is_settings_frame;
+}
+
+/** Resolves to the first bytes of the response, if there is one. */
+function responseTo(request: string, listener: Listener): Promise<string> {
   return new Promise((resolve) => {
     let response = '';
     const socket = connect({ ...listener, signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) });
     socket.on('error', () => socket.destroy());
     socket.on('data', (chunk) => {
       response += chunk.toString('latin1');
-      if (response.length >= 'HTTP/1.1 200'.length) socket.destroy();
+      if (response.length >= RESPONSE_BYTES) socket.destroy();
     });
-    socket.on('close', () => resolve(/^HTTP\/1\.[01] (?!400)\d{3}/.test(response)));
-    socket.write(PROBE);
+    socket.on('close', () => resolve(response));
+    socket.write(request);
   });
 }
