@@ -177,4 +177,12 @@ make_release_0_4_0() {
   find "$1" -mindepth 1 -maxdepth 1 ! -name '*.tgz' -exec rm -rf {} +
 }
 
+# The .deb of 0.8.0.
+make_release_0_8_0() {
+  mkdir "$1"
+  git archive 90f353b7 | tar --extract --directory "$1"
+  (cd "$1" && npm ci && PACKAGE_DIR=. npm run package)
+  find "$1" -mindepth 1 -maxdepth 1 ! -name '*.deb' -exec rm -rf {} +
+}
+
 for part in "$@"; do need "$part"; done
