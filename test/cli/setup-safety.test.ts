@@ -15,6 +15,7 @@ import { createProgram } from '../../src/cli/program.js';
 import { installationOfService, type Choices } from '../../src/cli/setup/installation.js';
 import { hiddenPrograms, originalUnit, type OriginalUnit } from '../../src/cli/setup/machine.js';
 import { patience_ms } from '../../src/cli/setup/readiness.js';
+import { isServing, restorationText } from '../../src/cli/setup/service-start.js';
 import { encodeInstallation } from '../../src/cli/setup/transfer.js';
 import { undoCommands } from '../../src/cli/setup/undo.js';
 import { checkUnitText } from '../../src/cli/setup/unit-check.js';
@@ -43,7 +44,6 @@ describe('the replacement of a service', function () {
     settings: [{ name: 'front-mode', value: ['tcp'], evidence: '' }],
     proxy_ports: [],
     omit: [],
-    allows_exposed: false,
     ...more,
   });
 
@@ -112,12 +112,12 @@ describe('the replacement of a service', function () {
     });
   });
 
-  it('asks for a decision on a port beyond loopback, unless the proxy takes it over', async () => {
+  it('warns of a port beyond loopback, unless the proxy takes it over', async () => {
     const service = serviceOf({ ...MAIN, listeners: [{ host: '::', port: 3000 }] }, unitWith({}));
-    expect(await installationOfService(service, choices()).catch(String)).to.include('Decide on [::]:3000');
-    for (const decision of [{ allows_exposed: true }, { proxy_ports: [3000] }]) {
-      expect((await installationOfService(service, choices(decision))).replaces).to.equal('shop.service');
-    }
+    expect((await installationOfService(service, choices())).warning).to.include('listens on [::]:3000');
+    expect((await installationOfService(service, choices({ proxy_ports: [3000] }))).warning).to.equal(
+      undefined,
+    );
   });
 
   it('reads a configuration as the node does', async () => {
@@ -213,6 +213,18 @@ describe('the replacement of a service', function () {
 
     it("by moving the node's data away before the service can start", () => {
       expect(undo(running, retired)).to.eql(['mv state', 'unmask', 'start', 'mv file', 'daemon-reload']);
+    });
+
+    it('and calls the service restored only if it is active and listens', () => {
+      const text = (state: string, ...ports: number[]): string =>
+        restorationText('shop', { state, ports }, [80]);
+      expect(text('active', 80)).to.match(/was restored.*port 80\.$/);
+      expect(text('active', 81)).to.include('no longer listens on port 80');
+      for (const down of [text('active'), text('failed'), text('deactivating', 80)]) {
+        expect(down).to.include('is DOWN').and.not.include('restored');
+      }
+      expect(isServing({ state: 'active', ports: [80] }, [80, 443])).to.equal(false);
+      expect(isServing({ state: 'active', ports: [] }, [])).to.equal(false);
     });
 
     it('by enabling a local unit, unless the user had disabled it', () => {

@@ -49,7 +49,6 @@ const CHOICES: Choices = {
   ],
   proxy_ports: [8002],
   omit: [],
-  allows_exposed: false,
 };
 
 const PROGRAM = installationOfProgram('shop', CHOICES, [8001]);
@@ -68,6 +67,7 @@ const NEW_MACHINE: Machine = {
   is_keep_empty: false,
   is_enabled: false,
   original: undefined,
+  original_ports: [],
   peers: [PEER],
   running_peers: [],
   obstacles: [],

@@ -12,6 +12,7 @@ import { isAbsolute, resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { isatty } from 'node:tty';
 import { Option, type Command } from 'commander';
+import { standardError } from '../../cluster/common/output.js';
 import { describeError } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
 import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
@@ -63,8 +64,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
   keep: "absolute path of the directory with all of the program's data",
   'keep-ignore': 'pattern for files that need not be replicated; repeatable',
   front: "proxy listen address and the program's local port; repeatable",
-  'front-mode':
-    'proxy mode, such as http (default: tcp; for a service, the result of one HTTP request to each port)',
+  'front-mode': 'proxy mode, such as http (default: tcp; for a service, the result of a probe of each port)',
   'pre-start': 'command that must succeed on the primary before each start of the program',
   'health-url': 'path or URL of a health check for the program',
   app: 'deterministic application, in place of --run; it runs in /srv/NAME',
@@ -74,7 +74,6 @@ const REPEATABLE: ReadonlySet<string> = new Set(['keep-ignore', 'front', 'front-
 
 interface SetupFlags {
   readonly omit?: readonly string[];
-  readonly allowExposed?: true;
   readonly export?: true;
   readonly import?: string;
   readonly yes?: true;
@@ -93,16 +92,12 @@ export function addSetup(program: Command, start: Command): void {
     start.options.filter((model) => model.name() === name).map(settingOption),
   );
   for (const option of options) setup.addOption(option);
-  const first_only = [...options.map((option) => option.attributeName()), 'omit', 'allowExposed'];
+  const first_only = [...options.map((option) => option.attributeName()), 'omit'];
   setup
     .option(
       '--omit <setting>',
       'setting of the service to drop, if the command asks for a decision on it; repeatable',
       (name: string, before?: readonly string[]) => [...(before ?? []), name],
-    )
-    .option(
-      '--allow-exposed',
-      'accept a service that listens beyond loopback, where clients would bypass the proxy',
     )
     .addOption(
       new Option(
@@ -133,10 +128,7 @@ export function addSetup(program: Command, start: Command): void {
       return install(
         program,
         'create',
-        await firstInstallation(program, target, typed, {
-          omit: flags.omit ?? [],
-          allows_exposed: flags.allowExposed === true,
-        }),
+        await firstInstallation(program, target, typed, flags.omit ?? []),
         flags,
       );
     });
@@ -210,7 +202,7 @@ async function install(
   installation: Installation,
   { yes }: SetupFlags,
 ): Promise<void> {
-  const { name, files } = installation;
+  const { name, files, warning } = installation;
   const { config } = pathsFor(name);
   const { flags } = await parseConfiguration(
     program,
@@ -220,7 +212,11 @@ async function install(
   const machine = await inspectMachine(installation, flags);
   const steps = planOf(purpose, installation, machine);
   print(planText(paragraph(summaryOf(purpose, machine)), steps));
-  if (yes === undefined) await requireConsent();
+  const warn = (): void => standardError.write(warning === undefined ? '' : paragraph(warning, 'WARNING: '));
+  warn();
+  if (yes === undefined) {
+    await requireConsent(warning === undefined ? undefined : 'Execute this plan despite the warning?');
+  }
 
   const { original } = machine;
   const undo = purpose === 'create' && original ? new Undo(installation, machine, original) : undefined;
@@ -234,6 +230,8 @@ async function install(
   suggestConfig(config);
   const conclusion = conclusionOf(name, flags.join ?? [], view);
   print(`\n${summaryText(view, [], (text) => asTyped(text, undefined))}\n${conclusion}`);
+  // Nothing has stopped at the first warning.
+  if (yes !== undefined) warn();
 }
 
 /** With `can_undo`, a signal rejects the promise, and later ones are ignored so that the undoing completes. */

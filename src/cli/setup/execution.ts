@@ -20,14 +20,14 @@ export function planText(summary: string, steps: readonly Step[]): string {
 }
 
 /** Asks at the terminal, because the standard input may carry the output of `--export`. */
-export async function requireConsent(): Promise<void> {
+export async function requireConsent(question = 'Execute this plan?'): Promise<void> {
   const prompt = Prompt.open();
   if (prompt === undefined) {
     throw new OptionError(
       'there is no terminal to confirm the plan. Nothing was changed. Add --yes to execute it',
     );
   }
-  print('Execute this plan? [y/N] ');
+  print(`${question} [y/N] `);
   await printed();
   const answer = await prompt.readLine();
   prompt.close();

@@ -42,7 +42,7 @@ export async function firstInstallation(
   program: Command,
   target: string,
   typed: readonly Setting[],
-  { omit, allows_exposed }: Pick<Choices, 'omit' | 'allows_exposed'>,
+  omit: readonly string[],
 ): Promise<Installation> {
   const name = nameFor(target);
   const given = parseTyped(program, typed);
@@ -54,9 +54,6 @@ export async function firstInstallation(
   }
   if (isService(target)) checkServiceFlags(given.flags);
   else await checkProgramFlags(name, given.flags, omit);
-  if (allows_exposed && !isService(target)) {
-    throw new OptionError(`--allow-exposed: applies only to a service, such as ${name}.service`);
-  }
   await requireFirst(join);
   await requireSystemd(name);
   if (pathExists(pathsFor(name).config)) return earlierInstallation(program, target, given, omit);
@@ -66,7 +63,6 @@ export async function firstInstallation(
     settings: typed.filter((setting) => setting.name !== 'join'),
     proxy_ports: front.map(({ listen }) => Number(listen.port)),
     omit,
-    allows_exposed,
   };
   if (!isService(target)) return installationOfProgram(name, choices, usedPorts());
   return installationOfService({ ...(await findService(target)), name }, choices);

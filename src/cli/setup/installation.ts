@@ -31,6 +31,8 @@ export interface Installation {
   readonly required_files: readonly string[];
   /** The unit that the node replaces. */
   readonly replaces: string | undefined;
+  /** A risk that the user accepts together with the plan. It is not exported. */
+  readonly warning?: string | undefined;
 }
 
 export interface Directory {
@@ -51,8 +53,6 @@ export interface Choices {
   readonly proxy_ports: readonly number[];
   /** The settings of the unit that the user has decided to drop. */
   readonly omit: readonly string[];
-  /** The user has decided that the program may listen beyond loopback. */
-  readonly allows_exposed: boolean;
 }
 
 const FIRST_UNPRIVILEGED_PORT = 1_024;
@@ -118,7 +118,6 @@ export async function installationOfService(found: Service, choices: Choices): P
     ...undecidedSettings(service, path).map(
       ({ name, reason }) => `Decide on ${name}, and then add --omit ${name}. ${reason}.`,
     ),
-    ...exposureQuestions(service, choices),
   ];
   if (settings.some(({ name }) => name === 'pre-start') && preparationOf(service).before_program.length > 0) {
     questions.push('Add --omit ExecStartPre, because --pre-start replaces those commands of the unit.');
@@ -137,20 +136,21 @@ export async function installationOfService(found: Service, choices: Choices): P
     directories: [],
     required_files: [],
     replaces: service.unit?.id,
+    warning: exposureWarning(service, proxy_ports),
   };
 }
 
 /** A port that the proxy takes over needs no decision: the program cannot start on it, and the set-up is undone. */
-function exposureQuestions({ main }: Service, { proxy_ports, allows_exposed }: Choices): string[] {
+function exposureWarning({ main }: Service, proxy_ports: readonly number[]): string | undefined {
   const exposed = exposedAddresses(main).filter(({ port }) => !proxy_ports.includes(Number(port)));
   const port = exposed[0]?.port;
-  if (port === undefined || allows_exposed) return [];
-  return [
-    `Decide on ${exposed.map(formatAddress).join(', ')}, where the program listens: its clients would bypass replication. ` +
-      `For them to keep their port, set the program's configuration to a free port on 127.0.0.1, and add ` +
-      `"--front 0.0.0.0:${port}=NEW_PORT". If no other machine can reach that address, add --allow-exposed. ` +
-      `See "Keeping the clients' port" in docs/guides/existing-service.md.`,
-  ];
+  if (port === undefined) return undefined;
+  return (
+    `The program listens on ${exposed.map(formatAddress).join(', ')}. Clients that connect there bypass replication, and a ` +
+    "failover can lose their writes. Unless a firewall keeps them away, set the program's configuration to a free port " +
+    `on 127.0.0.1, and give the proxy the clients' port, as with "--front 0.0.0.0:${port}=NEW_PORT". ` +
+    `See "Keeping the clients' port" in docs/guides/existing-service.md.`
+  );
 }
 
 function existingDirectory(path: string): string {

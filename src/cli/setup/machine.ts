@@ -48,6 +48,8 @@ export interface Machine {
   readonly is_enabled: boolean;
   /** The unit that the node replaces. */
   readonly original: OriginalUnit | undefined;
+  /** The TCP ports on which that unit listens. */
+  readonly original_ports: readonly number[];
   /** The node listens on a loopback address, which no other machine can reach. */
   readonly is_unreachable: boolean;
   /** The other nodes of the `join` list, and those of them that respond. */
@@ -121,6 +123,7 @@ export async function inspectMachine(installation: Installation, flags: StartFla
     is_keep_empty: keep === undefined || namesIn(keep, FILE_SYSTEM_ENTRIES).length === 0,
     is_enabled: unit['UnitFileState'] === 'enabled',
     original,
+    original_ports: service_ports ?? [],
     is_unreachable: await isOnlyLoopback(own.listen),
     peers: own.others,
     running_peers: is_new ? await runningNodes(own.others) : [],
@@ -154,9 +157,9 @@ async function isOnlyLoopback({ address, port }: Address): Promise<boolean> {
 }
 
 /** A unit that is starting or stopping has no process to inspect, and then no ports. */
-async function portsOfUnit(id: string): Promise<number[]> {
+export async function portsOfUnit(id: string): Promise<number[]> {
   const main = await readProcess(Number((await readProperties(id))['MainPID'])).catch(() => undefined);
-  return main?.listeners.map(({ port }) => port) ?? [];
+  return [...new Set(main?.listeners.map(({ port }) => port))];
 }
 
 export async function readOriginalUnit(id: string): Promise<OriginalUnit> {

@@ -28,6 +28,7 @@ import { readProperties } from '../derive/unit.js';
 import { paragraph } from '../terminal/columns.js';
 import type { Installation } from './installation.js';
 import { readOriginalUnit, type Machine, type OriginalUnit } from './machine.js';
+import { awaitService, restorationText } from './service-start.js';
 import { runCommand } from './system-command.js';
 
 const WAY_BACK = 'see "Returning to the original service" in docs/guides/existing-service.md';
@@ -135,10 +136,13 @@ export class Undo {
     for (const words of undoCommands(this.#original, remains, destination)) {
       await runCommand(words).catch((error: unknown) => errors.push(describeError(error)));
     }
-    const outcome = original.is_running ? 'was not stopped' : 'was restored, and runs with its own files';
     if (errors.length === 0) {
+      const { original_ports: ports } = this.#machine;
+      const outcome = original.is_running
+        ? `${id} was not stopped.`
+        : restorationText(id, await awaitService(id, ports), ports);
       return paragraph(
-        `${id} ${outcome}. The cluster had acknowledged nothing. The files of this attempt are in ${destination}. ` +
+        `${outcome} The cluster had acknowledged nothing. The files of this attempt are in ${destination}. ` +
           'Fix the cause, and repeat this command.',
       );
     }

@@ -52,7 +52,7 @@ describeSystems('paxosd setup of a service', () => {
   async function sabotage(step: string, fault: string): Promise<string> {
     await system.run(`for path in ${SABOTAGED_PROGRAMS}; do install saboteur $path; done
       echo '${step}' > last; echo ${fault} > fault`);
-    const error = await errorOf(`/usr/bin/${SETUP} --allow-exposed`);
+    const error = await errorOf(`/usr/bin/${SETUP}`);
     await system.run(`test ! -e last; rm ${SABOTAGED_PROGRAMS}`);
     return error;
   }
@@ -106,6 +106,14 @@ describeSystems('paxosd setup of a service', () => {
     expect((await conditionsAt(system, '127.0.0.1:18000')).rows).to.equal(2);
   });
 
+  it('reports a service that does not start again', async () => {
+    await startProbe(system, UNIT);
+    await system.run('echo 127.0.0.1 no-port > /etc/probe-address');
+    expect(await sabotage('paxosd init', 'failure'))
+      .to.include('probe.service is DOWN')
+      .and.not.include('was restored');
+  });
+
   it('does not restore it on older files if the node has set some aside', async () => {
     await startProbe(system, UNIT);
     await system.run('touch /etc/probe-fails');
@@ -154,8 +162,11 @@ describeSystems('paxosd setup of a service', () => {
     const join = 'ssh root@10.0.0.1 paxosd setup probe --export | paxosd setup probe --import - --yes';
 
     it('asks for a decision, and reports a client that bypasses the proxy', async () => {
-      expect(await errorOf(SETUP)).to.include('Decide on 0.0.0.0:8000');
-      await system.run(`${SETUP} --allow-exposed`);
+      const interactive = `echo n | script --quiet --command "${SETUP.replace(' --yes', '')}" /dev/null`;
+      expect(await system.run(interactive)).to.match(/despite the warning.*was not confirmed/s);
+      const { code, stderr } = await system.attempt(SETUP);
+      expect(code, stderr).to.equal(0);
+      expect(stderr).to.include('WARNING: The program listens on 0.0.0.0:8000');
       await system.until(status, 'The program listens on 0.0.0.0:8000');
       await second.run('curl --fail 10.0.0.1:8000/add');
       await system.until(status, 'Clients bypass the proxy');
