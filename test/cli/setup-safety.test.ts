@@ -66,6 +66,18 @@ describe('the replacement of a service', function () {
       expect(encodeInstallation(installation)).to.include('"paxosd_setup":2');
     });
 
+    it('and its reload, unless that needs root', () => {
+      const reloadOf = (one: UnitCommand): string | undefined =>
+        /^ExecReload=(.*)/m.exec(
+          overrideFile(serviceOf(MAIN, { ...with_variables, reload: [one] }), KEEP).text,
+        )?.[1];
+      const signal = command('/bin/kill', '-HUP', '$MAINPID');
+      const expected = `:paxosd exec --data-dir ${PATHS.data} --if-primary -- /bin/sh -fc "/bin/kill -HUP $MAINPID"`;
+      expect(reloadOf(signal)).to.equal(expected);
+      expect(reloadOf({ ...signal, is_privileged: true })).to.equal(expected);
+      expect(reloadOf({ ...command('/bin/shopctl'), is_privileged: true })).to.equal(undefined);
+    });
+
     it('without HOME if it had none', () => {
       expect(overrideFile(serviceOf(MAIN, unitWith({})), KEEP).text).to.match(/^User=$/m);
       expect(overrideFile(serviceOf(MAIN, unitWith({ User: 'root' })), KEEP).text).to.match(/^User=root$/m);

@@ -6,7 +6,7 @@ import type { StartFlags } from '../../src/cli/commands/start.js';
 import { pathsFor } from '../../src/cli/derive/files.js';
 import { preStartCommand } from '../../src/cli/derive/preparation.js';
 import { serviceOf } from '../../src/cli/derive/service.js';
-import { summaryOf } from '../../src/cli/setup/command.js';
+import { summaryOf } from '../../src/cli/setup/install.js';
 import {
   installationOfProgram,
   installationOfService,

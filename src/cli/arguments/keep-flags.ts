@@ -208,7 +208,7 @@ function maxConnections({ frontMaxConnections = DEFAULT_PROXY_CONNECTIONS }: Kee
   return proxyConnections(frontMaxConnections);
 }
 
-function replicaDirectory(data_dir: string): string {
+export function replicaDirectory(data_dir: string): string {
   return resolve(data_dir, 'kept');
 }
 

@@ -10,7 +10,12 @@ import { OptionError } from '../../index.js';
 const PATH = /^(file|dir|path|database|backup)$/;
 
 /** These also take a URL, which `parseLocation` validates. */
-const STORES: ReadonlySet<string> = new Set(['start --backup-to', 'restore <backup>', 'backup <dir>']);
+const STORES: ReadonlySet<string> = new Set([
+  'start --backup-to',
+  'setup --backup-to',
+  'restore <backup>',
+  'backup <dir>',
+]);
 const STORE_URL = /^(s3:|[a-z][a-z\d+.-]*:\/\/)/i;
 
 /** Each pattern with its cause and remedy. The value is never quoted, because it may contain a password. */

@@ -49,6 +49,9 @@ Examples:
 The member keeps its data directory: stop the node, move the directory, and start the node at the new address.
 Clients discover the new address automatically.${NOTES}`;
 
+/** The flag with which `paxosd@NAME.service` starts a node. */
+const SERVICE_CONFIG = /^--config=\/etc\/paxosd\/([\w-]+)\.yaml$/;
+
 /** A change may have to wait until the leader can safely log it. */
 const DEFAULT_TIMEOUT_MS = 20_000;
 
@@ -191,6 +194,13 @@ function joining(id: number, address: Address, { node: model, start, has_key }: 
       `member ${id} is expected at ${formatAddress(address)}. Start it with an empty data directory, and with the ` +
       'command, key and PAXOSD_ variables of the other nodes. Adapt any variable that has the address of one node, ' +
       `and include ${formatAddress(model)} in PAXOSD_JOIN.\n`
+    );
+  }
+  const name = start?.map((flag) => SERVICE_CONFIG.exec(flag)?.[1]).find((one) => one !== undefined);
+  if (name !== undefined && address.address !== model.address) {
+    return (
+      `member ${id} is expected at ${formatAddress(address)}. Install paxosd and the program there, and run this there as root:\n` +
+      `  ${commandLine(['ssh', `root@${model.address}`])} paxosd setup ${name} --export | paxosd setup ${name} --import -\n`
     );
   }
   const flags = start ?? (has_key ? ['--key=cluster.key'] : []);

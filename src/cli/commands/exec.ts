@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { isatty } from 'node:tty';
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { describeError, hasCode } from '../../common/errors.js';
 import { isAccessible } from '../../common/path-errors.js';
 import { parseAddress } from '../../index.js';
@@ -18,6 +18,7 @@ import {
 import { readCredentials } from '../../keys/credentials.js';
 import { standardError } from '../../cluster/common/output.js';
 import { MAX_SWITCHOVER_MS } from '../../cluster/members/switchover.js';
+import { defaultToOnlyConfig } from '../config/default-config.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { onStopSignals } from '../terminal/signals.js';
 import { requestMembers } from './members-request.js';
@@ -34,12 +35,15 @@ Examples:
   paxosd exec --data-dir data --move -- ntfy user add bob          on a replica, switch over to it first
   paxosd exec --data-dir data --user git -- gitea admin user list  as the user to which the program switches
 
-The command gets the node's user, and the program's environment and working directory. Run this as that user or as root.
+The command gets the node's user, the program's environment and working directory, and its pid in MAINPID. Run this as
+that user or as root.
 Exit codes: the command's own, once its writes are replicated; ${NOT_RUN} it was not run; ${OUTCOME_UNKNOWN} it was aborted, and some of its
 writes may be lost.`;
 
 interface ExecFlags {
   readonly dataDir: string;
+  readonly config?: string;
+  readonly ifPrimary?: true;
   readonly move?: true;
   readonly tty: boolean;
   readonly user?: string;
@@ -75,12 +79,16 @@ export function addExec(program: Command): void {
     .argument('<command...>', 'the command and its arguments, after --')
     .requiredOption('--data-dir <dir>', 'data directory of the node on this machine')
     .option('--move', 'if this node is a replica, switch over to it first')
+    .addOption(
+      new Option('--if-primary', 'if this node is a replica, do nothing and succeed').conflicts('move'),
+    )
     .option(
       '--user <user[:group]>',
       "run the command as this user, by name or number (default: the node's user)",
     )
     .option('--no-tty', 'do not give the command a terminal, even if this command has one')
     .addHelpText('after', EXAMPLES);
+  defaultToOnlyConfig(exec, 'PAXOSD_DATA_DIR', () => exec.getOptionValue('dataDir') === undefined);
   exec.action(async (words: readonly string[], flags: ExecFlags) => {
     const { code, text } = await execute(words, flags);
     if (text !== undefined) standardError.write(`paxosd: ${text}\n`);
@@ -90,16 +98,10 @@ export function addExec(program: Command): void {
 }
 
 async function execute(words: readonly string[], flags: ExecFlags): Promise<Outcome> {
-  const { dataDir, move, user } = flags;
   const first = await runOnNode(words, flags);
   if (first.type === 'outcome') return first;
-  if (move !== true) {
-    const options = ['--data-dir', dataDir, ...(user === undefined ? [] : ['--user', user]), '--move'];
-    const again = commandLine([...ownCommand(), 'exec', ...options, '--', ...words]);
-    return notRun(
-      `this node is a replica. Run it on the primary, ${first.primary}, or switch over to this node:\n  ${again}`,
-    );
-  }
+  if (flags.ifPrimary) return { type: 'outcome', code: 0, text: 'this node is a replica; nothing to do' };
+  if (flags.move !== true) return notRun(replicaAdvice(first, words, flags, flags.tty && isatty(0)));
   standardError.write(`paxosd: switching over from ${first.primary} to ${first.self}\n`);
   const primary = parseAddress(first.primary, 'the primary');
   const moved = await requestMembers(
@@ -111,6 +113,27 @@ async function execute(words: readonly string[], flags: ExecFlags): Promise<Outc
   if (!moved.ok) return notRun(`the switchover failed: ${asTyped(moved.error, undefined)}`);
   const second = await runOnNode(words, flags);
   return second.type === 'outcome' ? second : notRun(`the program has moved on to ${second.primary}`);
+}
+
+/** Returns the commands with which the user reaches the primary. Nodes execute nothing for each other. */
+export function replicaAdvice(
+  { self, primary }: Pick<NotPrimary, 'self' | 'primary'>,
+  words: readonly string[],
+  { config, dataDir, user }: Pick<ExecFlags, 'config' | 'dataDir' | 'user'>,
+  has_terminal: boolean,
+): string {
+  const options = [
+    ...(config === undefined ? ['--data-dir', resolve(dataDir)] : ['--config', resolve(config)]),
+    ...(user === undefined ? [] : ['--user', user]),
+  ];
+  const here = commandLine([...ownCommand(), 'exec', ...options, '--move', '--', ...words]);
+  const [own_host, host = ''] = [self, primary].map((text) => parseAddress(text, 'a member').address);
+  const start = `this node is a replica. Run it on the primary, ${primary}`;
+  if (host === own_host) return `${start}, or switch over to this node:\n  ${here}`;
+  // The remote shell parses the command once more.
+  const remote = commandLine(['paxosd', 'exec', ...options, '--', ...words]);
+  const there = commandLine(['ssh', ...(has_terminal ? ['-t'] : []), `root@${host}`, remote]);
+  return `${start}:\n  ${there}\nOr switch over to this node, which disconnects the clients:\n  ${here}`;
 }
 
 /** After a signal, such as that of s6 at a switchover, `script` prints this, kills the command and exits with 0. */
@@ -165,9 +188,9 @@ async function handle(response: ExecResponse): Promise<Outcome | NotPrimary | un
       return undefined;
     case 'stdout':
     case 'stderr':
-      return new Promise((resolve) =>
+      return new Promise((done) =>
         process[response.type].write(Buffer.from(response.data, 'base64'), (error) =>
-          resolve(error ? aborted(`cannot write its output (${describeError(error)})`) : undefined),
+          done(error ? aborted(`cannot write its output (${describeError(error)})`) : undefined),
         ),
       );
   }

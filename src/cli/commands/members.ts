@@ -13,7 +13,7 @@ import { requestMembers, type MembersResponse } from './members-request.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd members                      query 127.0.0.1:7001
+  paxosd members                      query 127.0.0.1:7001, or else the only cluster in /etc/paxosd
   paxosd members 10.0.0.2:7001        query any running node
   paxosd members 7002 --json          a bare port refers to 127.0.0.1
   paxosd members --wait               wait for a membership change to complete
@@ -36,10 +36,14 @@ const REPORT_AFTER_MS = 2_000;
  */
 const WAIT_RETRIES = 5;
 
+/** With a configuration, `--wait` gives its node this long to start, as after a reboot. */
+const START_TIMEOUT_MS = 60_000;
+
 /** Poll interval of `--watch`. */
 const WATCH_MS = 1_000;
 
 interface MembersFlags extends AsFlag {
+  readonly config?: string;
   readonly json?: true;
   readonly wait?: true;
   readonly watch?: true;
@@ -56,7 +60,7 @@ export function addMembers(program: Command): void {
     )
     .argument('[host:port]', 'client address or local port of any node (default: 7001)', targetOf('members'))
     .option('--json', 'print the member list as JSON')
-    .option('--wait', 'wait until no membership change is in progress')
+    .option('--wait', 'wait for the configured node to start, and until no membership change is in progress')
     .addOption(
       new Option('--watch', 'print the list whenever it changes, until Ctrl-C').conflicts(['wait', 'json']),
     )
@@ -71,7 +75,8 @@ export function addMembers(program: Command): void {
     for (;;) {
       const answer = await requestMembers(nodes?.[0], 'list', timeoutMs, credentials);
       retries = answer.ok ? WAIT_RETRIES : retries - 1;
-      if (!answer.ok && !watch && retries < 0) {
+      const is_awaited = mayBeStarting(answer, flags, performance.now() - began_ms);
+      if (!answer.ok && !watch && retries < 0 && !is_awaited) {
         standardError.write(`paxosd: ${asTyped(answer.error, as)}\n`);
         process.exitCode = Exit.Failed;
         return;
@@ -98,6 +103,11 @@ export function addMembers(program: Command): void {
       await new Promise((resolve) => setTimeout(resolve, watch ? WATCH_MS : POLL_MS));
     }
   });
+}
+
+function mayBeStarting(answer: MembersResponse, { wait, config }: MembersFlags, waited_ms: number): boolean {
+  const is_absent = !answer.ok && answer.is_absent === true;
+  return is_absent && wait === true && config !== undefined && waited_ms < START_TIMEOUT_MS;
 }
 
 function waitingFor({ change, waits_for }: MemberList): string {

@@ -124,7 +124,7 @@ async function parseSettings(text: string, path: string): Promise<Setting[]> {
   return settings;
 }
 
-function nameOf(key: { readonly value: unknown }): string {
+export function nameOf(key: { readonly value: unknown }): string {
   return String(key.value).replace(/^--/, '').replaceAll('_', '-');
 }
 

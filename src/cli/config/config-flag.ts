@@ -3,7 +3,7 @@ import { OptionError } from '../../index.js';
 import { suggestConfig } from '../terminal/shell.js';
 import { addressNode, useKey } from './admin-config.js';
 import { readSettings } from './config-file.js';
-import { defaultToOnlyConfig } from './default-config.js';
+import { configPathOf, defaultToOnlyConfig } from './default-config.js';
 import { configurable, flagsOf, parseValues, type ParsedSetting } from './settings.js';
 import { CONFIG_VARIABLE, environmentOf, environmentSettings } from './environment.js';
 
@@ -74,9 +74,13 @@ export function addConfigFlags(program: Command): void {
       name === 'status' ||
       command.options.some(({ long }) => long === '--ask')
     ) {
-      onConfig(command, "a node's configuration file, for its address and cluster key", async (path) => {
-        await addressNode(command, path, flagsOf(await nodeSettings(program, command, path)));
-      });
+      onConfig(
+        command,
+        "a node's configuration file or its cluster's name, for its address and key",
+        async (path) => {
+          await addressNode(command, path, flagsOf(await nodeSettings(program, command, path)));
+        },
+      );
     }
   }
 }
@@ -136,6 +140,13 @@ function onConfig(command: Command, help: string, use: (path: string | undefined
     const inherited = environmentOf(command)[CONFIG_VARIABLE];
     if (inherited && command.getOptionValue('config') === undefined) {
       command.setOptionValueWithSource('config', inherited, 'env');
+    }
+    if (command.getOptionValueSource('config') === 'cli') {
+      command.setOptionValueWithSource(
+        'config',
+        configPathOf(command.getOptionValue('config') as string),
+        'cli',
+      );
     }
     await use(command.getOptionValue('config') as string | undefined);
   });

@@ -7,7 +7,7 @@ import { namedDirectories, writablePaths } from './data-directory.js';
 import { usesUnitVariables } from './environment.js';
 import { pathsFor } from './files.js';
 import { exposedAddresses } from './ports.js';
-import { preparationOf } from './preparation.js';
+import { preparationOf, reloadCommands } from './preparation.js';
 import type { Service } from './service.js';
 import { omittedSettings } from './unit-settings.js';
 import { dependentsOf, environmentFilesOf } from './unit.js';
@@ -111,7 +111,15 @@ function launchCaveats(service: Service): string[] {
   if (launch.is_from_unit && unit?.process_name !== undefined && unit.process_name !== unit.command[0]) {
     caveats.push(`The program's zeroth argument becomes ${unit.command[0]}.`);
   }
-  const omitted = unit === undefined ? [] : omittedSettings(unit);
+  const can_reload = reloadCommands(service).length > 0;
+  if (can_reload) {
+    caveats.push(
+      `Hooks that reload ${unit?.id}, as after a certificate renewal, must name paxosd@${service.name} instead.`,
+    );
+  }
+  const omitted = (unit === undefined ? [] : omittedSettings(unit)).filter(
+    (name) => name !== 'ExecReload' || !can_reload,
+  );
   if (omitted.length > 0) {
     caveats.push(
       `Not copied from ${unit?.id}, because the program starts without them: ${omitted.join(', ')}.`,

@@ -16,18 +16,32 @@ export interface DerivedFile {
   readonly shown: string;
 }
 
+type PathName =
+  | 'config'
+  | 'key'
+  | 'backup_key'
+  | 'environment'
+  | 'variables'
+  | 'run_environment'
+  | 'override'
+  | 'store_override'
+  | 'removal'
+  | 'data';
+
 /** The paths that belong to the unit `paxosd@NAME`. */
-export function pathsFor(
-  name: string,
-): Record<'config' | 'key' | 'environment' | 'variables' | 'run_environment' | 'override' | 'data', string> {
+export function pathsFor(name: string): Record<PathName, string> {
   return {
     config: `/etc/paxosd/${name}.yaml`,
     key: `/etc/paxosd/${name}.key`,
+    backup_key: `/etc/paxosd/${name}.backup.key`,
     // The node's variables, such as S3 credentials. Release 0.8.0 put those of the program there too.
     environment: `/etc/paxosd/${name}.env`,
     variables: `/etc/paxosd/${name}.program.env`,
     run_environment: `/run/paxosd-${name}.environment`,
     override: `/etc/systemd/system/paxosd@${name}.service.d/derived.conf`,
+    // Its name sorts after derived.conf, which resets `ExecStartPre`.
+    store_override: `/etc/systemd/system/paxosd@${name}.service.d/store.conf`,
+    removal: `/etc/paxosd/${name}.removal`,
     data: `/var/lib/paxosd-${name}`,
   };
 }

@@ -13,7 +13,14 @@ import {
   variablesOf,
 } from './environment.js';
 import { comment, pathsFor, section, type DerivedFile } from './files.js';
-import { prefixed, preparationOf, privilegedCommand } from './preparation.js';
+import {
+  prefixed,
+  preparationOf,
+  privilegedCommand,
+  reloadCommands,
+  shellCommand,
+  unitCommand,
+} from './preparation.js';
 import { redactCommand } from './redaction.js';
 import type { Service } from './service.js';
 import { SANDBOX_FILTERS, SANDBOX_SWITCHES } from './setting-names.js';
@@ -28,7 +35,11 @@ const TEMPLATE_OPEN_FILES = 65_536;
 const NOTIFICATION_VARIABLE = /^(NOTIFY_SOCKET|WATCHDOG_\w+)$/;
 
 /** Names the unit that the node replaces, for `paxosd setup`. systemd ignores settings that start with X-. */
-export const REPLACES = 'X-Replaces';
+const REPLACES = 'X-Replaces';
+
+export function replacedUnitIn(override: string): string | undefined {
+  return new RegExp(`^${REPLACES}=(.+)$`, 'm').exec(override)?.[1];
+}
 
 /** Returns the override, and the file with the program's variables if it has any. */
 export function unitFiles(service: Service, keep: string | undefined): DerivedFile[] {
@@ -53,9 +64,31 @@ export function overrideFile(service: Service, keep: string | undefined): Derive
   return {
     path: pathsFor(service.name).override,
     mode: 0o644,
-    text: overrideText(service, keep, complete),
-    shown: overrideText(service, keep, redacted),
+    text:
+      overrideText(service, keep, complete) +
+      reloadSection(service, (all) => unitCommand(reloadCommand(service, all))),
+    shown:
+      overrideText(service, keep, redacted) +
+      reloadSection(service, (all) =>
+        all.map(({ words }) => redactCommand(words, service.main)).join(' && '),
+      ),
   };
+}
+
+function reloadSection(service: Service, format: (commands: readonly UnitCommand[]) => string): string {
+  const commands = reloadCommands(service);
+  if (commands.length === 0) return '';
+  return section(
+    `From ${service.unit?.id}. "paxosd exec" runs it on the primary, and does nothing on a replica.`,
+    `ExecReload=${format(commands)}`,
+  );
+}
+
+/** systemd must not expand the variables, because its `MAINPID` is the node and it lacks those of the program. */
+function reloadCommand({ name }: Service, commands: readonly UnitCommand[]): UnitCommand {
+  const exec = ['paxosd', 'exec', '--data-dir', pathsFor(name).data, '--if-primary', '--'];
+  const words = [...exec, ...shellCommand(commands)];
+  return { words, ignores_failure: false, expands_variables: false, is_privileged: false };
 }
 
 function overrideText(

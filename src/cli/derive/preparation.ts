@@ -1,10 +1,11 @@
 /**
- * Translates the `ExecStartPre` commands of a unit.
+ * Translates the `ExecStartPre` and `ExecReload` commands of a unit.
  *
- * They normally become the node's `pre-start` command, which has the same meaning: it runs before each start
+ * The former normally become the node's `pre-start` command, which has the same meaning: it runs before each start
  * of the program, as the program's user, with the current data. A command that needs more privileges than the
  * node has stays in `ExecStartPre`, and so runs once on every machine, before the node starts.
  */
+import { basename } from 'node:path';
 import { joinWords } from '../../process/shell-words.js';
 import type { Service } from './service.js';
 import { declaredIn, type UnitCommand } from './unit.js';
@@ -44,6 +45,23 @@ export function preparationOf(service: Service): Preparation {
   return { before_node, before_program };
 }
 
+/**
+ * Returns the commands of `ExecReload`, if `paxosd exec` can run them as systemd did. It has no more privileges
+ * than the program.
+ */
+export function reloadCommands(service: Service): readonly UnitCommand[] {
+  const { unit, launch } = service;
+  if (unit?.reload === undefined) return [];
+  const is_privileged =
+    (unit.properties['User'] || 'root') !== launch.user ||
+    isPermissionsStartOnly(unit.assignments) ||
+    unit.reload.some((command) => command.is_privileged);
+  // Sending a signal to the program needs no privileges, whichever user the unit has.
+  const only_signals = unit.reload.every(({ words: [program = ''] }) => basename(program) === 'kill');
+  if (is_privileged && !only_signals) return [];
+  return quotedVariable(unit.reload, service) === undefined ? unit.reload : [];
+}
+
 /** Returns a word `$NAME` whose value has quotes or backslashes, which affect how systemd splits it. */
 function quotedVariable(commands: readonly UnitCommand[], { main, unit }: Service): string | undefined {
   const assignments = main.environment ?? unit?.environment ?? [];
@@ -62,12 +80,17 @@ function isPermissionsStartOnly(assignments: readonly { name: string; value: str
 
 /** Returns one command line that runs `commands` as systemd does. */
 export function preStartCommand(commands: readonly UnitCommand[]): string {
+  return joinWords(shellCommand(commands));
+}
+
+/** As `preStartCommand`, but returns the words. */
+export function shellCommand(commands: readonly UnitCommand[]): string[] {
   const lines = commands.map(({ words, ignores_failure, expands_variables }) => {
     const line = expands_variables ? words.map(shellWord).join(' ') : joinWords(words);
     return ignores_failure ? `{ ${line} || true; }` : line;
   });
   // With -f, the shell expands no wildcard in the value of a variable.
-  return joinWords(['/bin/sh', '-fc', lines.join(' && ')]);
+  return ['/bin/sh', '-fc', lines.join(' && ')];
 }
 
 /** systemd splits the value of a word `$NAME`, inserts `${NAME}` as it is, and reads `$$` as a dollar sign. */
@@ -92,8 +115,13 @@ export function prefixed(prefix: readonly string[], command: UnitCommand): UnitC
 }
 
 /** Returns the value of `ExecStartPre` that runs `command` with full privileges. */
-export function privilegedCommand({ words, ignores_failure, expands_variables }: UnitCommand): string {
-  const prefix = `+${ignores_failure ? '-' : ''}${expands_variables ? '' : ':'}`;
+export function privilegedCommand(command: UnitCommand): string {
+  return `+${unitCommand(command)}`;
+}
+
+/** Returns the value of a setting such as `ExecReload` that runs `command` as the unit's user. */
+export function unitCommand({ words, ignores_failure, expands_variables }: UnitCommand): string {
+  const prefix = `${ignores_failure ? '-' : ''}${expands_variables ? '' : ':'}`;
   // systemd reads the escapes of a JSON string.
   const quote = (word: string): string => (/^[\w@%+=:,./${}-]+$/.test(word) ? word : JSON.stringify(word));
   return prefix + words.map(quote).join(' ').replaceAll('%', '%%');

@@ -32,6 +32,8 @@ export interface Unit {
   readonly environment: readonly string[];
   /** The commands of `ExecStartPre`; undefined if systemd is too old to report their prefixes. */
   readonly start_pre: readonly UnitCommand[] | undefined;
+  /** The commands of `ExecReload`, likewise. */
+  readonly reload?: readonly UnitCommand[] | undefined;
   /** The settings in the unit's files that systemd applies, in order. */
   readonly assignments: readonly Assignment[];
 }
@@ -66,8 +68,12 @@ async function askSystemd(unit: string, program: string, ...args: readonly strin
 }
 
 export async function readProperties(name: string): Promise<Properties> {
+  return propertiesIn(await askSystemd(name, 'systemctl', 'show', '--', name));
+}
+
+/** Parses the output of `systemctl show`. */
+export function propertiesIn(text: string): Properties {
   const properties: Record<string, string> = {};
-  const text = await askSystemd(name, 'systemctl', 'show', '--', name);
   for (const [, key = '', value = ''] of text.matchAll(/^(\w+)=(.*)$/gm)) {
     properties[key] = key in properties ? `${properties[key]}\n${value}` : value;
   }
@@ -105,6 +111,7 @@ export async function readUnit(properties: Properties): Promise<Unit> {
     is_privileged: details?.is_privileged === true,
     environment: await exactProperty<string[]>(id, 'Environment'),
     start_pre: await startPreCommands(id).catch(() => undefined),
+    reload: await commandsOf(id, 'ExecReloadEx').catch(() => undefined),
     assignments: await readAssignments(id),
   };
 }

@@ -7,7 +7,7 @@ import { Help, type Command, type Option } from 'commander';
 type Groups = Readonly<Record<string, string>>;
 
 export const COMMAND_GROUPS: Groups = {
-  'Run nodes': 'cluster setup init start done config key',
+  'Run nodes': 'cluster setup restart init start done config key',
   'Monitor a cluster': 'status members',
   'Operate a program (--run)': 'drill move-program exec copy',
   'Back up and restore': 'backup restore recover',

@@ -1,6 +1,8 @@
 /** Shows a plan, obtains the user's consent, and executes it. */
+import { standardError } from '../../cluster/common/output.js';
 import { OptionError } from '../../index.js';
 import { createFiles } from '../derive/files.js';
+import { paragraph } from '../terminal/columns.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print, printed } from '../terminal/print.js';
 import { isYes, Prompt } from '../terminal/prompt.js';
@@ -19,8 +21,18 @@ export function planText(summary: string, steps: readonly Step[]): string {
   ].join('');
 }
 
+export function warn(warning: string | undefined): void {
+  if (warning !== undefined) standardError.write(paragraph(warning, 'WARNING: '));
+}
+
+/** Follows a plan. With `yes`, the user has accepted it and its warning in advance. */
+export async function confirm(warning: string | undefined, yes: boolean): Promise<void> {
+  warn(warning);
+  if (!yes) await requireConsent(`Execute this plan${warning === undefined ? '' : ' despite the warning'}?`);
+}
+
 /** Asks at the terminal, because the standard input may carry the output of `--export`. */
-export async function requireConsent(question = 'Execute this plan?'): Promise<void> {
+async function requireConsent(question: string): Promise<void> {
   const prompt = Prompt.open();
   if (prompt === undefined) {
     throw new OptionError(

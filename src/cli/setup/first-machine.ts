@@ -136,7 +136,7 @@ async function earlierInstallation(
   if (changed !== undefined) {
     throw new CommandFailure(
       `cannot set up ${name}: ${config} exists, and its "${changed.option.name()}" differs from the command line. ` +
-        `Nothing was changed. To change a setting, edit that file and run "systemctl restart paxosd@${name}"`,
+        `Nothing was changed. To change a setting, use --set`,
     );
   }
   const installation = await readInstallation(name, stored.flags);

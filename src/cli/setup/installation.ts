@@ -31,6 +31,11 @@ export interface Installation {
   readonly required_files: readonly string[];
   /** The unit that the node replaces. */
   readonly replaces: string | undefined;
+  /**
+   * The file of `backup-key`. An export has it here and in `required_files`, so that release 0.8.0 ignores it and
+   * asks for the file. An import moves it to `files`.
+   */
+  readonly backup_key?: DerivedFile | undefined;
   /** A risk that the user accepts together with the plan. It is not exported. */
   readonly warning?: string | undefined;
 }

@@ -214,10 +214,12 @@ export async function missingFiles(installation: Installation, flags: StartFlags
   return obstacles;
 }
 
-/** `access.conf` lifts none of the restrictions that hide files. */
+/** `access.conf` and `store.conf` lift none of the restrictions that hide files. */
 function hasTemplateSandbox({ files }: Installation, unit: Properties): boolean {
   const paths = [...files.map(({ path }) => path), ...listIn(unit, 'DropInPaths')];
-  return paths.every((path) => !path.endsWith('.conf') || basename(path) === 'access.conf');
+  return paths.every(
+    (path) => !path.endsWith('.conf') || ['access.conf', 'store.conf'].includes(basename(path)),
+  );
 }
 
 /** The interpreter of a virtual environment is a link, which may lead into a home directory. */

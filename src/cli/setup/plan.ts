@@ -59,6 +59,7 @@ export function planOf(purpose: Purpose, installation: Installation, machine: Ma
   return [
     ...(is_new ? userSteps(installation, machine) : []),
     ...files.map((file): Step => ({ kind: 'file', file })),
+    ...(is_new ? backupKeySteps(installation, machine) : []),
     ...retirementSteps(name, machine.original),
     // An interrupted attempt may have retired the service, but not yet durably.
     ...(is_new && machine.original ? [syncStep([])] : []),
@@ -68,6 +69,13 @@ export function planOf(purpose: Purpose, installation: Installation, machine: Ma
     syncStep(is_new ? installation.directories : []),
     command('systemctl', 'start', '--no-block', unit),
   ];
+}
+
+/** Root creates the file, and the node reads it. One that the user has copied keeps its owner. */
+function backupKeySteps({ backup_key, user }: Installation, { files }: Machine): Step[] {
+  return backup_key === undefined || files.has(backup_key.path)
+    ? []
+    : [command('chown', user, backup_key.path)];
 }
 
 /** A plain `sync` would wait for every file system, while the service is stopped. */
@@ -186,7 +194,7 @@ function serviceObstacles({ name }: Installation, { original, data_directory }: 
     if (is_retired && !is_running) return [];
     return [
       `${id} was put back into use after paxosd@${name} had replaced it, so its files may be newer than the ` +
-        'cluster\'s. See "Returning to the original service" in docs/guides/existing-service.md.',
+        'cluster\'s. See "Removing paxosd by hand" in docs/reference/cluster-commands.md.',
     ];
   }
   const replaceIn = (units: readonly string[]): string =>

@@ -15,7 +15,7 @@ import { splitWords } from '../../process/shell-words.js';
 import type { StartFlags } from '../commands/start.js';
 import { isIncidental } from '../derive/data-directory.js';
 import { pathsFor, type DerivedFile } from '../derive/files.js';
-import { REPLACES } from '../derive/override.js';
+import { replacedUnitIn } from '../derive/override.js';
 import { nameOf } from '../derive/running-process.js';
 import {
   environmentFilesOf,
@@ -57,6 +57,7 @@ export async function readInstallation(name: string, flags: StartFlags): Promise
   const required_files = [...requiredFiles(flags, unit, working_directory), ...evaluated].filter(
     (path) => !paths.includes(path) && (keep === undefined || !isWithin(path, keep)),
   );
+  const backup_key = resolve(working_directory, flags.backupKey ?? '');
   const derived = files.find(({ path }) => path === override)?.text ?? '';
   return {
     name,
@@ -67,7 +68,23 @@ export async function readInstallation(name: string, flags: StartFlags): Promise
       directoriesOf(unit, working_directory, keep).map((path) => describeDirectory(path, user)),
     ),
     required_files,
-    replaces: new RegExp(`^${REPLACES}=(.+)$`, 'm').exec(derived)?.[1],
+    replaces: replacedUnitIn(derived),
+    backup_key: required_files.includes(backup_key) ? await readFile(backup_key) : undefined,
+  };
+}
+
+/** Adds what the other machines can already check, although the first one has installed nothing. */
+export function previewInstallation(installation: Installation, flags: StartFlags): Installation {
+  const { name, files, working_directory } = installation;
+  const { key } = pathsFor(name);
+  if (files.some(({ path }) => path === key)) return installation;
+  const keep = keepDirectoryOf(flags, working_directory);
+  return {
+    ...installation,
+    files: [...files, { path: key, mode: 0o600, text: '', shown: '' }],
+    required_files: requiredFiles(flags, {}, working_directory).filter(
+      (path) => keep === undefined || !isWithin(path, keep),
+    ),
   };
 }
 
@@ -173,9 +190,19 @@ export function decodeInstallation(name: string, text: string): Installation {
         'check that the remote shell prints nothing else',
     );
   }
-  const { files, user, working_directory, directories, required_files, replaces } = document;
-  const hidden = files.map((file) => ({ ...file, shown: '' }));
-  return { name, files: hidden, user, working_directory, directories, required_files, replaces };
+  const { files, user, working_directory, directories, replaces, backup_key } = document;
+  const hidden = [...files, ...(backup_key ? [backup_key] : [])].map((file) => ({ ...file, shown: '' }));
+  const required_files = document.required_files.filter((path) => path !== backup_key?.path);
+  return {
+    name,
+    files: hidden,
+    user,
+    working_directory,
+    directories,
+    required_files,
+    replaces,
+    ...(backup_key && { backup_key }),
+  };
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -199,14 +226,16 @@ function isListOf(value: unknown, isItem: (item: Fields) => boolean): boolean {
 }
 
 function isInstallation(name: string, document: Fields): document is Fields & Installation {
-  const { files, user, working_directory, directories, required_files, replaces } = document;
-  const isFile = ({ path, mode, text }: Fields): boolean =>
-    isPath(path) && belongsTo(name, path) && Number.isInteger(mode) && typeof text === 'string';
+  const { files, user, working_directory, directories, required_files, replaces, backup_key } = document;
+  const isAnyFile = ({ path, mode, text }: Fields): boolean =>
+    isPath(path) && Number.isInteger(mode) && typeof text === 'string';
+  const isFile = (file: Fields): boolean => isAnyFile(file) && belongsTo(name, file['path'] as string);
   const isDirectoryEntry = ({ path, user: owner, group = owner, mode }: Fields): boolean =>
     isPath(path) && isName(owner) && isName(group) && Number.isInteger(mode);
   const { config, key } = pathsFor(name);
   return (
     isListOf(files, isFile) &&
+    (backup_key === undefined || isListOf([backup_key], isAnyFile)) &&
     [config, key].every((needed) => (files as DerivedFile[]).some(({ path }) => path === needed)) &&
     isName(user) &&
     isPath(working_directory) &&

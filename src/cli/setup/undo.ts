@@ -13,7 +13,6 @@
  *   the service may have written them between two attempts.
  * - Nothing is deleted. An interruption at any step leaves a state from which `planOf` continues.
  */
-import { dirname } from 'node:path';
 import { readRecoverySource } from '../../backup/recovery-source.js';
 import { describeError } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
@@ -31,7 +30,7 @@ import { readOriginalUnit, type Machine, type OriginalUnit } from './machine.js'
 import { awaitService, restorationText } from './service-start.js';
 import { runCommand } from './system-command.js';
 
-const WAY_BACK = 'see "Returning to the original service" in docs/guides/existing-service.md';
+const WAY_BACK = 'see "Removing paxosd by hand" in docs/reference/cluster-commands.md';
 
 /** The state of the machine once the node has stopped. */
 export interface Remains {
@@ -59,6 +58,11 @@ export function undoCommands(before: OriginalUnit, remains: Remains, destination
     ...moves(files),
     ['systemctl', 'daemon-reload'],
   ];
+}
+
+/** Returns a new name for the directory that receives the files of a node. */
+export function undoDirectory(name: string): string {
+  return `${pathsFor(name).data}.undone-${new Date().toISOString().replaceAll(/\W|\.\d+Z$/g, '')}`;
 }
 
 export class Undo {
@@ -130,8 +134,7 @@ export class Undo {
     const exists = (path: string): boolean => pathExists(path);
     const original = await readOriginalUnit(id);
     const remains = { original, state: this.#state.filter(exists), files: this.#files.filter(exists) };
-    const time = new Date().toISOString().replaceAll(/\W|\.\d+Z$/g, '');
-    const destination = `${dirname(pathsFor(this.#name).data)}/paxosd-${this.#name}.undone-${time}`;
+    const destination = undoDirectory(this.#name);
     const errors: string[] = [];
     for (const words of undoCommands(this.#original, remains, destination)) {
       await runCommand(words).catch((error: unknown) => errors.push(describeError(error)));

@@ -176,7 +176,8 @@ describeSystems('an existing service under systemd', () => {
     for (const text of expected) expect(output).to.include(text);
     expect(preview + output).not.to.include('hunter2');
     await source.run(`sed -i -e '${edit}' /etc/paxosd/${name}.yaml`);
-    const [on_source, on_others, verify] = output.match(/(^ {2}\S.*\n)+/gm) ?? [];
+    // The override, which precedes the commands, has indented lines too.
+    const [on_source, on_others, verify] = output.match(/(^ {2}\S.*\n)+/gm)?.slice(-3) ?? [];
     await source.run(on_source!);
     await source.until(list(port + PROXY_PORT_OFFSET), 'original');
     await Promise.all(others.map((system) => system.run(on_others!)));

@@ -58,12 +58,10 @@ class Deployment {
 
   /** Follows the guide from the installation of the program to its check. */
   async setUp(): Promise<void> {
-    const [first, ...others] = this.systems;
+    const [first] = this.systems;
     await this.#installProgram();
     const create = guide('--front-mode http').replace(/python3[^']*/, RUN);
-    const join = guide('--import -').trim();
-    expect(await first.run(`${create.trim()} --yes`)).to.include(join);
-    for (const system of others) await system.run(`${join} --yes`);
+    await first.run(`${create.trim()} --yes`);
     expect(await first.run(guide('members --wait'))).to.include('the cluster tolerates 1 failure');
   }
 
@@ -80,7 +78,7 @@ class Deployment {
   }
 
   async healthy(): Promise<void> {
-    await this.systems[0].until(guide('members --wait'), 'the cluster tolerates 1 failure');
+    await this.systems[0].until(guide('members --wait --config'), 'the cluster tolerates 1 failure');
     for (const system of this.systems) await system.until('curl --fail --silent 127.0.0.1:8001/readyz');
   }
 
@@ -114,7 +112,7 @@ describeSystems('the deployment guide under systemd', () => {
     }
   });
 
-  it('sets up each machine with one command, and loses no write in a reboot of each', async () => {
+  it('sets up all machines with one command, and loses no write in a reboot of each', async () => {
     await deployment.setUp();
     await deployment.notes.writeDuring(async () => {
       for (const system of deployment.systems) {

@@ -59,7 +59,7 @@ export const ABORT_TIMEOUT_MS = 2_000;
 type Launch = Pick<
   SupervisedProcessOptions,
   'file' | 'args' | 'pipes' | 'has_input' | 'inherited' | 'namespace'
-> & { readonly user?: User | undefined };
+> & { readonly user?: User | undefined; readonly variables?: Readonly<Record<string, string>> };
 
 /** Called after a command has exited. */
 export type CommandEnd = () => Promise<void>;
@@ -242,10 +242,12 @@ export class Program {
 
   /**
    * Starts a command with the program's environment and working directory, and in its PID namespace if it has
-   * one.
+   * one. As under systemd, `MAINPID` lets the command signal the program. In a namespace that has another pid.
    */
   startCommand(launch: Launch): SupervisedProcess {
-    const command = this.#launch({ ...launch, namespace: this.#current?.namespace });
+    const { pid, namespace } = this.#current ?? {};
+    const has_pid = pid !== undefined && namespace === undefined && !this.#is_pre_start;
+    const command = this.#launch({ ...launch, namespace, variables: has_pid ? { MAINPID: `${pid}` } : {} });
     this.#commands.add(command);
     void command.exited.then(() => this.#commands.delete(command));
     return command;
@@ -257,6 +259,7 @@ export class Program {
       PYTHONUNBUFFERED: '1',
       ...inheritedEnvironment(this.inContext(this.#run)),
       ...launch.user?.env,
+      ...launch.variables,
     };
     const cwd = this.working_directory ?? replacedWorkingDirectory();
     const started = new SupervisedProcess({ ...launch, env, cwd, database: this.#database, log: this.#log });

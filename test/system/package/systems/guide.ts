@@ -1,7 +1,13 @@
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../../../project/docs/markdown.js';
 
-const DEPLOYMENT_PAGES = ['guides/deploy', 'reference/deployment', 'guides/backup', 'guides/operate'];
+const DEPLOYMENT_PAGES = [
+  'guides/deploy',
+  'reference/deployment',
+  'guides/backup',
+  'guides/operate',
+  'reference/cluster-commands',
+];
 
 /** The first code block of the deployment pages that contains `text`. */
 export function guide(text: string, language = 'sh', pages = DEPLOYMENT_PAGES): string {

@@ -51,7 +51,15 @@ export class Notes {
     await this.verify();
   }
 
-  async writeUnverified(event?: (more: () => Promise<void>) => Promise<void>): Promise<void> {
+  writeUnverified(event?: (more: () => Promise<void>) => Promise<void>): Promise<void> {
+    return this.writeUntil(async (more) => {
+      await event?.(more);
+      await more();
+    });
+  }
+
+  /** Writes before and during `event`, which may end the service. */
+  async writeUntil(event: (more: () => Promise<void>) => Promise<unknown>): Promise<void> {
     const writer = new Program('writer', [
       ...this.site.within,
       ...this.client.write(`note-${++this.#writers}`),
@@ -63,8 +71,7 @@ export class Notes {
     };
     try {
       await more();
-      await event?.(more);
-      await more();
+      await event(more);
     } finally {
       await writer.end();
     }

@@ -61,6 +61,10 @@ make_services_img() {
   make_disk "$1" openssh-server radicale redis-server postgresql mosquitto mosquitto-clients nftables
 }
 
+make_cluster_img() {
+  make_disk "$1" openssh-server openssl procps python3 sudo
+}
+
 make_docker_img() {
   make_disk "$1" docker.io
 }

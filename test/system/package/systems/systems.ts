@@ -144,7 +144,10 @@ export class Site {
   }
 
   /** Boots a new system with the address 10.0.0.`number` from a disk of prepare.sh. */
-  async boot(number: number, disk: 'server.img' | 'docker.img' | 'services.img'): Promise<System> {
+  async boot(
+    number: number,
+    disk: 'server.img' | 'docker.img' | 'services.img' | 'cluster.img',
+  ): Promise<System> {
     await this.ready();
     const system = new System(this, `10.0.0.${number}`, this.#holder.pid);
     this.#systems.push(system);

@@ -15,7 +15,7 @@ export type Commands = (start: string, values?: Readonly<Record<string, string>>
 /** The value of `--config` in the guides. */
 export const CONFIG = '/etc/paxosd/notes.yaml';
 
-/** The commands in one section of a guide. */
+/** The commands in one section of a page, whose path starts in docs/guides. */
 export function commandsIn(page: string, heading: string): Commands {
   return (start, values = {}) => {
     const text = section(readText(`docs/guides/${page}`), heading);

@@ -1,11 +1,11 @@
-/** docs/guides/operate.md, "Replacing a failed node", and docs/guides/small-clusters.md. */
+/** docs/reference/cluster-commands.md, "Replacing a member by hand", and docs/guides/small-clusters.md. */
 import { rmSync } from 'node:fs';
 import { FilesMachine } from '../../../support/files-service.js';
 import { commandsIn, CONFIG } from '../harness/manual.js';
 import type { Procedure, Trial } from '../harness/trial.js';
 import { copyDirectory, joinCluster, switchOver } from './steps.js';
 
-const replacement = commandsIn('operate.md', '## Replacing a failed node');
+const replacement = commandsIn('../reference/cluster-commands.md', '### Replacing a member by hand');
 const membership = commandsIn('operate.md', '## Adding and removing members');
 
 /** Waits until the new member votes, and then applies the oracle to its files. */

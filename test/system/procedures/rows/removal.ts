@@ -1,4 +1,4 @@
-/** docs/guides/operate.md, "Removing paxosd". */
+/** docs/reference/cluster-commands.md, "Removing paxosd by hand". */
 import { expect } from 'chai';
 import type { FilesMachine } from '../../../support/files-service.js';
 import { withoutProxy } from '../harness/site.js';

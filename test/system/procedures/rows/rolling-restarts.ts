@@ -122,7 +122,7 @@ export const PATH_CHANGE: Procedure = {
   },
 };
 
-/** docs/guides/operate.md, "Upgrading paxosd". The second run installs the same release again. */
+/** docs/reference/cluster-commands.md, "Upgrading by hand". The second run installs the same release again. */
 export const UPGRADE: Procedure = {
   async prepare(trial) {
     const script = await releasedScript(LAST_RELEASE);

@@ -1,0 +1,78 @@
+/**
+ * `paxosd setup NAME --join … --all`: runs the set-up of the first machine, and then the import on each other one.
+ * Those commands decide everything. This previews them all before it executes the first.
+ */
+import { VERSION, type Address } from '../../../index.js';
+import { paragraph } from '../../terminal/columns.js';
+import { CommandFailure } from '../../terminal/failure.js';
+import { print } from '../../terminal/print.js';
+import { commandLine } from '../../terminal/shell.js';
+import { confirm, warn } from '../execution.js';
+import type { Preview } from '../install.js';
+import type { Machines } from './machines.js';
+import type { RunOptions } from './rolling-restart.js';
+import { errorIn, type MachineShell } from './shell.js';
+import { refuseIfAny } from './survey.js';
+
+/** `--stage` may change between releases. */
+export async function releaseObstacles(shell: MachineShell): Promise<string[]> {
+  const { code, stdout } = await shell.attempt('paxosd --version');
+  if (code === 0 && stdout.trim() === VERSION) return [];
+  const finding = code === 0 ? `It has paxosd ${stdout.trim()}` : 'It has no paxosd';
+  return [`${shell.host}: ${finding}. Install ${VERSION}, the release of this command.`];
+}
+
+export function importCommand(name: string, stage: 'preview' | 'execute'): string {
+  return `paxosd setup ${name} --import - --stage ${stage}`;
+}
+
+/** `words` are the arguments of `paxosd setup` for the first machine. */
+export async function createCluster(
+  machines: Machines,
+  join: readonly Address[],
+  words: readonly string[],
+  { yes }: RunOptions,
+): Promise<void> {
+  const { name } = machines;
+  const operation = `set up ${name}`;
+  const hosts = join.map(({ address }) => address);
+  if (new Set(hosts).size < hosts.length) refuseIfAny(operation, ['--join lists a machine twice.']);
+  await machines.lock(hosts, hosts[0]);
+  const shells = await Promise.all(hosts.map((host) => machines.at(host)));
+  refuseIfAny(operation, (await Promise.all(shells.map(releaseObstacles))).flat());
+  const [first, ...others] = shells as [MachineShell, ...MachineShell[]];
+
+  const command = commandLine(['paxosd', 'setup', ...words]);
+  const { plan, warning, installation } = JSON.parse(
+    await first.run(`${command} --stage preview`),
+  ) as Preview;
+  const plans = [`==> ${first.host} <==\n\n${plan}`];
+  const obstacles: string[] = [];
+  for (const shell of others) {
+    const result = await shell.attempt(importCommand(name, 'preview'), installation);
+    if (result.code === 0) {
+      plans.push(`==> ${shell.host} <==\n\n${(JSON.parse(result.stdout) as Preview).plan}`);
+    } else obstacles.push(`${shell.host}: ${errorIn(result)}`);
+  }
+  refuseIfAny(operation, obstacles);
+  print(plans.join(''));
+  await confirm(warning, yes);
+
+  print(`${first.host}: creating the cluster\n`);
+  let conclusion = await first.run(`${command} --stage execute`);
+  for (const shell of others) {
+    print(`${shell.host}: joining the cluster\n`);
+    const result = await shell.attempt(
+      importCommand(name, 'execute'),
+      await first.run(`paxosd setup ${name} --export`),
+    );
+    if (result.code !== 0) {
+      throw new CommandFailure(
+        `${shell.host}: ${errorIn(result)}\n${paragraph(`The cluster runs on ${first.host}, but not on all machines.`).trimEnd()}`,
+      );
+    }
+    conclusion = result.stdout;
+  }
+  print(conclusion);
+  if (yes) warn(warning);
+}

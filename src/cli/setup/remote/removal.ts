@@ -1,0 +1,238 @@
+/**
+ * `paxosd setup NAME --undo`: stops the cluster, and returns to the original service on the machine that has the
+ * current files.
+ *
+ * Stopped nodes cannot name their members or their primary, so the command first stores a `Removal` on every
+ * machine. A repeated command continues from that.
+ *
+ * Invariants:
+ *
+ * - No node can start, even at a reboot, from before the first one stops.
+ * - The service starts only after `whyNotCurrent` has passed. Otherwise the cluster is started again.
+ * - Moving the primary's data directory commits the removal, and precedes the start of the service.
+ * - Nothing is deleted. The other machines retain their outdated files, and their services stay retired.
+ */
+import { dirname, join } from 'node:path';
+import { markerPath } from '../../../keep/common/reserved-names.js';
+import { possibleStatePaths } from '../../../keep/fs/state-directory.js';
+import { rolePath } from '../../../keep/program/locks/marker.js';
+import { EPOCH_FILE } from '../../../keep/replica/replica.js';
+import { replicaDirectory } from '../../arguments/keep-flags.js';
+import { pathsFor } from '../../derive/files.js';
+import { replacedUnitIn } from '../../derive/override.js';
+import { paragraph } from '../../terminal/columns.js';
+import { CommandFailure } from '../../terminal/failure.js';
+import { print } from '../../terminal/print.js';
+import { commandLine } from '../../terminal/shell.js';
+import { undoDirectory } from '../undo.js';
+import type { Machines } from './machines.js';
+import { writeFiles } from './node-update.js';
+import { whyNotCurrent } from './removal-proof.js';
+import { confirmPlan, waitWhile, type RunOptions } from './rolling-restart.js';
+import type { MachineShell } from './shell.js';
+import { readReport, readUnit, refuseIfAny, survey } from './survey.js';
+
+/** The contents of /etc/paxosd/NAME.removal. */
+interface Removal {
+  /** The hosts of the other members, and those of them that are witnesses. */
+  readonly replicas: readonly string[];
+  readonly witnesses: readonly string[];
+  /** The host that was seen to serve, its epoch, and its replicated directory without links. */
+  readonly primary: string;
+  readonly epoch: number;
+  readonly directory: string;
+  /** The unit that the node has replaced, and the program's ports. */
+  readonly service: string | undefined;
+  readonly ports: readonly number[];
+  /** The directory that receives the node's files on each machine. */
+  readonly destination: string;
+}
+
+export async function removeCluster(machines: Machines, options: RunOptions): Promise<void> {
+  const { name } = machines;
+  const removal = (await interruptedRemoval(machines)) ?? (await newRemoval(machines));
+  const { primary, service, directory, destination } = removal;
+  const source = await machines.at(primary);
+  const replicas = await Promise.all(removal.replicas.map((host) => machines.at(host)));
+  const all = [...replicas, source];
+  const summary =
+    `Stop replicating ${name}, and keep the data in ${directory} on ${primary}. The proxy's ports close, and any ` +
+    'continuous backup ends. Nothing is deleted.';
+  const steps = [
+    ...all.map(({ host }) => `${host}: disable and stop paxosd@${name}`),
+    `${primary}: verify that its files have every acknowledged write`,
+    ...(service === undefined ? [] : [`${primary}: enable and start ${service}`]),
+    `every machine: move the node's configuration and data to ${destination}`,
+  ];
+  await confirmPlan(summary, steps, options);
+
+  const { data, removal: path } = pathsFor(name);
+  if ((await source.attempt(`test -e ${data}`)).code === 0) {
+    for (const shell of all) await writeFiles(shell, [{ path, text: JSON.stringify(removal), mode: 0o600 }]);
+    for (const shell of all) await shell.run(`systemctl disable paxosd@${name}; sync -f /etc`);
+    for (const shell of all) await shell.run(`systemctl stop paxosd@${name}`);
+    await requireCurrent(name, removal, all, source);
+  }
+  print(
+    paragraph(
+      `${primary} has the current files: it was the primary in epoch ${removal.epoch}, and no node has a later one.`,
+    ),
+  );
+  const start =
+    service === undefined
+      ? ''
+      : `systemctl unmask ${commandLine([service])}; systemctl enable --now ${commandLine([service])}`;
+  await source.run(`${moveScript([data, ...possibleStatePaths(directory)], destination)}\n${start}`);
+  const { config, key, backup_key, environment, variables, override } = pathsFor(name);
+  const files = [data, key, backup_key, environment, variables, dirname(override), config];
+  const earlier = [config, environment].map((file) => `${file}.previous`);
+  for (const shell of all) {
+    await shell.run(`${moveScript([...files, ...earlier], destination)}\nsystemctl daemon-reload`);
+  }
+  for (const shell of all) await shell.run(`rm -f ${path}`);
+  await conclude(removal, source, options.timeout_ms);
+}
+
+/** A record is obsolete if every node is enabled, because the cluster may have changed since. */
+async function interruptedRemoval(machines: Machines): Promise<Removal | undefined> {
+  const { name } = machines;
+  const { data, removal: path } = pathsFor(name);
+  const text = await (await machines.contact()).read(path);
+  if (text === undefined) return undefined;
+  const removal = JSON.parse(text) as Removal;
+  const hosts = [...removal.replicas, removal.primary];
+  await machines.lock(hosts);
+  const units = await Promise.all(
+    hosts.map(async (host) => readUnit(await machines.at(host), `paxosd@${name}`)),
+  );
+  if (units.every((unit) => unit['UnitFileState'] === 'enabled')) return undefined;
+  const is_committed = (await (await machines.at(removal.primary)).attempt(`test -e ${data}`)).code !== 0;
+  const running = hosts.filter((_, i) => !['inactive', 'failed'].includes(units[i]?.['ActiveState'] ?? ''));
+  if (is_committed && running.length > 0) {
+    refuseIfAny(`undo ${name}`, [
+      `${removal.primary} has left the cluster, but a node was started on ${running.join(', ')} since, and may have ` +
+        `other writes. Decide which data to keep. For that of ${removal.primary}, stop those nodes and repeat this command.`,
+    ]);
+  }
+  return removal;
+}
+
+async function newRemoval(machines: Machines): Promise<Removal> {
+  const { name } = machines;
+  const { nodes } = await survey(machines);
+  const reports = await Promise.all(nodes.map(readReport));
+  const index = reports.findIndex(
+    ({ status }) => status?.ready === true && status.kept?.runs_on === status.address,
+  );
+  const primary = nodes[index];
+  const kept = reports[index]?.status?.kept;
+  if (primary === undefined || kept?.directory === undefined) {
+    throw new CommandFailure(
+      `cannot undo ${name}: no node is serving a replicated directory, so none is known to have the current files. ` +
+        'Nothing was changed. See "Removing paxosd by hand" in docs/reference/cluster-commands.md',
+    );
+  }
+  const { shell, values } = primary;
+  const others = nodes.filter((node) => node !== primary);
+  const service = replacedUnitIn((await shell.read(pathsFor(name).override)) ?? '');
+  if (service !== undefined && (await readUnit(shell, service))['LoadState'] === 'not-found') {
+    refuseIfAny(`undo ${name}`, [
+      `${shell.host}: ${service} no longer exists. Install it again, or move the program first.`,
+    ]);
+  }
+  return {
+    replicas: others.map((node) => node.shell.host),
+    witnesses: others.filter(({ member }) => member.witness).map((node) => node.shell.host),
+    primary: shell.host,
+    epoch: kept.epoch,
+    directory: (await shell.run(commandLine(['realpath', '-e', kept.directory.path]))).replace(/\n$/, ''),
+    service,
+    ports: (values.get('front') ?? []).flatMap((front) => /=(\d+)$/.exec(front)?.[1] ?? []).map(Number),
+    destination: undoDirectory(name),
+  };
+}
+
+async function requireCurrent(
+  name: string,
+  removal: Removal,
+  all: readonly MachineShell[],
+  source: MachineShell,
+): Promise<void> {
+  const { data, removal: path } = pathsFor(name);
+  const nodes = await Promise.all(
+    all
+      .filter(({ host }) => !removal.witnesses.includes(host))
+      .map(async (shell) => ({
+        host: shell.host,
+        epoch_file: await shell.read(join(replicaDirectory(data), EPOCH_FILE)),
+      })),
+  );
+  // As for the node, the inner state directory takes precedence.
+  const [inner, outer] = possibleStatePaths(removal.directory);
+  const has_inner = (await source.attempt(commandLine(['test', '-e', inner]))).code === 0;
+  const marker = await source.read(markerPath(rolePath(has_inner ? inner : outer)));
+  const doubt = whyNotCurrent(removal.epoch, marker, nodes);
+  if (doubt === undefined) return;
+  for (const shell of all) await shell.run(`systemctl enable --now --no-block paxosd@${name}`);
+  for (const shell of all) await shell.run(`rm -f ${path}`);
+  throw new CommandFailure(
+    `cannot prove that ${source.host} has the current files: ${doubt}. The cluster was started again. ` +
+      'Repeat this command once "paxosd status" shows that it serves',
+  );
+}
+
+function moveScript(paths: readonly string[], destination: string): string {
+  return `install -d -m 700 ${destination}
+    for path in ${commandLine(paths)}; do
+      if [ -e "$path" ]; then mv --backup=numbered --target-directory ${destination} "$path"; fi
+    done
+    sync -f /etc /var/lib`;
+}
+
+async function conclude(removal: Removal, source: MachineShell, timeout_ms: number): Promise<void> {
+  const { service, ports, primary, replicas, directory, destination } = removal;
+  const outdated =
+    replicas.length === 0 ? '' : ` Do not use the files on ${replicas.join(', ')}, which may be outdated.`;
+  const rest = `${outdated} The nodes' files, including any that they had set aside on ${primary}, are in ${destination}.`;
+  if (service === undefined) {
+    print(paragraph(`Start the program on ${primary}, with its data in ${directory}.${rest}`));
+    return;
+  }
+  if (!(await awaitService(source, service, ports, timeout_ms))) {
+    throw new CommandFailure(
+      `the cluster was removed, but ${service} does not serve on ${primary}. See "journalctl -u ${service}" there.${rest}`,
+    );
+  }
+  print(
+    paragraph(
+      `${service} runs on ${primary}, and listens on port ${ports.join(', ')}. Point its clients there.${rest}`,
+    ),
+  );
+}
+
+/** Resolves to whether the service has come to listen on all `ports`. */
+async function awaitService(
+  shell: MachineShell,
+  service: string,
+  ports: readonly number[],
+  timeout_ms: number,
+): Promise<boolean> {
+  let is_serving = false;
+  await waitWhile(async () => {
+    const { ActiveState: state = '' } = await readUnit(shell, service);
+    const listening = listeningPortsIn(await shell.run('cat /proc/net/tcp*'));
+    is_serving = state === 'active' && ports.every((port) => listening.includes(port));
+    const has_stopped = state === 'failed' || state === 'inactive';
+    return is_serving || has_stopped
+      ? undefined
+      : `${service} does not listen on port ${ports.join(', ')} yet.`;
+  }, timeout_ms);
+  return is_serving;
+}
+
+/** Parses the tables /proc/net/tcp and tcp6, in which the state 0A means listening. */
+function listeningPortsIn(tables: string): number[] {
+  return [...tables.matchAll(/^ *\d+: \w+:(\w{4}) \S+ 0A /gm)].map(([, port = '']) =>
+    Number.parseInt(port, 16),
+  );
+}

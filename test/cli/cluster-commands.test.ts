@@ -1,0 +1,197 @@
+import { spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { expect } from 'chai';
+import { nodeOptions } from '../../src/cli/config/config-flag.js';
+import { createProgram } from '../../src/cli/program.js';
+import { parseBackupRequest, withCredentials } from '../../src/cli/setup/remote/backup.js';
+import { editSettings } from '../../src/cli/setup/remote/config-edit.js';
+import { parseLogin } from '../../src/cli/setup/remote/machines.js';
+import { whyNotCurrent } from '../../src/cli/setup/remote/removal-proof.js';
+import { addressEdits, parseReplacement, planReplacement } from '../../src/cli/setup/remote/replacement.js';
+import { parseEdits, patternObstacles } from '../../src/cli/setup/remote/settings.js';
+import { MachineShell } from '../../src/cli/setup/remote/shell.js';
+import { valuesIn } from '../../src/cli/setup/remote/survey.js';
+import type { MemberList, MemberStatus } from '../../src/cluster/members/member-list.js';
+import { run, useSandbox } from './support.js';
+
+/** test/system/package/cluster-commands.test.ts runs the commands on machines with systemd and sshd. */
+
+const mapOf = (values: Record<string, string[]>): Map<string, string[]> => new Map(Object.entries(values));
+
+describe('the commands for a whole cluster', function () {
+  this.timeout(60_000);
+  const { path } = useSandbox();
+
+  describe('edit a configuration', () => {
+    const TEXT = `# About the file.
+
+# The program.
+run: python3 notes.py # Needs Python.
+pre-start: migrate # unless set again
+keep_ignore:
+  - cache # Rebuilt at the start.
+  - tmp
+
+# A weak machine.
+last-resort: true
+`;
+
+    it('without losing another setting or a comment', async () => {
+      const edits = mapOf({
+        run: ['a: "b" # c'],
+        'keep-ignore': [],
+        front: ['[::]:80=8000', '22=2222'],
+        'pre-start': ['true'],
+      });
+      const text = await editSettings(TEXT, edits);
+      edits.delete('keep-ignore');
+      expect(await valuesIn(text, '')).to.eql(new Map([...edits, ['last-resort', ['true']]]));
+      expect(text.match(/# [A-Z].*/g)).to.have.members(TEXT.match(/# [A-Z].*/g)!);
+      expect(text).to.include('# A weak machine.\nlast-resort: true\n').and.not.include('unless set again');
+    });
+
+    it('and retain the comment of a last setting that they remove', async () => {
+      expect(await editSettings(TEXT, mapOf({ 'last-resort': [] })))
+        .to.include('# A weak machine.')
+        .and.not.include('last-resort');
+    });
+
+    it('only if it lacks the values', async () => {
+      expect(await editSettings(TEXT, mapOf({ 'keep-ignore': ['cache', 'tmp'], absent: [] }))).to.equal(TEXT);
+    });
+  });
+
+  it('refuse a setting that is unknown, invalid, or not for all machines', () => {
+    const options = nodeOptions(createProgram());
+    for (const [assignments, removals, message] of [
+      [['idle'], [], 'expected SETTING=VALUE'],
+      [['idle-m=1'], [], 'did you mean idle-ms'],
+      [[], ['idle-m'], 'did you mean idle-ms'],
+      [['idle-ms=soon'], [], 'is invalid'],
+      [['run=a', 'run=b'], [], 'run'],
+      [['run=a'], ['run'], 'also in --unset'],
+      [['last-resort=true'], [], 'describes one machine'],
+      [['keep=/srv/other/'], [], 'Moving the directory'],
+      [[], ['key'], 'reject each other'],
+      [[], ['http'], 'needs it'],
+    ] as const) {
+      expect(() => parseEdits(assignments, removals, options)).to.throw(message);
+    }
+    const edits = parseEdits(['keep-ignore=a', 'keep-ignore=b=c'], ['http-requests'], options);
+    expect(edits).to.eql(mapOf({ 'keep-ignore': ['a', 'b=c'], 'http-requests': [] }));
+    expect(patternObstacles(mapOf({ 'keep-ignore': ['a'] }), edits)).to.eql([]);
+    expect(patternObstacles(mapOf({ 'keep-ignore': ['d'] }), edits)).to.have.length(1);
+  });
+
+  it('refuse flags that do not belong together, and a host that ssh would take for an option', async () => {
+    expect((await run('setup', 'shop', '--undo', '--set', 'idle-ms=1')).stderr).to.include(
+      'cannot be used with',
+    );
+    expect((await run('setup', 'shop', '--export', '--ssh', 'a')).stderr).to.include(
+      'only to the whole cluster',
+    );
+    expect(() => parseLogin('-v')).to.throw('expected HOST');
+    expect(parseLogin('admin@db-1')).to.eql({ user: 'admin', host: 'db-1' });
+  });
+
+  it("replace only the credentials in a node's variables", () => {
+    const env = { PAXOSD_S3_ACCESS_KEY_ID: 'id', PAXOSD_S3_SECRET_ACCESS_KEY: 'a$b' };
+    const credentials = parseBackupRequest('s3://bucket/shop', env).credentials!;
+    const text = withCredentials('PAXOSD_S3_SESSION_TOKEN=old\nMODE=test', credentials);
+    expect(text).to.equal('MODE=test\nPAXOSD_S3_ACCESS_KEY_ID="id"\nPAXOSD_S3_SECRET_ACCESS_KEY="a\\$b"\n');
+    expect(withCredentials(text, credentials)).to.equal(text);
+    expect(() => parseBackupRequest('s3://bucket/shop', { PAXOSD_S3_ACCESS_KEY_ID: 'id' })).to.throw(
+      'set both',
+    );
+    expect(() => parseBackupRequest('/mnt/backup', env)).to.throw('expected s3://');
+  });
+
+  describe('replace a member', () => {
+    const LOST = { address: 'b:7001', presence: 'silent' } as const;
+    const plan = (text: string, has_data: boolean, ...others: Partial<MemberStatus>[]): unknown => {
+      const members = [{ address: 'a:7001' }, ...others].map((member, i) => ({
+        id: i + 1,
+        role: 'voter',
+        presence: 'here',
+        ...member,
+      }));
+      const result = planReplacement(
+        { leader: 1, members } as unknown as MemberList,
+        parseReplacement(text),
+        has_data,
+      );
+      return typeof result === 'string' ? result : [result.lost?.id, result.address];
+    };
+
+    it('that is lost, even if a pair has demoted it', () => {
+      expect(plan('b=c', false, LOST)).to.eql([2, 'c:7001']);
+      expect(plan('b', false, { ...LOST, role: 'joining', demoted: true })).to.eql([2, 'b:7001']);
+    });
+
+    it('only once', () => {
+      expect(plan('b', false, LOST, { address: 'b:7001', role: 'joining' })).to.eql([undefined, 'b:7001']);
+      expect(plan('b=c', true, { address: 'c:7001' })).to.eql([undefined, 'c:7001']);
+    });
+
+    it('but none that runs or has its disk', () => {
+      expect(plan('b=c', false, { address: 'b:7001' })).to.include('is running');
+      expect(plan('b', true, LOST)).to.include('has the data directory');
+      expect(plan('b=a', true, LOST)).to.include('already has a member');
+      expect(plan('x', false, LOST)).to.include('No member is at x');
+      expect(() => parseReplacement('b:7001')).to.throw('without ports');
+    });
+
+    it('also in the address of the proxy', () => {
+      const values = mapOf({ join: ['a:7001,b:7001'], front: ['b:80=80', 'bb:22=22'] });
+      expect(addressEdits(values, parseReplacement('b=c'), 'c:7001')).to.eql(
+        mapOf({ join: ['a:7001', 'c:7001'], front: ['c:80=80', 'bb:22=22'] }),
+      );
+    });
+  });
+
+  it("take a primary's files as current only after its orderly stop in the last epoch", () => {
+    const doubt = (marker: string | undefined, ...files: (string | undefined)[]): string | undefined =>
+      whyNotCurrent(
+        2,
+        marker,
+        files.map((epoch_file) => ({ host: 'a', epoch_file })),
+      );
+    const stopped = '{"state":"stopped","epoch":2}';
+    expect(doubt(stopped, '{"epoch":2}', '{"epoch":1}')).to.equal(undefined);
+    expect(doubt(stopped, '{"epoch":2}', '{"epoch":3}')).to.include('has moved');
+    for (const file of [undefined, '', 'null', '{}']) expect(doubt(stopped, file)).to.include('no record');
+    for (const marker of [undefined, '', stopped.replace('2', '1'), stopped.replace('stopped', 'running')]) {
+      expect(doubt(marker, '{"epoch":2}')).to.include('orderly stop');
+    }
+  });
+
+  describe('use a shell', () => {
+    const open = (prologue = ''): MachineShell =>
+      new MachineShell(
+        'a',
+        spawn('sh', { cwd: path() }),
+        `work=$PWD; printf 'a login script'\n${prologue}\n`,
+      );
+
+    it('that returns the result of each script, and passes its input unchanged', async () => {
+      const shell = open();
+      const input = `'"$(x)\n\\ é`;
+      expect(await shell.attempt(`cat; echo 'it failed' >&2; false; echo more`, input)).to.eql({
+        code: 1,
+        stdout: input,
+        stderr: 'it failed\n',
+      });
+      await shell.run(': > empty');
+      expect([await shell.read(path('empty')), await shell.read(path('absent'))]).to.eql(['', undefined]);
+      await shell.close();
+    });
+
+    it('that names the machine and the cause if it ends', async () => {
+      const shell = open('echo "Permission denied" >&2; exit 255');
+      expect(await shell.run('touch file').catch(String)).to.include(
+        'cannot run commands on a: Permission denied',
+      );
+      expect(existsSync(path('file'))).to.equal(false);
+    });
+  });
+});
