@@ -80,7 +80,7 @@ async function write(servers: readonly string[]): Promise<number | undefined> {
   } catch {
     return undefined;
   } finally {
-    await client.close();
+    client.close();
   }
 }
 
