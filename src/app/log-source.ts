@@ -6,7 +6,7 @@ import type { StoredEntry } from '../core/types/record.js';
 import { lookUpRequest } from '../core/collections/sessions.js';
 import type { AgentState } from '../core/state/state.js';
 import type { Journal } from '../journal/journal.js';
-import type { AppSource, ReadLimit } from '../net/log/app-stream.js';
+import type { AppSource, ReadLimit } from './stream/app-stream.js';
 import { MessageWriter } from '../wire/bytes/message-writer.js';
 import { RelayedLines } from '../wire/bytes/relay.js';
 

@@ -2,7 +2,7 @@ import { entry as entryOf, type Entry } from '../core/types/ids.js';
 import type { PendingAction } from '../core/types/pending-action.js';
 import { systemEntryOf } from '../core/types/system-entry.js';
 import type { StoredEntry } from '../core/types/record.js';
-import type { LoadFile } from '../net/log/app-files.js';
+import type { LoadFile } from '../snapshots/load-file.js';
 import { differenceAt, type Difference } from '../app/runtime/divergence/response-check.js';
 
 /** The result of saving an application's state and loading it into a new process. */

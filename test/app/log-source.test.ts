@@ -5,7 +5,7 @@ import { entry, round } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
 import type { JournalRecord } from '../../src/core/types/record.js';
 import type { AgentState } from '../../src/core/state/state.js';
-import type { AppSource } from '../../src/net/log/app-stream.js';
+import type { AppSource } from '../../src/app/stream/app-stream.js';
 import { logSource } from '../../src/app/log-source.js';
 import { decodeMessage } from '../../src/wire/codec/codec.js';
 import { accepted, AGENTS, learnt, MEMBERS, newDisk, Opened, SELF } from '../journal/support.js';

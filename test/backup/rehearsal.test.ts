@@ -9,7 +9,7 @@ import { decreeOf, type Decree } from '../../src/core/types/decree.js';
 import { JournalSummaryBuilder } from '../../src/core/types/journal-summary.js';
 import { agentIndex, clientId, entry, requestNumber, round } from '../../src/core/types/ids.js';
 import { decreeOfSystemEntry } from '../../src/core/types/system-entry.js';
-import { PendingActions } from '../../src/net/log/pending-actions.js';
+import { PendingActions } from '../../src/app/stream/pending-actions.js';
 import { disk } from '../../src/journal/storage.js';
 import { appPath, nameOf, nodePath, snapshotsPath, writeNodePart } from '../../src/snapshots/files.js';
 import { addresses, config } from '../support/make.js';

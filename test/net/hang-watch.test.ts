@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { entry, readTicket, type Entry } from '../../src/core/types/ids.js';
-import type { SentRead } from '../../src/net/log/app-reads.js';
-import { HangWatch, type ConnectedStep } from '../../src/net/log/hang-watch.js';
+import type { SentRead } from '../../src/app/stream/app-reads.js';
+import { HangWatch, type ConnectedStep } from '../../src/app/stream/hang-watch.js';
 
 function setUp() {
   const stream = { first_unanswered: entry(3) as Entry | undefined, next: entry(9) };

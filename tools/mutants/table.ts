@@ -462,7 +462,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   time_goes_back: [
     'An application receives the last logged time instead of the highest.',
-    ['net/log/log-time', 'Math.max(this.entry_ms, time_ms', '$on ? time_ms : $&'],
+    ['app/stream/log-time', 'Math.max(this.entry_ms, time_ms', '$on ? time_ms : $&'],
   ],
   own_clock_believed: [
     'A leader logs the time of its own clock.',
@@ -471,23 +471,23 @@ export const PROTOCOL_MUTANTS = {
   time_not_saved: ['A snapshot omits the time.', ['core/safety/installation', '&& { time_ms', '&& !$on $&']],
   own_entry_counts_twice: [
     'An alarm stays pending after it has fired.',
-    ['net/log/pending-actions', 'this.#close(of); return { value: action.value }', 'if (!$on) $&'],
+    ['app/stream/pending-actions', 'this.#close(of); return { value: action.value }', 'if (!$on) $&'],
   ],
   rings_early: [
     'An alarm entry takes effect regardless of the time.',
-    ['net/log/pending-actions', 'is_due =', '$& $on ||'],
+    ['app/stream/pending-actions', 'is_due =', '$& $on ||'],
   ],
   due_before_answers: [
     'An alarm is delivered before the application has responded to all earlier entries.',
-    ['net/log/app-stream', 'if (this.is_settled', '$& || $on'],
+    ['app/stream/app-stream', 'if (this.is_settled', '$& || $on'],
   ],
   wishes_not_saved: [
     "Pending alarms and calls are not saved with the application's state.",
-    ['net/log/app-stream', 'this.pending_actions.stored', '$on ? [] : $&'],
+    ['app/stream/app-stream', 'this.pending_actions.stored', '$on ? [] : $&'],
   ],
   silent_entries_unanswered: [
     'Responses that no client waits for are not requested again, although they scheduled actions.',
-    ['net/log/app-stream', 'may_be_silent =', '$& $on ||'],
+    ['app/stream/app-stream', 'may_be_silent =', '$& $on ||'],
   ],
   claims_unarmed: [
     'A voter uses a claim before it has applied the arming entry.',

@@ -1,5 +1,5 @@
 import type { Entry } from '../../core/types/ids.js';
-import type { AppProblem } from '../../net/log/app-problem.js';
+import type { AppProblem } from '../stream/app-problem.js';
 
 /**
  * Decides which application failures make the leader step down. An application that has exited, or has not

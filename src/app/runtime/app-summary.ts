@@ -1,7 +1,7 @@
 import type { Entry } from '../../core/types/ids.js';
 import type { AppStatus } from './runner/app-process.js';
 import { describeWait } from './runner/step-watch.js';
-import type { LogReaders } from '../../net/log/app-readers.js';
+import type { LogReaders } from '../stream/app-readers.js';
 import type { Comparisons } from './divergence/standby.js';
 import { suggesting, type Condition } from '../../cluster/common/condition.js';
 

@@ -4,10 +4,10 @@ import type { Value } from '../../core/types/value.js';
 import { MessageType } from '../../core/types/message.js';
 import type { AppClientCallbacks } from './runner/app-run.js';
 import type { ClientConnection, ClientMessage } from '../../net/clients/client-connection.js';
-import { READ_AHEAD_BYTES, SHORT_READ_AHEAD_ENTRIES } from '../../net/log/log-stream.js';
+import { READ_AHEAD_BYTES, SHORT_READ_AHEAD_ENTRIES } from '../stream/log-stream.js';
 import { CatchUpThrottle } from '../../net/log/catch-up-throttle.js';
 import { limitedLog, type Log } from '../../common/logging.js';
-import type { ReaderCallbacks } from '../../net/log/registered-app.js';
+import type { ReaderCallbacks } from '../stream/registered-app.js';
 
 /** The part of the driver that the application uses. */
 export interface Dispatcher {

@@ -3,7 +3,7 @@ import type { AppRead } from '../../core/types/effect.js';
 import type { Entry } from '../../core/types/ids.js';
 import type { InvalidResponse } from '../../core/types/invalid-response.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
-import type { PendingActions } from '../../net/log/pending-actions.js';
+import type { PendingActions } from '../stream/pending-actions.js';
 import { progressCondition, summaryOfConnection, type AppSummary } from './app-summary.js';
 import { Application } from './application.js';
 

@@ -4,7 +4,7 @@ import type { Entry } from '../../core/types/ids.js';
 import { isAlarm } from '../../core/types/pending-action.js';
 import { decreeOfSystemEntry, type SystemEntry } from '../../core/types/system-entry.js';
 import type { After } from '../../driver/ports.js';
-import { deadlineOf, type PendingActions } from '../../net/log/pending-actions.js';
+import { deadlineOf, type PendingActions } from '../stream/pending-actions.js';
 import { Durations } from '../../common/durations.js';
 import { NO_ALARMS, type AlarmsStatus } from './format.js';
 

@@ -32,7 +32,7 @@ import {
   type SystemEntry,
 } from '../../core/types/system-entry.js';
 import type { Log } from '../../common/logging.js';
-import { FRESH_MS, type TimeSource } from '../../net/log/log-time.js';
+import { FRESH_MS, type TimeSource } from '../stream/log-time.js';
 import { classify } from '../common/evidence.js';
 import { ClusterClock, VALID_MS } from './cluster-clock.js';
 

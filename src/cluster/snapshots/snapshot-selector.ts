@@ -1,6 +1,6 @@
 import type { Entry } from '../../core/types/ids.js';
 import type { Log } from '../../common/logging.js';
-import type { LoadFile } from '../../net/log/app-files.js';
+import type { LoadFile } from '../../snapshots/load-file.js';
 import { stateBytes, type Loadable, type Snapshots } from '../../snapshots/snapshots.js';
 import type { SnapshotRepair } from './snapshot-repair.js';
 

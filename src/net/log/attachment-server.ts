@@ -1,7 +1,7 @@
 import { describeError } from '../../common/errors.js';
 import { printable } from '../../common/logging.js';
 import { MessageType, type ClientApp, type Message } from '../../core/types/message.js';
-import type { ReaderConnection } from './app-readers.js';
+import type { ReaderConnection } from './stream-sink.js';
 
 /** The `snapshot` of a ClientApp that requests the attachment named in `objects` (spec.md, "Attachments"). */
 export const ATTACHMENT_REQUEST = 'attachment';

@@ -1,3 +1,6 @@
+import type { Request } from '../../core/types/decree.js';
+import type { ErrorCode } from '../../core/types/errors.js';
+import type { ConnectionId } from '../../core/types/ids.js';
 import type { Message } from '../../core/types/message.js';
 
 /** The destination of a stream: a real or simulated connection. */
@@ -11,4 +14,16 @@ export interface StreamSink {
   flush(): void;
   /** Calls back once when the buffer has drained, unless the reader disconnects first. */
   onDrain(listener: () => void): void;
+}
+
+/** A connection that can receive a log stream. `ClientConnection` implements it. */
+export interface ReaderConnection extends StreamSink {
+  readonly id: ConnectionId;
+  readonly remote: string;
+  /** False if the client may only read the log. */
+  readonly may_be_app?: boolean;
+  /** Sends an Error. The connection stays open. */
+  refuse(code: ErrorCode, text: string, request: Request): void;
+  /** Flushes queued output and closes. */
+  close(): void;
 }

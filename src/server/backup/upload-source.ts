@@ -7,7 +7,7 @@ import { entry as entryOf } from '../../core/types/ids.js';
 import { barrierEntry, hashCovering, hashOfBarrier, WINDOW_ENTRIES } from '../../core/types/log-hashes.js';
 import { writeMembership } from '../../core/types/membership.js';
 import type { Identity } from '../../journal/identity.js';
-import type { AppSource } from '../../net/log/app-stream.js';
+import type { AppSource } from '../../app/stream/app-stream.js';
 import { listOf } from '../../cluster/common/member-lists.js';
 import type { AgentOptions } from '../../cluster/common/options.js';
 import { randomHex } from '../../cluster/common/platform.js';

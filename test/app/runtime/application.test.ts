@@ -12,7 +12,7 @@ import type { ClientConnection } from '../../../src/net/clients/client-listener.
 import type { Application } from '../../../src/app/runtime/application.js';
 import { newApplication } from '../../../src/app/runtime/open-application.js';
 import type { Dispatcher } from '../../../src/app/runtime/dispatcher.js';
-import { MemoryLog } from '../../net/app-source.js';
+import { MemoryLog } from '../stream/app-source.js';
 import type { Event } from '../../../src/core/types/event.js';
 import type { AppProcessCallbacks } from '../../../src/app/runtime/runner/app-process.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';

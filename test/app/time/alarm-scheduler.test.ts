@@ -2,7 +2,7 @@ import { expect } from 'chai';
 
 import { entry, round, type Entry } from '../../../src/core/types/ids.js';
 import { systemEntryOf } from '../../../src/core/types/system-entry.js';
-import { PendingActions } from '../../../src/net/log/pending-actions.js';
+import { PendingActions } from '../../../src/app/stream/pending-actions.js';
 import { AlarmScheduler } from '../../../src/app/time/alarm-scheduler.js';
 import { Schedule } from '../../system/simulator/world/schedule.js';
 

@@ -20,7 +20,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   net: ['core', 'common', 'keys', 'wire'],
   'object-store': ['common', 'process'],
   cluster: ['core', 'common', 'process', 'keys', 'journal', 'snapshots', 'driver', 'net', 'object-store'],
-  app: ['core', 'common', 'process', 'wire', 'journal', 'driver', 'net', 'cluster'],
+  app: ['core', 'common', 'process', 'wire', 'journal', 'snapshots', 'driver', 'net', 'cluster'],
   server: [
     'core',
     'common',
@@ -87,7 +87,7 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/wire': ['codec', 'bytes', 'stream'],
   'src/cluster': ['common', 'members', 'tiebreaker', 'snapshots'],
-  'src/app': ['common', 'time', 'runtime', 'upgrade', 'calls'],
+  'src/app': ['common', 'stream', 'time', 'runtime', 'upgrade', 'calls'],
   'src/server': ['backup', 'monitoring', 'http', 'recorder'],
   'src/pages': ['common', 'live'],
   'tools/conform': ['common', 'harness', 'clients', 'apps', 'agents'],

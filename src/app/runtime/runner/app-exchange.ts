@@ -4,7 +4,7 @@ import { chmod, copyFile, mkdir, mkdtemp, realpath, rename, rm, stat } from 'nod
 import { dirname, join, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { userNumber } from '../../../process/owner.js';
-import type { LoadFile } from '../../../net/log/app-files.js';
+import type { LoadFile } from '../../../snapshots/load-file.js';
 import type { SnapshotSelector } from '../../../cluster/snapshots/snapshot-selector.js';
 import { temporaryDirectory } from '../../../common/utilities.js';
 

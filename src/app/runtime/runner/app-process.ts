@@ -32,11 +32,12 @@ import {
 import { describeWait, isStartStep, StepWatch, type Step, type Wait, type WaitTimes } from './step-watch.js';
 import { DEFAULT_START_TIMEOUT_MS } from '../../../cluster/common/options.js';
 import { durationText } from '../../../core/types/duration.js';
-import { SaveError, type LoadFile } from '../../../net/log/app-files.js';
-import { APP_HANG_MS, MAX_REASON_LENGTH } from '../../../net/log/registered-app.js';
-import type { AppProblem } from '../../../net/log/app-problem.js';
-import type { AppSource, Suspects } from '../../../net/log/app-stream.js';
-import type { PendingActions } from '../../../net/log/pending-actions.js';
+import { SaveError } from '../../stream/app-files.js';
+import type { LoadFile } from '../../../snapshots/load-file.js';
+import { APP_HANG_MS, MAX_REASON_LENGTH } from '../../stream/registered-app.js';
+import type { AppProblem } from '../../stream/app-problem.js';
+import type { AppSource, Suspects } from '../../stream/app-stream.js';
+import type { PendingActions } from '../../stream/pending-actions.js';
 import { limitedLog, printable, type Log } from '../../../common/logging.js';
 import type { After } from '../../../driver/ports.js';
 import type { Value } from '../../../core/types/value.js';

@@ -31,14 +31,14 @@ import {
   type CommandOptions,
 } from '../../../process/app-command.js';
 import type { VersionWatch } from './version-watch.js';
-import { LogReaders } from '../../../net/log/app-readers.js';
+import { LogReaders } from '../../stream/app-readers.js';
 import type { Wait } from './step-watch.js';
 import { watchActivity } from '../../../process/activity.js';
-import type { ConnectedStep } from '../../../net/log/hang-watch.js';
-import type { ReaderCallbacks } from '../../../net/log/registered-app.js';
-import { refusal } from '../../../net/log/app-problem.js';
-import type { LoadFile } from '../../../net/log/app-files.js';
-import type { AppSource, Suspects } from '../../../net/log/app-stream.js';
+import type { ConnectedStep } from '../../stream/hang-watch.js';
+import type { ReaderCallbacks } from '../../stream/registered-app.js';
+import { refusal } from '../../stream/app-problem.js';
+import type { LoadFile } from '../../../snapshots/load-file.js';
+import type { AppSource, Suspects } from '../../stream/app-stream.js';
 import type {
   ClientConnection,
   ClientMessage,

@@ -13,7 +13,7 @@
  * Time is counted in polls, so a pause of the whole machine is not held against the application.
  */
 import type { After } from '../../../driver/ports.js';
-import type { ConnectedStep } from '../../../net/log/hang-watch.js';
+import type { ConnectedStep } from '../../stream/hang-watch.js';
 
 /** `register` lasts from the connection to ClientApp, and `reconnect` follows a closed connection. */
 export type Step = 'connect' | 'register' | 'reconnect' | ConnectedStep['step'] | 'exit';

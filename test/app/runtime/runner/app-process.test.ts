@@ -10,9 +10,9 @@ import { clientId, entry, requestNumber } from '../../../../src/core/types/ids.j
 import { MessageType } from '../../../../src/core/types/message.js';
 import { textOf } from '../../../../src/core/types/value.js';
 import { AppProcess, type AppProcessTiming } from '../../../../src/app/runtime/runner/app-process.js';
-import type { LoadFile } from '../../../../src/net/log/app-files.js';
-import type { AppProblem } from '../../../../src/net/log/app-problem.js';
-import { MemoryLog, signal } from '../../../net/app-source.js';
+import type { LoadFile } from '../../../../src/snapshots/load-file.js';
+import type { AppProblem } from '../../../../src/app/stream/app-problem.js';
+import { MemoryLog, signal } from '../../stream/app-source.js';
 import { writePrograms } from './app-programs.js';
 import { urlOf } from '../../../support/project.js';
 

@@ -6,7 +6,7 @@ import { VersionWatch } from '../../../../src/app/runtime/runner/version-watch.j
 import { useTempDirectory } from '../../../support/temp-directory.js';
 import { writePrograms } from './app-programs.js';
 import { textOf } from '../../../../src/core/types/value.js';
-import { MemoryLog, signal } from '../../../net/app-source.js';
+import { MemoryLog, signal } from '../../stream/app-source.js';
 
 describe('the version of a running application', () => {
   const directory = useTempDirectory();

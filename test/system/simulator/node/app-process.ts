@@ -3,19 +3,20 @@ import type { PendingAction } from '../../../../src/core/types/pending-action.js
 import { entry as entryOf, type Entry, type ReadTicket } from '../../../../src/core/types/ids.js';
 import { MessageType, type LogResponse } from '../../../../src/core/types/message.js';
 import { textOf } from '../../../../src/core/types/value.js';
-import { AppFiles, type LoadFile } from '../../../../src/net/log/app-files.js';
-import { AppReads, passOn } from '../../../../src/net/log/app-reads.js';
+import { AppFiles } from '../../../../src/app/stream/app-files.js';
+import type { LoadFile } from '../../../../src/snapshots/load-file.js';
+import { AppReads, passOn } from '../../../../src/app/stream/app-reads.js';
 import {
   AppStream,
   MAX_UNANSWERED_ENTRIES,
   type AnswerVerdict,
   type AppSource,
-} from '../../../../src/net/log/app-stream.js';
-import { HangWatch, type ConnectedStep } from '../../../../src/net/log/hang-watch.js';
+} from '../../../../src/app/stream/app-stream.js';
+import { HangWatch, type ConnectedStep } from '../../../../src/app/stream/hang-watch.js';
 import type { After } from '../../../../src/driver/ports.js';
 import type { AppStep } from '../world/plan.js';
-import { LogTime } from '../../../../src/net/log/log-time.js';
-import { digestOfActions, type PendingActions } from '../../../../src/net/log/pending-actions.js';
+import { LogTime } from '../../../../src/app/stream/log-time.js';
+import { digestOfActions, type PendingActions } from '../../../../src/app/stream/pending-actions.js';
 import { Program, alarmsOf, requestsCall, type Rules } from '../checkers/program.js';
 import { mustHold, SimulationFailure } from '../report/failure.js';
 import type { Core, Process } from './process.js';

@@ -3,7 +3,7 @@ import type { AgentIndex } from '../../../../src/core/types/ids.js';
 import type { AgentState } from '../../../../src/core/state/state.js';
 import type { Driver } from '../../../../src/driver/driver.js';
 import type { Watches } from '../../../../src/driver/watches.js';
-import type { TimeSource } from '../../../../src/net/log/log-time.js';
+import type { TimeSource } from '../../../../src/app/stream/log-time.js';
 import type { Disk } from '../world/disk.js';
 import type { World } from '../world/world.js';
 

@@ -1,13 +1,17 @@
-import type { LoggedTime } from '../../src/core/state/learner-state.js';
-import { decreeOfConfiguration, VERSIONS_FORMAT } from '../../src/core/types/configuration.js';
-import { NO_OP, type Decree } from '../../src/core/types/decree.js';
-import { clientId, entry, requestNumber, round, type Entry } from '../../src/core/types/ids.js';
-import { MessageType, type LogResponse } from '../../src/core/types/message.js';
-import { decreeOfSystemEntry, systemEntryOf, type SystemEntry } from '../../src/core/types/system-entry.js';
-import type { StoredEntry } from '../../src/core/types/record.js';
-import type { AppSource, LogLines, ReadLimit } from '../../src/net/log/app-stream.js';
-import type { TimeSource } from '../../src/net/log/log-time.js';
-import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
+import type { LoggedTime } from '../../../src/core/state/learner-state.js';
+import { decreeOfConfiguration, VERSIONS_FORMAT } from '../../../src/core/types/configuration.js';
+import { NO_OP, type Decree } from '../../../src/core/types/decree.js';
+import { clientId, entry, requestNumber, round, type Entry } from '../../../src/core/types/ids.js';
+import { MessageType, type LogResponse } from '../../../src/core/types/message.js';
+import {
+  decreeOfSystemEntry,
+  systemEntryOf,
+  type SystemEntry,
+} from '../../../src/core/types/system-entry.js';
+import type { StoredEntry } from '../../../src/core/types/record.js';
+import type { AppSource, LogLines, ReadLimit } from '../../../src/app/stream/app-stream.js';
+import type { TimeSource } from '../../../src/app/stream/log-time.js';
+import { decodeMessage, encodeMessage } from '../../../src/wire/codec/codec.js';
 
 /** An in-memory log to which the test appends entries. */
 export class MemoryLog implements AppSource {

@@ -1,15 +1,15 @@
 import { expect } from 'chai';
 
-import { entry } from '../../src/core/types/ids.js';
-import { BEGUN_BEFORE } from '../../src/core/types/pending-action.js';
-import type { SystemEntry } from '../../src/core/types/system-entry.js';
+import { entry } from '../../../src/core/types/ids.js';
+import { BEGUN_BEFORE } from '../../../src/core/types/pending-action.js';
+import type { SystemEntry } from '../../../src/core/types/system-entry.js';
 import {
   countActions,
   digestOfActions,
   PendingActions,
   repeatsCall,
   type RequestedActions,
-} from '../../src/net/log/pending-actions.js';
+} from '../../../src/app/stream/pending-actions.js';
 
 const keysOf = (actions: PendingActions): string[] => [...actions.open.keys()];
 

@@ -1,5 +1,5 @@
 import type { Entry } from '../../core/types/ids.js';
-import type { ClientRefusal } from '../clients/client-connection.js';
+import type { ClientRefusal } from '../../net/clients/client-connection.js';
 
 /** An application problem to report to the operator. It never stops the node. */
 export interface AppProblem {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { entry } from '../../src/core/types/ids.js';
-import { BEGUN_BEFORE } from '../../src/core/types/pending-action.js';
-import { PendingActions } from '../../src/net/log/pending-actions.js';
+import { entry } from '../../../src/core/types/ids.js';
+import { BEGUN_BEFORE } from '../../../src/core/types/pending-action.js';
+import { PendingActions } from '../../../src/app/stream/pending-actions.js';
 
 describe('calls of entries before the first time entry', () => {
   it('are stored as possibly made, unless their start is logged', () => {

@@ -21,8 +21,8 @@ import type { StoredEntry } from '../../core/types/record.js';
 import type { AppFiles } from './app-files.js';
 import type { AppReads } from './app-reads.js';
 import { AppStream, type AppSource, type LogLines } from './app-stream.js';
-import type { ReadBatch, CatchUpThrottle } from './catch-up-throttle.js';
-import type { StreamSink } from './stream-sink.js';
+import type { ReadBatch, CatchUpThrottle } from '../../net/log/catch-up-throttle.js';
+import type { StreamSink } from '../../net/log/stream-sink.js';
 
 /**
  * Read-ahead for the application. A batch costs several event loop iterations, so it should be large, but a

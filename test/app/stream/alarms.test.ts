@@ -1,14 +1,20 @@
 import { expect } from 'chai';
 
-import { NO_REQUEST } from '../../src/core/types/decree.js';
-import { connectionId, entry } from '../../src/core/types/ids.js';
-import { MAX_LARGE_VALUE_COST, MAX_SCHEDULED_ACTIONS } from '../../src/core/types/limits.js';
-import { MessageType, type ClientApp, type LogResponse, type Message } from '../../src/core/types/message.js';
-import { BEGUN_BEFORE, type PendingAction } from '../../src/core/types/pending-action.js';
-import type { LoadFile } from '../../src/net/log/app-files.js';
-import { LogReaders, type ReaderConnection } from '../../src/net/log/app-readers.js';
-import { digestOfActions, type RequestedActions } from '../../src/net/log/pending-actions.js';
-import { textOf } from '../../src/core/types/value.js';
+import { NO_REQUEST } from '../../../src/core/types/decree.js';
+import { connectionId, entry } from '../../../src/core/types/ids.js';
+import { MAX_LARGE_VALUE_COST, MAX_SCHEDULED_ACTIONS } from '../../../src/core/types/limits.js';
+import {
+  MessageType,
+  type ClientApp,
+  type LogResponse,
+  type Message,
+} from '../../../src/core/types/message.js';
+import { BEGUN_BEFORE, type PendingAction } from '../../../src/core/types/pending-action.js';
+import type { LoadFile } from '../../../src/snapshots/load-file.js';
+import { LogReaders } from '../../../src/app/stream/app-readers.js';
+import type { ReaderConnection } from '../../../src/net/log/stream-sink.js';
+import { digestOfActions, type RequestedActions } from '../../../src/app/stream/pending-actions.js';
+import { textOf } from '../../../src/core/types/value.js';
 import { MemoryLog } from './app-source.js';
 
 /** A mock application that responds when the test calls `answer`. */

@@ -3,17 +3,7 @@ import type { Entry } from '../../core/types/ids.js';
 import { MessageType, type AppResponse, type LogResponse } from '../../core/types/message.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
 import { textOf } from '../../core/types/value.js';
-
-/** An application snapshot to load. */
-export interface LoadFile {
-  /** The snapshot covers all entries below this. */
-  readonly entry: Entry;
-  readonly file: string;
-  /** The logged time at the last covered entry; absent if none had been logged. */
-  readonly time_ms?: number | undefined;
-  /** Alarms and calls pending at the snapshot. */
-  readonly open?: Iterable<PendingAction> | undefined;
-}
+import type { LoadFile } from '../../snapshots/load-file.js';
 
 /** The application has responded to `save` with an error. */
 export class SaveError extends Error {

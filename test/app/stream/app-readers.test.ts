@@ -3,19 +3,25 @@ import { once } from 'node:events';
 
 import { expect } from 'chai';
 
-import { NO_REQUEST, type Request } from '../../src/core/types/decree.js';
-import type { ErrorCode } from '../../src/core/types/errors.js';
-import type { LoggedTime } from '../../src/core/state/learner-state.js';
-import { connectionId, entry, readTicket, requestNumber, clientId } from '../../src/core/types/ids.js';
-import { MAX_LARGE_VALUE_COST } from '../../src/core/types/limits.js';
-import { MessageType, type AppResponse, type ClientApp, type Message } from '../../src/core/types/message.js';
-import { textOf } from '../../src/core/types/value.js';
-import { LogReaders, type ReaderConnection } from '../../src/net/log/app-readers.js';
-import type { AppProblem } from '../../src/net/log/app-problem.js';
-import { openClientListener, type ClientConnection } from '../../src/net/clients/client-listener.js';
-import { CatchUpThrottle } from '../../src/net/log/catch-up-throttle.js';
-import { ANY_SNAPSHOT, type OpenSnapshot } from '../../src/net/log/snapshot-stream.js';
-import { WAIT_TIMEOUT_MS } from '../support/process.js';
+import { NO_REQUEST, type Request } from '../../../src/core/types/decree.js';
+import type { ErrorCode } from '../../../src/core/types/errors.js';
+import type { LoggedTime } from '../../../src/core/state/learner-state.js';
+import { connectionId, entry, readTicket, requestNumber, clientId } from '../../../src/core/types/ids.js';
+import { MAX_LARGE_VALUE_COST } from '../../../src/core/types/limits.js';
+import {
+  MessageType,
+  type AppResponse,
+  type ClientApp,
+  type Message,
+} from '../../../src/core/types/message.js';
+import { textOf } from '../../../src/core/types/value.js';
+import { LogReaders } from '../../../src/app/stream/app-readers.js';
+import type { ReaderConnection } from '../../../src/net/log/stream-sink.js';
+import type { AppProblem } from '../../../src/app/stream/app-problem.js';
+import { openClientListener, type ClientConnection } from '../../../src/net/clients/client-listener.js';
+import { CatchUpThrottle } from '../../../src/net/log/catch-up-throttle.js';
+import { ANY_SNAPSHOT, type OpenSnapshot } from '../../../src/net/log/snapshot-stream.js';
+import { WAIT_TIMEOUT_MS } from '../../support/process.js';
 import { MemoryLog, responsesOf, signal } from './app-source.js';
 
 class Connection implements ReaderConnection {

@@ -1,15 +1,15 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 
-import { NO_REQUEST, type Request } from '../../src/core/types/decree.js';
-import type { LoggedTime } from '../../src/core/state/learner-state.js';
-import { clientId, entry, requestNumber } from '../../src/core/types/ids.js';
-import { MessageType, type AppResponse } from '../../src/core/types/message.js';
-import { withMutant } from '../../tools/mutants/switches.js';
-import { AppStream, MAX_UNANSWERED_ENTRIES } from '../../src/net/log/app-stream.js';
-import { LogTime } from '../../src/net/log/log-time.js';
+import { NO_REQUEST, type Request } from '../../../src/core/types/decree.js';
+import type { LoggedTime } from '../../../src/core/state/learner-state.js';
+import { clientId, entry, requestNumber } from '../../../src/core/types/ids.js';
+import { MessageType, type AppResponse } from '../../../src/core/types/message.js';
+import { withMutant } from '../../../tools/mutants/switches.js';
+import { AppStream, MAX_UNANSWERED_ENTRIES } from '../../../src/app/stream/app-stream.js';
+import { LogTime } from '../../../src/app/stream/log-time.js';
 import { MemoryLog } from './app-source.js';
-import { itWithMutants, loadMutantTests } from '../support/mutants.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 function answer(at: number, request: Request = NO_REQUEST): AppResponse {
   return { type: MessageType.AppResponse, request, entry: entry(at), value: `answer ${at}` };

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 
-import { entry } from '../../src/core/types/ids.js';
-import type { SystemEntry } from '../../src/core/types/system-entry.js';
+import { entry } from '../../../src/core/types/ids.js';
+import type { SystemEntry } from '../../../src/core/types/system-entry.js';
 import {
   PendingActions,
   type ActionEvent,
   type RequestedActions,
-} from '../../src/net/log/pending-actions.js';
+} from '../../../src/app/stream/pending-actions.js';
 
 /** A log entry: a request whose response requests actions, or a system entry. */
 type Step = { readonly actions: RequestedActions } | { readonly system: SystemEntry };

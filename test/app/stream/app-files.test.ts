@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { NO_REQUEST } from '../../src/core/types/decree.js';
-import { entry } from '../../src/core/types/ids.js';
-import { MessageType, type AppResponse } from '../../src/core/types/message.js';
-import { AppFiles } from '../../src/net/log/app-files.js';
+import { NO_REQUEST } from '../../../src/core/types/decree.js';
+import { entry } from '../../../src/core/types/ids.js';
+import { MessageType, type AppResponse } from '../../../src/core/types/message.js';
+import { AppFiles } from '../../../src/app/stream/app-files.js';
 
 const done = (fields: Partial<AppResponse>): AppResponse => ({
   type: MessageType.AppResponse,

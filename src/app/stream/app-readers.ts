@@ -14,33 +14,24 @@
  * - A connection has at most one stream. Streams advance independently, so a slow reader delays no other.
  * - Every `onAttached` is followed by one `onDetached` before the next application registers.
  */
-import type { Request } from '../../core/types/decree.js';
-import type { ErrorCode } from '../../core/types/errors.js';
 import type { AppRead } from '../../core/types/effect.js';
 import type { ConnectionId, Entry } from '../../core/types/ids.js';
 import { MessageType, type AppResponse, type ClientApp } from '../../core/types/message.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
-import type { LoadFile } from './app-files.js';
+import type { LoadFile } from '../../snapshots/load-file.js';
 import type { AppSource, Suspects } from './app-stream.js';
-import type { ClientRefusal } from '../clients/client-connection.js';
+import type { ClientRefusal } from '../../net/clients/client-connection.js';
 import { LogStream } from './log-stream.js';
-import type { CatchUpThrottle } from './catch-up-throttle.js';
+import type { CatchUpThrottle } from '../../net/log/catch-up-throttle.js';
 import type { PendingActions } from './pending-actions.js';
 import { RegisteredApp, type AppState, type ReaderCallbacks } from './registered-app.js';
-import { NEWEST_SNAPSHOT, refusalOf, SnapshotStream, type OpenSnapshot } from './snapshot-stream.js';
-import type { StreamSink } from './stream-sink.js';
-
-/** A connection that can receive a log stream. `ClientConnection` implements it. */
-export interface ReaderConnection extends StreamSink {
-  readonly id: ConnectionId;
-  readonly remote: string;
-  /** False if the client may only read the log. */
-  readonly may_be_app?: boolean;
-  /** Sends an Error. The connection stays open. */
-  refuse(code: ErrorCode, text: string, request: Request): void;
-  /** Flushes queued output and closes. */
-  close(): void;
-}
+import {
+  NEWEST_SNAPSHOT,
+  refusalOf,
+  SnapshotStream,
+  type OpenSnapshot,
+} from '../../net/log/snapshot-stream.js';
+import type { ReaderConnection } from '../../net/log/stream-sink.js';
 
 export interface LogReadersOptions {
   readonly source: AppSource;

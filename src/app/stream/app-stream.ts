@@ -23,7 +23,7 @@ import type { PendingAction } from '../../core/types/pending-action.js';
 import { systemEntryOf, type SystemEntry } from '../../core/types/system-entry.js';
 import type { StoredEntry } from '../../core/types/record.js';
 import type { LogTime, TimeSource } from './log-time.js';
-import type { SnapshotOpener } from './snapshot-stream.js';
+import type { SnapshotOpener } from '../../net/log/snapshot-stream.js';
 import { validateActions, PendingActions } from './pending-actions.js';
 
 /**

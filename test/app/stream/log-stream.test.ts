@@ -1,17 +1,17 @@
 import { expect } from 'chai';
 
-import { entry } from '../../src/core/types/ids.js';
+import { entry } from '../../../src/core/types/ids.js';
 import {
   MessageType,
   type AppResponse,
   type LogResponse,
   type Message,
-} from '../../src/core/types/message.js';
-import { NO_REQUEST } from '../../src/core/types/decree.js';
-import { AppStream } from '../../src/net/log/app-stream.js';
-import { LogStream, READ_AHEAD_BYTES, SHORT_READ_AHEAD_ENTRIES } from '../../src/net/log/log-stream.js';
+} from '../../../src/core/types/message.js';
+import { NO_REQUEST } from '../../../src/core/types/decree.js';
+import { AppStream } from '../../../src/app/stream/app-stream.js';
+import { LogStream, READ_AHEAD_BYTES, SHORT_READ_AHEAD_ENTRIES } from '../../../src/app/stream/log-stream.js';
 import { MemoryLog, responsesOf } from './app-source.js';
-import type { StreamSink } from '../../src/net/log/stream-sink.js';
+import type { StreamSink } from '../../../src/net/log/stream-sink.js';
 
 /** A reader that accepts `capacity` messages until the test calls `drain`. */
 class Sink implements StreamSink {
