@@ -1,7 +1,7 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Address, AgentStatus } from '../src/index.js';
-import type { AppPlace } from '../src/cluster/common/options.js';
+import type { AppPlace } from '../src/options/options.js';
 import type { Host } from '../test/support/node-host.js';
 import { makeKey } from './key.js';
 import { BenchNode } from './node.js';

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { packageDirectory } from '../src/cluster/common/version.js';
+import { packageDirectory } from '../src/common/version.js';
 
 /** The package directory. */
 export const PROJECT = packageDirectory();

@@ -4,7 +4,7 @@ import { epilogueOf } from '../dist/src/cli/manual/epilogue.js';
 import { outlineOf } from '../dist/src/cli/manual/outline.js';
 import { manualPage } from '../dist/src/cli/manual/page.js';
 import { createProgram } from '../dist/src/cli/program.js';
-import { VERSION } from '../dist/src/cluster/common/version.js';
+import { VERSION } from '../dist/src/common/version.js';
 
 const program = createProgram();
 

@@ -23,10 +23,10 @@ export type { ListenerLimits } from './net/clients/client-listener.js';
 export type { LogDetails, LogLevel } from './common/logging.js';
 export type { AppSummary } from './app/runtime/app-summary.js';
 export { Agent, createAgent, type AgentEvents } from './server/agent.js';
-export { createLogger, logThrough } from './cluster/common/log.js';
-export { membersFrom, OptionError, parseAddress, type AgentOptions } from './cluster/common/options.js';
+export { createLogger, logThrough } from './common/log.js';
+export { membersFrom, OptionError, parseAddress, type AgentOptions } from './options/options.js';
 export type { AgentStatus, PeerStatus } from './server/monitoring/status.js';
-export { VERSION } from './cluster/common/version.js';
+export { VERSION } from './common/version.js';
 
 /** Writes a log line. A later release may add codes, and the caller may log its own, so any code is valid. */
 export type Log = LogOf<string>;

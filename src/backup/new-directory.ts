@@ -20,7 +20,7 @@ import { describeError, hasCode } from '../common/errors.js';
 import { openJournal, type Journal } from '../journal/journal.js';
 import { identityPath, journalPath } from '../journal/segment.js';
 import { disk, unreadable } from '../journal/storage.js';
-import { KEY_MARKER } from '../cluster/common/security.js';
+import { KEY_MARKER } from '../cluster/endpoint/security.js';
 import { NOTE_FILE } from '../server/backup/note.js';
 import {
   attachmentOf,

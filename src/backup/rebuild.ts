@@ -24,7 +24,7 @@ import type { Predecessor } from '../journal/identity.js';
 import { JournalError } from '../journal/journal-error.js';
 import { disk } from '../journal/storage.js';
 import { flushFiles } from '../keep/store/flush.js';
-import { needsKey, writeKeyMarker } from '../cluster/common/security.js';
+import { needsKey, writeKeyMarker } from '../cluster/endpoint/security.js';
 import { writeBackupNote, type BackupNote } from '../server/backup/note.js';
 import { readAttachment } from '../snapshots/attachments.js';
 import { copySnapshotFiles, entryOfName, objectsPath } from '../snapshots/files.js';

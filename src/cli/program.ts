@@ -1,7 +1,7 @@
 import { Command } from 'commander';
 import { VERSION } from '../index.js';
 import { withoutSecrets } from '../common/secrets.js';
-import { standardError } from '../cluster/common/output.js';
+import { standardError } from '../common/output.js';
 import { addPathChecks } from './arguments/literal-paths.js';
 import { addBackup } from './commands/backup.js';
 import { addBench } from '../../tools/load/cli.js';

@@ -1,5 +1,5 @@
 import type { ClientId } from '../core/types/ids.js';
-import type { After } from './ports.js';
+import type { After } from '../common/platform.js';
 
 /**
  * Longest time that a group waits for returning clients. Within one data centre, a response and the next

@@ -3,7 +3,7 @@ import { FORMAT, type ConfigurationEntry } from '../core/types/configuration.js'
 import type { Event } from '../core/types/event.js';
 import type { AgentIndex } from '../core/types/ids.js';
 import { quorumSize } from '../core/types/quorum.js';
-import type { After } from './ports.js';
+import type { After } from '../common/platform.js';
 
 /** Polling interval for missing connections. A peer connects within a few milliseconds. */
 const POLL_INTERVAL_MS = 10;

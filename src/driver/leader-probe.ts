@@ -1,5 +1,6 @@
 import type { AgentIndex } from '../core/types/ids.js';
-import type { After, PortStatus } from './ports.js';
+import type { PortStatus } from './ports.js';
+import type { After } from '../common/platform.js';
 
 /**
  * A busy leader sends messages constantly. It is probed after this share of the leader timeout without one.

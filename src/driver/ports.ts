@@ -5,10 +5,8 @@ import type { JournalRecord } from '../core/types/record.js';
 import type { Value } from '../core/types/value.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import type { PeerMessage } from '../core/types/message.js';
+import type { After } from '../common/platform.js';
 import type { Clock } from './clock.js';
-
-/** Calls `done` after `ms` milliseconds. Returns a function that cancels the call. */
-export type After = (ms: number, done: () => void) => () => void;
 
 /** The result of a TCP connection attempt to an agent's port. */
 export type PortStatus = 'listens' | 'refused' | 'unknown';

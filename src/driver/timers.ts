@@ -1,5 +1,6 @@
 import { TIMER_NAMES, type TimerName } from '../core/types/event.js';
-import type { After, Ports } from './ports.js';
+import type { Ports } from './ports.js';
+import type { After } from '../common/platform.js';
 
 /**
  * These timers fire when a peer has not responded. After this process was paused they expire before the

@@ -9,7 +9,7 @@ import { listenerOn } from './program/health/health.js';
 import type { KeptDatabases } from './databases/node/kept-databases.js';
 import { isUsedByOther, socketsAt, type PrimaryProgram } from './program/health/port-owner.js';
 import type { Program } from './program/process/supervisor.js';
-import { conditionIf, type Condition } from '../cluster/common/condition.js';
+import { conditionIf, type Condition } from '../cluster/conditions/condition.js';
 
 export interface EligibilityOptions {
   readonly ports: readonly number[];

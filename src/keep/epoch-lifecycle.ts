@@ -9,7 +9,7 @@
 import { closeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../cluster/program/node/replication-peers.js';
 import { describeError } from '../common/errors.js';
 import { KeepError } from './common/errors.js';
 import { contentsOf, entryFormatOf, isTree, type LogContents } from './common/log-entries.js';

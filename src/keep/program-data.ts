@@ -10,8 +10,8 @@
 import { dirname } from 'node:path';
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
-import type { ProgramReport, ReplicationReport } from '../cluster/members/program-status.js';
-import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
+import type { ProgramReport, ReplicationReport } from '../cluster/program/program-status.js';
+import type { ReplicationPeers } from '../cluster/program/node/replication-peers.js';
 import {
   contentsOf,
   databasesIn,
@@ -40,7 +40,7 @@ import { ControlClient, unlessUnavailable } from './replica/control.js';
 import { tryResolveLinks } from './sqlite/paths.js';
 import { hasOtherFiles } from './primary/state-machine.js';
 import type { ProgramState } from './primary/state.js';
-import { conditionIf, type Condition } from '../cluster/common/condition.js';
+import { conditionIf, type Condition } from '../cluster/conditions/condition.js';
 import { chooseMode, type EpochEnd, type KeepFlags, type KeptData, type Mode } from './program/files/mode.js';
 import { PauseReporter } from './primary/pause-reporter.js';
 import { Migration } from './primary/migration.js';

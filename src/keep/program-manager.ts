@@ -23,9 +23,9 @@
  */
 import { resolve, join } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
-import { OptionError } from '../cluster/common/options.js';
-import { afterTimeout } from '../cluster/common/platform.js';
-import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
+import { OptionError } from '../options/options.js';
+import { afterTimeout } from '../common/platform.js';
+import type { ReplicationPeers } from '../cluster/program/node/replication-peers.js';
 import { atNextTick } from '../common/ticks.js';
 import { assertInvariant } from '../core/state/invariants.js';
 import type { Address } from '../core/types/address.js';

@@ -3,8 +3,8 @@
  * and to the status and the metrics (`report`). It reads the components of `ProgramManager`, and causes no
  * event. The decisions on which a failover depends are in `primary/own-report.ts`.
  */
-import { conditionIf, type Condition } from '../cluster/common/condition.js';
-import type { Exposure, ProgramReport } from '../cluster/members/program-status.js';
+import { conditionIf, type Condition } from '../cluster/conditions/condition.js';
+import type { Exposure, ProgramReport } from '../cluster/program/program-status.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import type { PrimaryEpoch } from './primary/epoch.js';

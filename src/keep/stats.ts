@@ -5,7 +5,7 @@
  */
 import { Durations } from '../common/durations.js';
 import type { Log } from '../common/logging.js';
-import type { ProgramReport } from '../cluster/members/program-status.js';
+import type { ProgramReport } from '../cluster/program/program-status.js';
 import { replicaBytes } from './legacy/changeset-replica.js';
 import { ClientTraffic } from './program/health/client-traffic.js';
 import { forStatus } from './common/for-status.js';

@@ -16,12 +16,12 @@
 import { EventEmitter } from 'node:events';
 import { formatAddress, type Address } from '../core/types/address.js';
 import type { Log } from '../common/logging.js';
-import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../cluster/program/node/replication-peers.js';
 import type { RemovedError } from '../cluster/members/commands.js';
 import type { StopRequest } from './leave.js';
 import { Node } from './node.js';
-import type { AgentOptions } from '../cluster/common/options.js';
-import { CleanupStack } from '../cluster/common/cleanup-stack.js';
+import type { AgentOptions } from '../options/options.js';
+import { CleanupStack } from '../common/cleanup-stack.js';
 import { recover, type StatusSource } from './recovery.js';
 import type { AgentStatus, CatchUpStatus } from './monitoring/status.js';
 

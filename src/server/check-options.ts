@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
 import { isHostName } from '../keys/credentials-file.js';
 import { parseCalls } from '../app/calls/programs.js';
-import { OptionError, timesFrom, type AgentOptions } from '../cluster/common/options.js';
+import { OptionError, timesFrom, type AgentOptions } from '../options/options.js';
 import { openTiebreakerStore } from '../cluster/tiebreaker/open-store.js';
 
 /** Throws an OptionError for options that are invalid on any machine. Uses no files or ports. */

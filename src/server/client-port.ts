@@ -36,16 +36,16 @@ import type { SentResponses } from '../app/runtime/divergence/sent-responses.js'
 import { answerFor, isResponseQuery, isDigestQuery, digestsFor } from '../app/runtime/divergence/digests.js';
 import type { Driver } from '../driver/driver.js';
 import type { Watches } from '../driver/watches.js';
-import { peerAddress } from '../cluster/common/listening.js';
-import { listOf } from '../cluster/common/member-lists.js';
-import { acceptsDone, type AgentOptions } from '../cluster/common/options.js';
-import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
+import { peerAddress } from '../cluster/endpoint/listening.js';
+import { listOf } from '../cluster/members/member-lists.js';
+import { acceptsDone, type AgentOptions } from '../options/options.js';
+import type { ReplicationPeers } from '../cluster/program/node/replication-peers.js';
 import type { Members } from '../cluster/members/members.js';
-import { isMembersRequest, MemberRequests, type EntryDecisions } from '../cluster/members/member-requests.js';
+import { isMembersRequest, MemberRequests, type EntryDecisions } from '../cluster/member-requests.js';
 import type { Peers } from '../cluster/members/peers.js';
 import { joined, MessageWriter, type Encoded } from '../wire/bytes/message-writer.js';
 import { asNewWrite } from '../app/time/pending-limit.js';
-import type { Security } from '../cluster/common/security.js';
+import type { Security } from '../cluster/endpoint/security.js';
 
 export interface ClientPortOptions {
   readonly options: AgentOptions;

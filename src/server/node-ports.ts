@@ -7,9 +7,9 @@ import type { AgentSocket } from '../net/agents/agent-socket.js';
 import { probePort } from '../net/common/probe-port.js';
 import type { LocalEndpoint } from '../net/common/hosts.js';
 import { fetchLog, fetchTimeouts } from '../net/log/fetch-log.js';
-import { afterTimeout } from '../cluster/common/platform.js';
-import { peerAddress } from '../cluster/common/listening.js';
-import { listOf } from '../cluster/common/member-lists.js';
+import { afterTimeout } from '../common/platform.js';
+import { peerAddress } from '../cluster/endpoint/listening.js';
+import { listOf } from '../cluster/members/member-lists.js';
 import { atNextTick } from '../common/ticks.js';
 
 /** Placeholder address on which connections fail. */

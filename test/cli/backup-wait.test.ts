@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { join } from 'node:path';
 import { readRecoverySource } from '../../src/backup/recovery-source.js';
-import type { LogDescription } from '../../src/cluster/members/member-requests.js';
+import type { LogDescription } from '../../src/cluster/member-requests.js';
 import { formatAddress, type Address } from '../../src/core/types/address.js';
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { entry, memberId } from '../../src/core/types/ids.js';
@@ -22,7 +22,7 @@ const ACKNOWLEDGED = 5;
 
 /**
  * The client port of a leader that has just been elected. On real nodes that state lasts for one round trip, which
- * a test cannot meet reliably. test/cluster/members/member-requests.test.ts checks that a node reports it this way.
+ * a test cannot meet reliably. test/cluster/member-requests.test.ts checks that a node reports it this way.
  */
 class NewLeader {
   readonly server: Server = createServer((socket) => {

@@ -5,7 +5,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { expect } from 'chai';
 import { initialise, VERSION, type AgentStatus } from '../../src/index.js';
-import { writeKeyMarker } from '../../src/cluster/common/security.js';
+import { writeKeyMarker } from '../../src/cluster/endpoint/security.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { paxosd, Program, runToEnd } from '../support/process.js';
 import { lacks, skipIf } from '../support/skipping.js';

@@ -6,7 +6,7 @@ import type { Journal } from '../../src/journal/journal.js';
 import { limitedLog } from '../../src/common/logging.js';
 import { Clock } from '../../src/driver/clock.js';
 import { Driver, MAX_EVENTS_PER_STEP } from '../../src/driver/driver.js';
-import { afterTimeout } from '../../src/cluster/common/platform.js';
+import { afterTimeout } from '../../src/common/platform.js';
 import { acceptRequest, agent, config, decree, heartbeat, prepare } from '../support/make.js';
 
 /** Returns a driver whose disk is stalled until `durable` is called. The test sets `waiting_bytes`. */

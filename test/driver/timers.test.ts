@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { TimerName } from '../../src/core/types/event.js';
 import { Timers } from '../../src/driver/timers.js';
-import { afterTimeout } from '../../src/cluster/common/platform.js';
+import { afterTimeout } from '../../src/common/platform.js';
 import { eventually } from '../support/process.js';
 import { VirtualTicks } from '../support/virtual-ticks.js';
 

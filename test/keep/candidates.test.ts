@@ -3,8 +3,8 @@ import { Candidates } from '../../src/keep/primary/candidates.js';
 import { NO_EPOCH } from '../../src/keep/common/log-entries.js';
 import { ATTACHMENTS_FORMAT, DIRECTORY_FORMAT } from '../../src/core/types/configuration.js';
 import { clientId } from '../../src/core/types/ids.js';
-import type { ReplicationPeers } from '../../src/cluster/members/replication-peers.js';
-import type { ReplicationMember } from '../../src/cluster/members/program-status.js';
+import type { ReplicationPeers } from '../../src/cluster/program/node/replication-peers.js';
+import type { ReplicationMember } from '../../src/cluster/program/program-status.js';
 
 /** Member 2 is the primary. The tests run as member 1. */
 const PRIMARY: Omit<ReplicationMember, 'idle_ms'> = {

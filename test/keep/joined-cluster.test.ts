@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { ReplicationPeers } from '../../src/cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../../src/cluster/program/node/replication-peers.js';
 import { NO_EPOCH } from '../../src/keep/common/log-entries.js';
 import { JoinedCluster } from '../../src/keep/primary/joined-cluster.js';
 import { newProgramState } from '../../src/keep/primary/state.js';

@@ -5,7 +5,7 @@ import { Client } from '../../clients/typescript/index.js';
 import { createAgent, formatAddress, initialise, type Agent } from '../../src/index.js';
 import { LogClient } from '../../src/keep/primary/log-client.js';
 import { beginRotation, finishRotation, makeKeyFile } from '../../src/keys/key-file.js';
-import type { ReplicationPeers } from '../../src/cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../../src/cluster/program/node/replication-peers.js';
 import { itSlow } from '../support/depth.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually } from '../support/process.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { ReplicationPeers } from '../../src/cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../../src/cluster/program/node/replication-peers.js';
 import { NO_EPOCH, type LogContents } from '../../src/keep/common/log-entries.js';
 import { NO_UPGRADE } from '../../src/keep/legacy/mixed-cluster.js';
 import { Candidates } from '../../src/keep/primary/candidates.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { ReplicationReport, VoterContact } from '../../src/cluster/members/program-status.js';
+import type { ReplicationReport, VoterContact } from '../../src/cluster/program/program-status.js';
 import { clientId } from '../../src/core/types/ids.js';
 import type { PortStatus } from '../../src/driver/ports.js';
 import { PrimaryMonitor, type ClusterSample } from '../../src/keep/primary/primary-monitor.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { VoterContact } from '../../src/cluster/members/program-status.js';
+import type { VoterContact } from '../../src/cluster/program/program-status.js';
 import { clientId } from '../../src/core/types/ids.js';
 import { SlowPrimary, type ServiceSample } from '../../src/keep/primary/slow-primary.js';
 

@@ -1,4 +1,4 @@
-import { packageDirectory } from '../../src/cluster/common/version.js';
+import { packageDirectory } from '../../src/common/version.js';
 
 /** The project's root directory, with a trailing slash. Tests run from `dist/` or from source. */
 export const PROJECT = `${packageDirectory()}/`;

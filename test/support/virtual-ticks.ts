@@ -1,5 +1,5 @@
 import { Ticks } from '../../src/common/ticks.js';
-import type { After } from '../../src/driver/ports.js';
+import type { After } from '../../src/common/platform.js';
 import { Schedule } from '../system/simulator/world/schedule.js';
 
 /** Timers and ticks in virtual time. */

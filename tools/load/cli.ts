@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { MAX_REQUESTS_PER_CLIENT } from '../../src/core/types/limits.js';
 import { formatAddress, type Address } from '../../src/index.js';
 import { readCredentials, type Credentials } from '../../src/keys/credentials.js';
-import { standardError } from '../../src/cluster/common/output.js';
+import { standardError } from '../../src/common/output.js';
 import { Exit } from '../../src/cli/terminal/failure.js';
 import { maxValueBytes } from './lines.js';
 import type { Load } from './load.js';

@@ -22,7 +22,7 @@
 import { fitsDatagram } from '../../core/types/value.js';
 import { beginsOfRound, BEGUN_BEFORE, type PendingCall } from '../../core/types/pending-action.js';
 import { decreeOfSystemEntry, type CallOutcome } from '../../core/types/system-entry.js';
-import type { After } from '../../driver/ports.js';
+import type { After } from '../../common/platform.js';
 import { CallRun } from './call-run.js';
 import { Counters } from '../../common/counters.js';
 import { limitedLog, printable, type Log } from '../../common/logging.js';

@@ -10,7 +10,7 @@ import type { Headers } from './headers.js';
 import { internalKindOf } from './internal-address.js';
 import type { Service } from './service.js';
 import type { CallEnd } from './target.js';
-import { VERSION } from '../../cluster/common/version.js';
+import { VERSION } from '../../common/version.js';
 
 /** Longer responses are dropped, because they could not be logged. */
 const MAX_ANSWER_BYTES = 1024 * 1024;

@@ -8,7 +8,7 @@ import { readHeaders } from './headers.js';
 import { isUrl, readService, type Service } from './service.js';
 import { isTargetName, type CallTarget } from './target.js';
 import { printable, type Log } from '../../common/logging.js';
-import { OptionError, type AgentOptions } from '../../cluster/common/options.js';
+import { OptionError, type AgentOptions } from '../../options/options.js';
 
 /** A parsed flag value such as `pay=https://pay.example/charges`. */
 interface Named {

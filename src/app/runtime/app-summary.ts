@@ -3,7 +3,7 @@ import type { AppStatus } from './runner/app-process.js';
 import { describeWait } from './runner/step-watch.js';
 import type { LogReaders } from '../stream/app-readers.js';
 import type { Comparisons } from './divergence/standby.js';
-import { suggesting, type Condition } from '../../cluster/common/condition.js';
+import { suggesting, type Condition } from '../../cluster/conditions/condition.js';
 
 /**
  * The state of a node's application: none, one that connected on its own, or the process started by `--app`.

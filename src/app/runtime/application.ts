@@ -10,8 +10,8 @@
  *
  * The application receives only chosen entries, so a change of leader never has to undo anything.
  */
-import type { Condition } from '../../cluster/common/condition.js';
-import type { AppPlace } from '../../cluster/common/options.js';
+import type { Condition } from '../../cluster/conditions/condition.js';
+import type { AppPlace } from '../../options/options.js';
 import type { SavedFile } from '../../cluster/snapshots/snapshot-scheduler.js';
 import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
 import type { LearnerState } from '../../core/state/learner-state.js';
@@ -20,7 +20,7 @@ import { entry, type Entry } from '../../core/types/ids.js';
 import type { InvalidResponse } from '../../core/types/invalid-response.js';
 import type { AppResponse, ClientApp, Greeting } from '../../core/types/message.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
-import type { After } from '../../driver/ports.js';
+import type { After } from '../../common/platform.js';
 import type { ApplicationMetadata } from '../../journal/application-metadata.js';
 import type { ClientConnection, ClientRefusal } from '../../net/clients/client-connection.js';
 import { LogReaders } from '../stream/app-readers.js';

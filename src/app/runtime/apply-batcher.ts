@@ -1,6 +1,5 @@
 import { entry as entryOf, type Entry } from '../../core/types/ids.js';
-import type { After } from '../../driver/ports.js';
-import { afterTimeout } from '../../cluster/common/platform.js';
+import { type After, afterTimeout } from '../../common/platform.js';
 
 /**
  * A follower sends chosen entries to its application in batches at this interval, which is cheaper. It also

@@ -17,7 +17,7 @@
  * - A standby or a diverged application saves no snapshot (`can_save`), because other nodes would load it.
  * - A crash of the application does not stop the node, which continues to vote.
  */
-import type { Condition } from '../../cluster/common/condition.js';
+import type { Condition } from '../../cluster/conditions/condition.js';
 import type { SavedFile } from '../../cluster/snapshots/snapshot-scheduler.js';
 import type { AppRead } from '../../core/types/effect.js';
 import { entry, type Entry } from '../../core/types/ids.js';

@@ -1,4 +1,4 @@
-import type { Condition } from '../../cluster/common/condition.js';
+import type { Condition } from '../../cluster/conditions/condition.js';
 import type { AppRead } from '../../core/types/effect.js';
 import type { Entry } from '../../core/types/ids.js';
 import type { InvalidResponse } from '../../core/types/invalid-response.js';

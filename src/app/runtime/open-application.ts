@@ -17,7 +17,7 @@ import {
   parseAppVersion,
   timesFrom,
   type AgentOptions,
-} from '../../cluster/common/options.js';
+} from '../../options/options.js';
 
 export function newApplication(options: ApplicationOptions): Application {
   return options.command === undefined ? new ExternalApplication(options) : new ChildApplication(options);

@@ -8,7 +8,7 @@
  *     avoid          a snapshot may be unfinished, so it is loaded only if there is no other way to start
  *     defer          the process starts now, and waits until `release` for the snapshot of a cutover
  */
-import { Latch } from '../../cluster/common/latch.js';
+import { Latch } from '../../common/latch.js';
 import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
 import { entry, type Entry } from '../../core/types/ids.js';
 import type { ApplicationMetadata } from '../../journal/application-metadata.js';

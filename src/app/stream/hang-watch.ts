@@ -1,6 +1,6 @@
 /** Determines which response a connected application owes, and whether it is overdue. */
 import type { Entry } from '../../core/types/ids.js';
-import type { After } from '../../driver/ports.js';
+import type { After } from '../../common/platform.js';
 import type { AppFiles } from './app-files.js';
 import type { AppReads } from './app-reads.js';
 import type { AppStream } from './app-stream.js';

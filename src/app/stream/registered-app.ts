@@ -3,7 +3,7 @@ import type { InvalidResponse } from '../../core/types/invalid-response.js';
 import type { AppResponse, ClientApp } from '../../core/types/message.js';
 import { fitsLog, textOf, type Value } from '../../core/types/value.js';
 import { printable } from '../../common/logging.js';
-import type { After } from '../../driver/ports.js';
+import type { After } from '../../common/platform.js';
 import type { ClientRefusal } from '../../net/clients/client-connection.js';
 import { AppFiles } from './app-files.js';
 import type { LoadFile } from '../../snapshots/load-file.js';

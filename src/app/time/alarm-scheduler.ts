@@ -3,7 +3,7 @@ import type { Event } from '../../core/types/event.js';
 import type { Entry } from '../../core/types/ids.js';
 import { isAlarm } from '../../core/types/pending-action.js';
 import { decreeOfSystemEntry, type SystemEntry } from '../../core/types/system-entry.js';
-import type { After } from '../../driver/ports.js';
+import type { After } from '../../common/platform.js';
 import { deadlineOf, type PendingActions } from '../stream/pending-actions.js';
 import { Durations } from '../../common/durations.js';
 import { NO_ALARMS, type AlarmsStatus } from './format.js';

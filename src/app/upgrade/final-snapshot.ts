@@ -1,5 +1,5 @@
 import type { Log } from '../../common/logging.js';
-import type { After } from '../../driver/ports.js';
+import type { After } from '../../common/platform.js';
 
 /**
  * The total time for the snapshots of a stopping node. The supplied units and manifests allow at least 60 s

@@ -1,6 +1,6 @@
 /** The ways to resume the service when no node has the active application version, safest first. */
 import type { CommandLine } from '../../cluster/members/commands.js';
-import { list } from '../../cluster/members/plan.js';
+import { list } from '../../common/english-list.js';
 import type { Entry } from '../../core/types/ids.js';
 
 export type Remedy =

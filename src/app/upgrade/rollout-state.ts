@@ -1,10 +1,10 @@
 import { printable } from '../../common/logging.js';
 import { idOfAgent, type AgentIndex, type Entry } from '../../core/types/ids.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import { list } from '../../cluster/members/plan.js';
+import { list } from '../../common/english-list.js';
 import type { Rollout } from '../../cluster/members/rollout.js';
 import { countWitnesses, keepsOwnState, type VoterVersion } from './version-step.js';
-import type { Suggestion } from '../../cluster/common/condition.js';
+import type { Suggestion } from '../../cluster/conditions/condition.js';
 import type { CommandLine } from '../../cluster/members/commands.js';
 import { describeRemedies, remediesFor, type Remedy } from './remedies.js';
 

@@ -5,14 +5,14 @@ import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
 import type { Event } from '../../core/types/event.js';
 import { idOfAgent, type AgentIndex, type Entry } from '../../core/types/ids.js';
 import { indexOf } from '../../core/types/membership.js';
-import type { After } from '../../driver/ports.js';
+import type { After } from '../../common/platform.js';
 import type { Peers } from '../../cluster/members/peers.js';
 import { nextConfiguration } from '../../cluster/members/plan.js';
 import type { Application } from '../runtime/application.js';
 import type { SentResponses } from '../runtime/divergence/sent-responses.js';
 import { classify, frontierOf } from '../common/evidence.js';
 import { MAX_WAIT_MS } from './cutover.js';
-import { commandTimeout, type CommandTimeout } from '../../cluster/common/command-timeout.js';
+import { commandTimeout, type CommandTimeout } from '../../cluster/members/command-timeout.js';
 
 /** Interval between checks whether the skip has been chosen. */
 const POLL_MS = 10;

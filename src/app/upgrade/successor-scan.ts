@@ -7,11 +7,11 @@
  * therefore sends a random number in its greetings. Each follower scans its files, and then echoes the number
  * together with its current version.
  */
-import { ConditionWaiter } from '../../cluster/common/condition-waiter.js';
+import { ConditionWaiter } from '../../common/condition-waiter.js';
 import type { PeerState } from '../../cluster/members/peer-state.js';
 import type { Peers } from '../../cluster/members/peers.js';
 import type { AgentState } from '../../core/state/state.js';
-import type { After } from '../../driver/ports.js';
+import type { After } from '../../common/platform.js';
 import type { Application } from '../runtime/application.js';
 import type { Voter } from './state.js';
 

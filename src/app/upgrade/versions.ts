@@ -24,9 +24,9 @@ import { knowsVersion, runsActiveVersion } from '../../core/state/versions.js';
 import { isActiveVersion, mayBegin, missingSnapshotText } from '../../core/types/app-version.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import type { After } from '../../driver/ports.js';
+import type { After } from '../../common/platform.js';
 import { printable } from '../../common/logging.js';
-import { ConditionWaiter } from '../../cluster/common/condition-waiter.js';
+import { ConditionWaiter } from '../../common/condition-waiter.js';
 import {
   entryBefore,
   type AppReport,
@@ -59,7 +59,7 @@ import type { View, Voter } from './state.js';
 import { SuccessorScan } from './successor-scan.js';
 import { UpgradeRunner, type StopOptions, type UpgradeRunnerOptions } from './upgrade-runner.js';
 import { nextVersionStep, type VersionStep } from './version-step.js';
-import type { Condition } from '../../cluster/common/condition.js';
+import type { Condition } from '../../cluster/conditions/condition.js';
 
 /** While the log is this short, every commit triggers a check whether all voters run the same version. */
 const EARLY_ENTRIES = 64;

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { packageDirectory } from '../../cluster/common/version.js';
+import { packageDirectory } from '../../common/version.js';
 import { readFully } from '../../common/file-io.js';
 import { spareBytes } from '../../server/backup/disk-space.js';
 import { readRecoverySource } from '../recovery-source.js';

@@ -29,8 +29,8 @@ import {
 } from './supervision-flags.js';
 import { hasReplicated } from '../../keep/databases/node/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
-import { proxyConnections } from '../../cluster/common/descriptors.js';
-import { DEFAULT_START_TIMEOUT_MS } from '../../cluster/common/options.js';
+import { proxyConnections } from '../../options/descriptors.js';
+import { DEFAULT_START_TIMEOUT_MS } from '../../options/options.js';
 import { joinsLocalCluster } from './local-cluster.js';
 import { DEFAULT_GRACE_MS } from '../../keep/primary/primary-monitor.js';
 import { readRunEnvironment } from './run-environment.js';

@@ -3,7 +3,7 @@ import type { AgentOptions, ListenerLimits } from '../../index.js';
 import { ROLES } from '../../keys/roles.js';
 import { DEFAULT_LISTENER_LIMITS } from '../../net/clients/listener-options.js';
 import { CALL, CALL_ONCE, readCall } from '../../app/calls/programs.js';
-import { APP_PLACEMENTS, DEFAULT_START_TIMEOUT_MS, parseAppVersion } from '../../cluster/common/options.js';
+import { APP_PLACEMENTS, DEFAULT_START_TIMEOUT_MS, parseAppVersion } from '../../options/options.js';
 import { wholeNumber } from './values.js';
 
 /**

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { DEFAULT_RETRY, RETRY_POLICIES, type RetryPolicy } from '../../cluster/common/proxy-retry.js';
+import { DEFAULT_RETRY, RETRY_POLICIES, type RetryPolicy } from '../../cluster/program/proxy-retry.js';
 import { OptionError } from '../../index.js';
 import type { ProxySettings } from '../../keep/proxy/proxy.js';
 import { PROXY_MODES, type ProxyMode } from '../../keep/proxy/router.js';

@@ -1,6 +1,6 @@
 import { formatAddress } from '../../index.js';
 import type { NodeExit } from './cluster-node.js';
-import { list as listed } from '../../cluster/members/plan.js';
+import { list as listed } from '../../common/english-list.js';
 import type { NodePlan } from './cluster-layout.js';
 import { clientCommand, commandLine, ownCommand } from '../terminal/shell.js';
 

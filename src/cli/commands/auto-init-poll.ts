@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import type { EmptyNode, PollResponse, RunningNode } from '../../cluster/members/founding.js';
-import { isMembersRequest, respond } from '../../cluster/members/member-requests.js';
+import { isMembersRequest, respond } from '../../cluster/member-requests.js';
 import { readAddress } from '../../core/types/address.js';
 import { idOfAgent, agentIndex } from '../../core/types/ids.js';
 import { readMembership } from '../../core/types/membership.js';

@@ -14,7 +14,7 @@ import { OptionError } from '../../index.js';
 import { SCRATCH_PREFIX } from '../../backup/new-directory.js';
 import { identityPath } from '../../journal/segment.js';
 import { utcText } from '../../server/backup/status.js';
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import { storeUrl } from '../arguments/backup-flags.js';
 import { parseTime } from '../arguments/times.js';
 import { CommandFailure } from '../terminal/failure.js';

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { formatAddress, parseAddress, type Address } from '../../index.js';
 import { readCredentials, type Credentials } from '../../keys/credentials.js';
 import type { MemberList } from '../../cluster/members/member-list.js';
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import { addAs, timeoutFlag, type AsFlag } from '../arguments/as.js';
 import { addressOf, memberOf, targetOf } from '../arguments/values.js';
 import { Exit } from '../terminal/failure.js';

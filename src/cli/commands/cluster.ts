@@ -3,9 +3,9 @@ import { Option, type Command } from 'commander';
 import { isAccessible } from '../../common/path-errors.js';
 import { MAX_AGENTS } from '../../core/types/limits.js';
 import { formatAddress, OptionError } from '../../index.js';
-import { needsKey } from '../../cluster/common/security.js';
-import { levelFrom } from '../../cluster/common/log.js';
-import { standardError } from '../../cluster/common/output.js';
+import { needsKey } from '../../cluster/endpoint/security.js';
+import { levelFrom } from '../../common/log.js';
+import { standardError } from '../../common/output.js';
 import {
   createDirectories,
   findDirectories,

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import { formatAddress, OptionError, type Address } from '../../index.js';
 import { targetsOf } from '../arguments/values.js';
 import { findDataDirectory } from '../derive/data-directory.js';

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { isDeepStrictEqual } from 'node:util';
 import { freshnessOf } from '../../keep/program/files/freshness.js';
 import { backUpDatabase } from '../../keep/sqlite/online-backup.js';
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { sizeText } from '../terminal/task.js';

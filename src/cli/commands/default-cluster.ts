@@ -5,7 +5,7 @@
  * there, such as one of `paxosd cluster`, remains its target.
  */
 import type { Command } from 'commander';
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import { isAccessible } from '../../common/path-errors.js';
 import { CLIENT_VARIABLE } from '../../keys/credentials.js';
 import { CONFIG_DIRECTORY, onlyConfigIn } from '../config/default-config.js';

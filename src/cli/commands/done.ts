@@ -6,7 +6,7 @@ import { readCredentials, type Credentials } from '../../keys/credentials.js';
 import { advise, dial, reasonOf, tokenOf } from '../../net/common/dial.js';
 import { onceConnected } from '../../net/common/hosts.js';
 import { printable } from '../../common/logging.js';
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import type { Decoded } from '../../wire/codec/codec.js';
 import { encodeMessage } from '../../wire/codec/encode.js';
 import { MessageReader } from '../../wire/stream/message-reader.js';

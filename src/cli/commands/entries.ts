@@ -1,8 +1,8 @@
 import { InvalidArgumentError, type Command } from 'commander';
 import type { Address } from '../../index.js';
 import { readCredentials } from '../../keys/credentials.js';
-import { standardError } from '../../cluster/common/output.js';
-import type { Rewritten } from '../../cluster/members/member-requests.js';
+import { standardError } from '../../common/output.js';
+import type { Rewritten } from '../../cluster/member-requests.js';
 import { printable } from '../../common/logging.js';
 import { addAs, timeoutFlag, type AsFlag } from '../arguments/as.js';
 import { targetOf } from '../arguments/values.js';

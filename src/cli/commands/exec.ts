@@ -16,8 +16,8 @@ import {
   type NotPrimary,
 } from '../../keep/exec/protocol.js';
 import { readCredentials } from '../../keys/credentials.js';
-import { standardError } from '../../cluster/common/output.js';
-import { MAX_SWITCHOVER_MS } from '../../cluster/members/switchover.js';
+import { standardError } from '../../common/output.js';
+import { MAX_SWITCHOVER_MS } from '../../cluster/program/node/switchover.js';
 import { defaultToOnlyConfig } from '../config/default-config.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { onStopSignals } from '../terminal/signals.js';

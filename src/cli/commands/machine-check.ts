@@ -4,7 +4,7 @@
  */
 import { accessSync, constants } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { levelFrom } from '../../cluster/common/log.js';
+import { levelFrom } from '../../common/log.js';
 import { describeError, hasCode } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
 import { OptionError } from '../../index.js';

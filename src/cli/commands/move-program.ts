@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { formatAddress, type Address } from '../../index.js';
 import { readCredentials } from '../../keys/credentials.js';
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import { addAs, timeoutFlag, type AsFlag } from '../arguments/as.js';
 import { memberOf, targetOf } from '../arguments/values.js';
 import { Exit } from '../terminal/failure.js';

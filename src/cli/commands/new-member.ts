@@ -2,8 +2,8 @@
 import type { ProgressSink } from '../../backup/progress.js';
 import { rebuild } from '../../backup/rebuild.js';
 import type { RecoverySource } from '../../backup/recovery-source.js';
-import { needsKey } from '../../cluster/common/security.js';
-import { list } from '../../cluster/members/plan.js';
+import { needsKey } from '../../cluster/endpoint/security.js';
+import { list } from '../../common/english-list.js';
 import { formatAddress, type Address } from '../../index.js';
 import { ownCredentials } from '../../keys/credentials.js';
 import { readKeyring } from '../../keys/key-file.js';

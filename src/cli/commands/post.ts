@@ -3,8 +3,8 @@ import { describeError } from '../../common/errors.js';
 import { readHeaders } from '../../app/calls/headers.js';
 import { post } from '../../app/calls/post.js';
 import { readUrl, type Service } from '../../app/calls/service.js';
-import { OptionError } from '../../cluster/common/options.js';
-import { standardError } from '../../cluster/common/output.js';
+import { OptionError } from '../../options/options.js';
+import { standardError } from '../../common/output.js';
 import { CommandFailure, Exit } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 

@@ -3,7 +3,7 @@ import { rehearse, type Rehearsal } from '../../backup/rehearsal.js';
 import { readRecoverySource } from '../../backup/recovery-source.js';
 import type { Log } from '../../common/logging.js';
 import { describe, short } from '../../app/runtime/divergence/standby.js';
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import { timeoutFlag } from '../arguments/as.js';
 import { requireDirectory } from './rebuild.js';
 import { Exit } from '../terminal/failure.js';

@@ -19,7 +19,7 @@ import { initialise, requireInitialisable } from '../../journal/identity.js';
 import { lockDirectory } from '../../journal/lock.js';
 import { identityPath } from '../../journal/segment.js';
 import { readBackupNote } from '../../server/backup/note.js';
-import type { BackupOptions } from '../../cluster/common/backup-options.js';
+import type { BackupOptions } from '../../options/backup-options.js';
 import { reachableMembers } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { withBackup } from './backup-source.js';

@@ -14,9 +14,9 @@ import { checkCommand } from '../../process/app-command.js';
 import { commandOf } from '../../app/runtime/runner/app-program.js';
 import { parseCalls } from '../../app/calls/programs.js';
 import { checkOptions } from '../../server/check-options.js';
-import { levelFrom } from '../../cluster/common/log.js';
-import { standardError } from '../../cluster/common/output.js';
-import { aboutReplica } from '../../cluster/members/program-status.js';
+import { levelFrom } from '../../common/log.js';
+import { standardError } from '../../common/output.js';
+import { aboutReplica } from '../../cluster/program/program-status.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
 import { configureHeap } from '../../common/heap.js';
 import {

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { formatAddress, OptionError, type Address, type AgentStatus } from '../../index.js';
 import { readCredentials } from '../../keys/credentials.js';
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import { Exit } from '../terminal/failure.js';
 import { fetchStatus, fetchView, type StatusResponse } from './http-status.js';
 import { print } from '../terminal/print.js';

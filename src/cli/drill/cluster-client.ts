@@ -1,6 +1,6 @@
 /** The drill's requests to the nodes (spec.md, "Cluster administration"). */
 import type { MemberList, MemberStatus } from '../../cluster/members/member-list.js';
-import type { CrashResult } from '../../cluster/members/switchover.js';
+import type { CrashResult } from '../../cluster/program/node/switchover.js';
 import { readAddress } from '../../core/types/address.js';
 import type { Address } from '../../index.js';
 import type { Credentials } from '../../keys/credentials.js';

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Command } from 'commander';
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import { describeError } from '../../common/errors.js';
 import { OptionError, type Address } from '../../index.js';
 import { readCredentials } from '../../keys/credentials.js';

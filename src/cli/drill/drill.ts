@@ -15,7 +15,7 @@
  * - The program is crashed only while the cluster is healthy, and never after a failure or an interruption.
  * - An interruption does not abandon a crash in progress, so the switch back starts from a known state.
  */
-import { secondsText } from '../../cluster/members/failover-history.js';
+import { secondsText } from '../../cluster/program/failover-history.js';
 import type { MemberStatus } from '../../cluster/members/member-list.js';
 import { describeError } from '../../common/errors.js';
 import type { DrillResult, LikelyCause, Limit, Round, Verdict } from './result.js';

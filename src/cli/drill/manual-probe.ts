@@ -1,6 +1,6 @@
 /** Asks the person at the terminal to write and to check. */
 import { once } from 'node:events';
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import { paragraph } from '../terminal/columns.js';
 import { isYes, type Prompt } from '../terminal/prompt.js';
 import type { CheckResult, Probe } from './drill.js';

@@ -1,6 +1,6 @@
 /** The result of a drill, whose fields are those of `--json`, and its text form. */
-import { secondsText } from '../../cluster/members/failover-history.js';
-import { IMPORT_GUIDE } from '../../cluster/members/program-status.js';
+import { secondsText } from '../../cluster/program/failover-history.js';
+import { IMPORT_GUIDE } from '../../cluster/program/program-status.js';
 import { paragraph, table } from '../terminal/columns.js';
 import { Exit } from '../terminal/failure.js';
 

@@ -1,6 +1,6 @@
 /** Decides from the members' own reports whether a cluster can be drilled, and what the drill would cover. */
 import { pairText, type MemberList, type MemberStatus } from '../../cluster/members/member-list.js';
-import { whyTooOldForCrash } from '../../cluster/members/switchover.js';
+import { whyTooOldForCrash } from '../../cluster/program/node/switchover.js';
 import { readAddress } from '../../core/types/address.js';
 import { formatAddress, type Address } from '../../index.js';
 import { isLoopback, isWildcard } from '../../net/common/hosts.js';

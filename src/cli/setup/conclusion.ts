@@ -1,6 +1,6 @@
 /** The last lines of `paxosd setup`, which name the user's next commands. */
 import { join } from 'node:path';
-import { packageDirectory } from '../../cluster/common/version.js';
+import { packageDirectory } from '../../common/version.js';
 import { readAddress } from '../../core/types/address.js';
 import { formatAddress } from '../../index.js';
 import type { StartFlags } from '../commands/start.js';

@@ -1,5 +1,5 @@
 /** Shows a plan, obtains the user's consent, and executes it. */
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import { OptionError } from '../../index.js';
 import { createFiles } from '../derive/files.js';
 import { paragraph } from '../terminal/columns.js';

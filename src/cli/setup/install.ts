@@ -3,7 +3,7 @@ import assert from 'node:assert';
 import type { Command } from 'commander';
 import { ownCredentials } from '../../keys/credentials.js';
 import { readKeyring } from '../../keys/key-file.js';
-import { DEFAULT_START_TIMEOUT_MS } from '../../cluster/common/options.js';
+import { DEFAULT_START_TIMEOUT_MS } from '../../options/options.js';
 import type { StartFlags } from '../commands/start.js';
 import { connectable } from '../config/admin-config.js';
 import { pathsFor } from '../derive/files.js';

@@ -1,4 +1,4 @@
-import { standardError } from '../../cluster/common/output.js';
+import { standardError } from '../../common/output.js';
 import { describeFailure, Exit, exitCodeOf } from './failure.js';
 import { OutputError } from './print.js';
 

@@ -5,9 +5,9 @@ import {
   type MemberList,
   type MemberStatus,
 } from '../../cluster/members/member-list.js';
-import { list as listed } from '../../cluster/members/plan.js';
+import { list as listed } from '../../common/english-list.js';
 import { commandsVia } from '../../cluster/members/commands.js';
-import { conditionText } from '../../cluster/members/program-status.js';
+import { conditionText } from '../../cluster/program/program-status.js';
 import { versionLines } from '../../cluster/members/version-lines.js';
 import { table } from './columns.js';
 import { MEMBER_HEADINGS, memberRow } from './member-row.js';

@@ -1,5 +1,5 @@
 import { describeError, hasCode } from '../../common/errors.js';
-import { standardOutput } from '../../cluster/common/output.js';
+import { standardOutput } from '../../common/output.js';
 
 /** Standard output could not be written. */
 export class OutputError extends Error {

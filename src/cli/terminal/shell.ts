@@ -1,7 +1,7 @@
 import { realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { CLIENT_VARIABLE } from '../../keys/credentials.js';
-import { packageDirectory } from '../../cluster/common/version.js';
+import { packageDirectory } from '../../common/version.js';
 import { IS_SELF_CONTAINED, SELF_CONTAINED_COMMAND } from '../../common/utilities.js';
 import { joinWords } from '../../process/shell-words.js';
 

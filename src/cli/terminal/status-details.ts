@@ -2,7 +2,7 @@ import { durationText } from '../../core/types/duration.js';
 import type { AgentStatus, AppSummary } from '../../index.js';
 import { backupText, type BackupStatus } from '../../server/backup/status.js';
 import type { ClusterView } from '../../server/monitoring/cluster-view.js';
-import { conditionText, type KeptStatus } from '../../cluster/members/program-status.js';
+import { conditionText, type KeptStatus } from '../../cluster/program/program-status.js';
 import { pairText } from '../../cluster/members/member-list.js';
 import { paragraph, table } from './columns.js';
 import { amountText, sizeText, taskOf } from './task.js';

@@ -2,7 +2,7 @@ import { durationText } from '../../core/types/duration.js';
 import type { AgentStatus } from '../../index.js';
 import { backupView } from '../../server/backup/status.js';
 import type { KeptView, Problem } from '../../server/monitoring/cluster-view.js';
-import { conditionText } from '../../cluster/members/program-status.js';
+import { conditionText } from '../../cluster/program/program-status.js';
 import { printable } from '../../common/logging.js';
 import { remarkOf } from '../../pages/live/member-role.js';
 import { notesOnFiles, notesOnPorts, overviewOf } from '../../pages/live/overview.js';

@@ -32,13 +32,12 @@ import type { AgentState } from '../../core/state/state.js';
 import { isWildcard, isLoopback } from '../../net/common/hosts.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { CommandLine } from './commands.js';
-import { ConditionWaiter } from '../common/condition-waiter.js';
+import { ConditionWaiter } from '../../common/condition-waiter.js';
 import { RELEASE_WITH_REBUILD_FAULT } from './ignored-configurations.js';
 import { CAUGHT_UP_ENTRIES } from './member-list.js';
 import type { Peers } from './peers.js';
 import {
   nextConfiguration,
-  list,
   nextStep,
   votersOf,
   whyNotWithout,
@@ -47,8 +46,9 @@ import {
   type Conditions,
   type Step,
 } from './plan.js';
-import type { After } from '../../driver/ports.js';
-import { commandTimeout, unknownOutcome, type CommandTimeout } from '../common/command-timeout.js';
+import { list } from '../../common/english-list.js';
+import type { After } from '../../common/platform.js';
+import { commandTimeout, unknownOutcome, type CommandTimeout } from './command-timeout.js';
 
 export interface MembershipChangesOptions {
   readonly state: AgentState;

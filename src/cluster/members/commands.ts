@@ -3,7 +3,7 @@ import { idOfAgent } from '../../core/types/ids.js';
 import { addressAt, otherMember } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Identity } from '../../journal/identity.js';
-import type { AgentOptions } from '../common/options.js';
+import type { AgentOptions } from '../../options/options.js';
 
 /** Expands a membership command such as `add 10.0.0.4:7001` into a complete command line for a message. */
 export type CommandLine = (words: string) => string;

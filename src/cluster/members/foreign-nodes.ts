@@ -2,7 +2,7 @@ import { formatAddress, type Address } from '../../core/types/address.js';
 import type { Greeting } from '../../core/types/message.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { Log } from '../../common/logging.js';
-import { areSeparateClusters, differences, namesIn, describeOtherCluster } from '../common/member-lists.js';
+import { areSeparateClusters, differences, namesIn, describeOtherCluster } from './member-lists.js';
 
 /** How long a node counts as active after its last greeting. */
 export const GREETING_TTL_MS = 5_000;

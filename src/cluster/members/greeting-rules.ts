@@ -21,7 +21,7 @@ import {
   listOf,
   describeOtherCluster,
   type Origin,
-} from '../common/member-lists.js';
+} from './member-lists.js';
 
 /** The local state against which a greeting is checked (spec.md, "Greetings"). */
 export interface GreetingContext extends Origin {

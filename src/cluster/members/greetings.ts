@@ -43,9 +43,9 @@ import {
   whyFormatUnsupported,
   type GreetingContext,
 } from './greeting-rules.js';
-import { areSeparateClusters, listOf } from '../common/member-lists.js';
+import { areSeparateClusters, listOf } from './member-lists.js';
 import { GREETING_TTL_MS, ForeignNodes, type ForeignNode } from './foreign-nodes.js';
-import type { After } from '../../driver/ports.js';
+import type { After } from '../../common/platform.js';
 
 /** Greeting interval until all peers have recorded this incarnation. */
 const STARTUP_BEAT_MS = 50;

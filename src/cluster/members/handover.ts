@@ -20,8 +20,8 @@ import { addressAt } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import { whyNoSuccessor } from './member-list.js';
 import type { Peers } from './peers.js';
-import type { After } from '../../driver/ports.js';
-import { blocking, type BlockingCondition, type Condition } from '../common/condition.js';
+import type { After } from '../../common/platform.js';
+import { blocking, type BlockingCondition, type Condition } from '../conditions/condition.js';
 
 /** Upper bound on the wait for a leadership transfer, regardless of the leader timeout. */
 const MAX_HAND_OVER_MS = 3_000;

@@ -25,7 +25,7 @@ import {
   type Pace,
   type VoterReport,
 } from './isolation.js';
-import type { ProgramPhase } from './program-phase.js';
+import type { ProgramPhase } from '../program/program-phase.js';
 import { quorumSize } from '../../core/types/quorum.js';
 
 /** Nodes greet and tick at least once a second. */

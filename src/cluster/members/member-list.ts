@@ -8,8 +8,8 @@ import type { AgentState } from '../../core/state/state.js';
 import type { ForeignNode } from './foreign-nodes.js';
 import type { PeerState } from './peer-state.js';
 import type { Rollout } from './rollout.js';
-import { VERSION } from '../common/version.js';
-import { isExclusion, type Condition } from '../common/condition.js';
+import { VERSION } from '../../common/version.js';
+import { isExclusion, type Condition } from '../conditions/condition.js';
 import type { BrokenLink } from './link-monitor.js';
 import { EXCLUSION_TEXTS } from './isolation.js';
 

@@ -9,8 +9,9 @@ import { Handover, type HandoverOptions } from './handover.js';
 import { memberList, type MemberListExtras, type MemberList, type PairStatus } from './member-list.js';
 import { PendingAddressChanges } from './pending-address-changes.js';
 import type { Peers } from './peers.js';
-import { list, votersOf } from './plan.js';
-import { afterTimeout, randomHex } from '../common/platform.js';
+import { votersOf } from './plan.js';
+import { list } from '../../common/english-list.js';
+import { afterTimeout, randomHex } from '../../common/platform.js';
 
 export interface MembersOptions {
   readonly state: AgentState;

@@ -6,7 +6,7 @@ import { ownCredentials } from '../../keys/credentials.js';
 import type { Keyring } from '../../keys/keyring.js';
 import { queryGreeting, queryMembership } from '../../net/agents/queries.js';
 import type { LocalEndpoint } from '../../net/common/hosts.js';
-import { listOf, type Origin } from '../common/member-lists.js';
+import { listOf, type Origin } from './member-lists.js';
 
 /** Delay before unreachable members are first polled, and the interval afterwards. */
 const FIRST_POLL_MS = 2_000;

@@ -8,7 +8,7 @@ import type { Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import { transferOverLink } from '../../net/common/link-probe.js';
-import { writtenBytes } from '../common/work-watch.js';
+import { writtenBytes } from '../../process/work-watch.js';
 import { CommitWait } from './commit-wait.js';
 import type { Pace } from './isolation.js';
 import { TRIAL_BYTES } from './link-comparison.js';

@@ -10,7 +10,7 @@
  * replica of a pair, or mark a node as faulty. Time in which the node's own processes do much work is therefore
  * not counted (`work-watch.ts`).
  */
-import type { WorkWatch } from '../common/work-watch.js';
+import type { WorkWatch } from '../../process/work-watch.js';
 import { SETTLE_MS, type Pace } from './isolation.js';
 
 /**

@@ -1,8 +1,8 @@
 import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import type { Greeting } from '../../core/types/message.js';
 import { readRollout, type Rollout } from './rollout.js';
-import type { Condition } from '../common/condition.js';
-import { readCondition } from '../common/peer-condition.js';
+import type { Condition } from '../conditions/condition.js';
+import { readCondition } from '../conditions/peer-condition.js';
 import type { Exclusion } from './isolation.js';
 import type { PeerChecks } from './link-monitor.js';
 

@@ -68,11 +68,11 @@ import {
   type ReportedState,
 } from './peer-state.js';
 import { readRollout } from './rollout.js';
-import { listOf } from '../common/member-lists.js';
-import { VERSION } from '../common/version.js';
+import { listOf } from './member-lists.js';
+import { VERSION } from '../../common/version.js';
 import type { NotReadyReason } from '../../core/types/event.js';
-import { blocking, type BlockingCondition, type Condition } from '../common/condition.js';
-import { ineligibleFields } from '../common/peer-condition.js';
+import { blocking, type BlockingCondition, type Condition } from '../conditions/condition.js';
+import { ineligibleFields } from '../conditions/peer-condition.js';
 import { atNextTick } from '../../common/ticks.js';
 import { LinkMonitor, type BrokenLink } from './link-monitor.js';
 import { claimsLeadership, EXCLUSION_TEXTS, type Exclusion, type VoterReport } from './isolation.js';
@@ -80,8 +80,8 @@ import { quorumFlush_ms, type FlushTimes } from './flush-times.js';
 import { OwnPace } from './own-pace.js';
 import type { PaceMonitor } from './pace-monitor.js';
 import { PEER_TRAITS, peerStatusOf, type PeerStatus } from './peer-status.js';
-import { phaseOf } from './program-phase.js';
-import { hasFailure } from './program-status.js';
+import { phaseOf } from '../program/program-phase.js';
+import { hasFailure } from '../program/program-status.js';
 import { probeLink } from '../../net/common/link-probe.js';
 
 /** Upper bound on the wait for a peer to record this incarnation. */

@@ -1,3 +1,4 @@
+import { list } from '../../common/english-list.js';
 import { formatAddress } from '../../core/types/address.js';
 import type { LearnerState } from '../../core/state/learner-state.js';
 import { CLUSTER_NAME_BYTES, FORMAT, type ConfigurationEntry } from '../../core/types/configuration.js';
@@ -169,11 +170,6 @@ export function whyNotWithout(
     `without member ${member.id} the voters are ${subject}, and ${which} ${does} not ` +
     `respond: the cluster would lose its quorum; start ${which}, or remove ${them} first`
   );
-}
-
-/** Formats a list as `1, 2 and 3`. */
-export function list(items: readonly (number | string)[]): string {
-  return items.length < 2 ? items.join('') : `${items.slice(0, -1).join(', ')} and ${items.at(-1) ?? ''}`;
 }
 
 /**

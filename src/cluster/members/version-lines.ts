@@ -1,6 +1,6 @@
 import { printable } from '../../common/logging.js';
 import type { MemberList, MemberStatus } from './member-list.js';
-import { list as listed } from './plan.js';
+import { list as listed } from '../../common/english-list.js';
 import { describeRollout } from './rollout.js';
 
 /** Maximum displayed length of a reason that another member reports. */

@@ -1,5 +1,5 @@
 import type { AgentState } from '../../core/state/state.js';
-import { OptionError } from '../common/options.js';
+import { OptionError } from '../../options/options.js';
 
 /** Throws an OptionError if this node is a witness and the only member, so that no node could ever lead. */
 export function requireOtherLeader({ config, learner }: AgentState): void {

@@ -50,14 +50,14 @@ import { LogHolds, type Hold } from './log-holds.js';
 import { SnapshotRepair } from './snapshot-repair.js';
 import { SnapshotSelector } from './snapshot-selector.js';
 import type { Driver } from '../../driver/driver.js';
-import type { After, LaggingDownload } from '../../driver/ports.js';
-import { afterTimeout } from '../common/platform.js';
-import { DurableWaits } from '../common/flushes.js';
-import { listOf } from '../common/member-lists.js';
+import type { LaggingDownload } from '../../driver/ports.js';
+import { type After, afterTimeout } from '../../common/platform.js';
+import { DurableWaits } from '../../journal/flushes.js';
+import { listOf } from '../members/member-lists.js';
 import type { CopyOptions } from './snapshot-copy.js';
 import { SnapshotScheduler, type SavingApp } from './snapshot-scheduler.js';
 import { SnapshotTransfer, type TransferStatus } from './snapshot-transfer.js';
-import { peerAddress } from '../common/listening.js';
+import { peerAddress } from '../endpoint/listening.js';
 
 /** A peer's hold outlasts its connection by this time, because it may resume or request further objects. */
 const RECONNECT_MS = 60_000;

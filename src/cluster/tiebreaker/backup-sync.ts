@@ -3,11 +3,11 @@ import type { ClientReply } from '../../core/types/effect.js';
 import { errorText } from '../../core/types/errors.js';
 import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import { MessageType } from '../../core/types/message.js';
-import type { After, ClientPort, ReplyGate } from '../../driver/ports.js';
+import type { ClientPort, ReplyGate } from '../../driver/ports.js';
+import { type After, afterTimeout } from '../../common/platform.js';
 import type { Peers } from '../members/peers.js';
-import type { AgentOptions } from '../common/options.js';
-import { afterTimeout } from '../common/platform.js';
-import type { Condition } from '../common/condition.js';
+import type { AgentOptions } from '../../options/options.js';
+import type { Condition } from '../conditions/condition.js';
 
 /** Beyond this total length of the held responses, the oldest fail early. */
 const MAX_HELD_LENGTH = 64 * 2 ** 20;

@@ -2,7 +2,7 @@ import { parseLocation } from '../../object-store/location.js';
 import { openStore } from '../../object-store/open-store.js';
 import { DEFAULT_RETRIES, type RetryPolicy } from '../../object-store/s3-store.js';
 import { describeError } from '../../common/errors.js';
-import { OptionError } from '../common/options.js';
+import { OptionError } from '../../options/options.js';
 import type { TiebreakerStore } from './store-probe.js';
 
 /**

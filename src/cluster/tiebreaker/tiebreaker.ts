@@ -31,9 +31,9 @@ import { DIRECTORY_FORMAT, type ConfigurationEntry } from '../../core/types/conf
 import type { Event } from '../../core/types/event.js';
 import { agentOfId, idOfAgent } from '../../core/types/ids.js';
 import { indexOf, type Member, type Membership } from '../../core/types/membership.js';
-import type { After } from '../../driver/ports.js';
-import { ConditionWaiter } from '../common/condition-waiter.js';
-import { OptionError } from '../common/options.js';
+import type { After } from '../../common/platform.js';
+import { ConditionWaiter } from '../../common/condition-waiter.js';
+import { OptionError } from '../../options/options.js';
 import type { CommandLine } from '../members/commands.js';
 import type { PairStatus } from '../members/member-list.js';
 import type { PeerState } from '../members/peer-state.js';

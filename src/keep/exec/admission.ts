@@ -5,10 +5,10 @@
  * schema migration that it lacks.
  */
 import { formatAddress } from '../../core/types/address.js';
-import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../../cluster/program/node/replication-peers.js';
 import type { Admission } from './session.js';
 import type { ProgramState } from '../primary/state.js';
-import { phaseOf } from '../../cluster/members/program-phase.js';
+import { phaseOf } from '../../cluster/program/program-phase.js';
 
 /** The result can be outdated after the next `await`. */
 export function admission(

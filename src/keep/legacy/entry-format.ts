@@ -5,7 +5,7 @@
  * primary converts it.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../../cluster/program/node/replication-peers.js';
 import { contentsOf, entryFormatOf, type EntryFormat, type Epochs } from '../common/log-entries.js';
 
 /**

@@ -13,7 +13,7 @@ import { statePathOf } from '../fs/state-directory.js';
 import type { Tree } from '../fs/tree.js';
 import type { Epochs } from '../common/log-entries.js';
 import type { Log } from '../../common/logging.js';
-import type { ReplicationMember } from '../../cluster/members/program-status.js';
+import type { ReplicationMember } from '../../cluster/program/program-status.js';
 import { readDirectoryMarker, type DirectoryMarker } from '../fs/directory-marker.js';
 
 /**

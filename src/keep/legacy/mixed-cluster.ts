@@ -6,8 +6,8 @@
  * from then on no legacy member is promoted. None of this applies once the log has `ATTACHMENTS_FORMAT`,
  * which excludes them.
  */
-import type { ReplicationMember } from '../../cluster/members/program-status.js';
-import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
+import type { ReplicationMember } from '../../cluster/program/program-status.js';
+import type { ReplicationPeers } from '../../cluster/program/node/replication-peers.js';
 import { ATTACHMENTS_FORMAT, DIRECTORY_FORMAT } from '../../core/types/configuration.js';
 import { contentsOf, entryFormatOf, isTree, type Epochs } from '../common/log-entries.js';
 

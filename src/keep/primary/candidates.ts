@@ -13,11 +13,11 @@
 import type { Log } from '../../common/logging.js';
 import { formatAddress } from '../../core/types/address.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../../cluster/program/node/replication-peers.js';
 import { contentsOf, type Epochs } from '../common/log-entries.js';
 import type { Upstream } from '../proxy/router.js';
 import { databaseSources, directorySources, waitFor, wantsDirectory, type Sources } from './first-primary.js';
-import { latestPrimary, rankOf, type ReplicationMember } from '../../cluster/members/program-status.js';
+import { latestPrimary, rankOf, type ReplicationMember } from '../../cluster/program/program-status.js';
 import { timeoutsFor } from './state.js';
 import type { Member, MembersEvent } from './events.js';
 import { LastResortWait } from './last-resort-wait.js';
@@ -26,7 +26,7 @@ import { WaitLog } from './wait-log.js';
 import { MixedCluster } from '../legacy/mixed-cluster.js';
 import { preferAdoptingPrimary } from '../legacy/missed-writes.js';
 import type { Mode } from '../program/files/mode.js';
-import { phaseOf } from '../../cluster/members/program-phase.js';
+import { phaseOf } from '../../cluster/program/program-phase.js';
 
 /**
  * The minimum time between an election or a failed attempt and the transfer of leadership to the primary. A

@@ -37,7 +37,7 @@ import type { ControlClient } from '../replica/control.js';
 import { TransferWindow } from './transfer-window.js';
 import type { Blocked } from '../databases/node/database-monitor.js';
 import { IDLE_CHECK_MS } from './cycle.js';
-import { conditionIf, type Condition } from '../../cluster/common/condition.js';
+import { conditionIf, type Condition } from '../../cluster/conditions/condition.js';
 
 /**
  * A cut that stays blocked is reported after the first duration, and causes a failover after the second

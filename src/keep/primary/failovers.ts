@@ -4,8 +4,8 @@
  * serves again. A requested switchover, and the first promotion after all nodes were stopped, are no
  * failovers.
  */
-import { causeText, isStall, secondsText, type Failover } from '../../cluster/members/failover-history.js';
-import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
+import { causeText, isStall, secondsText, type Failover } from '../../cluster/program/failover-history.js';
+import type { ReplicationPeers } from '../../cluster/program/node/replication-peers.js';
 import type { Log } from '../../common/logging.js';
 import type { Epochs } from '../common/log-entries.js';
 import type { Member } from './events.js';

@@ -16,7 +16,7 @@
  *     copying   a migration has already chosen it
  */
 import { formatAddress } from '../../core/types/address.js';
-import type { ReplicationMember } from '../../cluster/members/program-status.js';
+import type { ReplicationMember } from '../../cluster/program/program-status.js';
 
 /**
  * The members that may supply the files. If the choice must wait, there are none, and `wait` is the reason.

@@ -1,5 +1,5 @@
 /** The cluster as the replication of a program sees it. It exists once this node has joined. */
-import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../../cluster/program/node/replication-peers.js';
 import type { Log } from '../../common/logging.js';
 import { Candidates } from './candidates.js';
 import type { Member } from './events.js';

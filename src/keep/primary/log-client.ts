@@ -8,9 +8,9 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Client } from 'paxosd/client';
-import { InProcessClient, type Session } from '../../cluster/common/in-process-client.js';
+import { InProcessClient, type Session } from '../../cluster/program/node/in-process-client.js';
 import { openSession } from '../../server/http/requests/request-forwarder.js';
-import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../../cluster/program/node/replication-peers.js';
 
 /** The delay between attempts to open a session. */
 const RETRY_MS = 50;

@@ -14,7 +14,7 @@
  * interrupted migration loses nothing. Each attempt pauses the service, however. The next one is therefore
  * delayed, and a node gives up after an error or three interruptions.
  */
-import type { ReplicationMember, ReplicationReport } from '../../cluster/members/program-status.js';
+import type { ReplicationMember, ReplicationReport } from '../../cluster/program/program-status.js';
 import type { Log } from '../../common/logging.js';
 import type { LogContents } from '../common/log-entries.js';
 import type { KeptDatabases } from '../databases/node/kept-databases.js';

@@ -3,7 +3,7 @@
  * here, and whether this node may be promoted. These are pure functions of the state machine's state and of
  * local findings.
  */
-import type { ProgramCondition, ReplicationReport } from '../../cluster/members/program-status.js';
+import type { ProgramCondition, ReplicationReport } from '../../cluster/program/program-status.js';
 import { isFailing, isLeaving } from './state-machine.js';
 import type { ProgramState } from './state.js';
 

@@ -17,9 +17,9 @@
  *
  * Nothing here affects safety: the log fences an earlier epoch whenever the promotion happens.
  */
-import { isStall, type FailoverCause, type StallCause } from '../../cluster/members/failover-history.js';
-import { phaseOf } from '../../cluster/members/program-phase.js';
-import { hasFailure, type VoterContact } from '../../cluster/members/program-status.js';
+import { isStall, type FailoverCause, type StallCause } from '../../cluster/program/failover-history.js';
+import { phaseOf } from '../../cluster/program/program-phase.js';
+import { hasFailure, type VoterContact } from '../../cluster/program/program-status.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { Epochs } from '../common/log-entries.js';
 import type { Member, MembersEvent } from './events.js';

@@ -4,7 +4,7 @@
  * primary works. If it has then only refused, later refusals are ignored. Without such a result they count,
  * because a node that has just started must recognize a crash as quickly as the others.
  */
-import type { PortStatus } from '../../cluster/members/replication-peers.js';
+import type { PortStatus } from '../../cluster/program/node/replication-peers.js';
 
 /** The interval between attempts until the port has accepted one, and while the primary is silent. */
 const FIRST_INTERVAL_MS = 1_000;

@@ -10,9 +10,9 @@
  * `decide` is the whole policy, and `SlowPrimary` keeps the times that it needs. Only the primary does that,
  * because only it sees the requests of all nodes. A leader of any release acts on the result.
  */
-import type { Failover } from '../../cluster/members/failover-history.js';
+import type { Failover } from '../../cluster/program/failover-history.js';
 import { DELAYED_MS } from '../../cluster/members/link-trials.js';
-import type { VoterContact } from '../../cluster/members/program-status.js';
+import type { VoterContact } from '../../cluster/program/program-status.js';
 import type { Member } from './events.js';
 import {
   couldCommitWithout,

@@ -31,7 +31,7 @@
  */
 import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
-import type { RetryPolicy } from '../../cluster/common/proxy-retry.js';
+import type { RetryPolicy } from '../../cluster/program/proxy-retry.js';
 import type { Log } from '../../common/logging.js';
 import { freeAfterWrite } from './buffer-pool.js';
 import type { ChannelStream } from './channel-stream.js';

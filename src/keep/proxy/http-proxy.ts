@@ -10,7 +10,7 @@
 import { createServer, IncomingMessage, ServerResponse, STATUS_CODES, type Server } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { RetryPolicy } from '../../cluster/common/proxy-retry.js';
+import type { RetryPolicy } from '../../cluster/program/proxy-retry.js';
 import { errorCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { ChannelStream } from './channel-stream.js';

@@ -32,7 +32,7 @@
 import type { IncomingMessage } from 'node:http';
 import { createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { DEFAULT_RETRY, RETRY_RISK, type RetryPolicy } from '../../cluster/common/proxy-retry.js';
+import { DEFAULT_RETRY, RETRY_RISK, type RetryPolicy } from '../../cluster/program/proxy-retry.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import { formatAddress, type Address } from '../../core/types/address.js';
 import { isLoopback } from '../../net/common/hosts.js';

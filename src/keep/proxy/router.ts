@@ -29,7 +29,7 @@
  */
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { formatMappings, matchMappings, type PortMapping } from '../../cluster/common/port-mappings.js';
+import { formatMappings, matchMappings, type PortMapping } from '../../cluster/program/port-mappings.js';
 import type { Log } from '../../common/logging.js';
 import type { Address } from '../../core/types/address.js';
 import { isRunning } from '../../process/processes.js';

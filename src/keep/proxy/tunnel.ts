@@ -34,7 +34,7 @@
  *   withholds as much credit. The sender of an idle stream gives its credit back on request (Reclaim, Release).
  */
 import { isIP, type Socket } from 'node:net';
-import type { PortMapping } from '../../cluster/common/port-mappings.js';
+import type { PortMapping } from '../../cluster/program/port-mappings.js';
 import { atEveryTick } from '../../common/ticks.js';
 import { plainHost } from '../../net/common/hosts.js';
 import { freeAfterWrite } from './buffer-pool.js';

@@ -6,7 +6,7 @@
 import { closeSync, mkdirSync, openSync, rmSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import type { CopyProgress } from '../../cluster/members/program-status.js';
+import type { CopyProgress } from '../../cluster/program/program-status.js';
 import { describeError } from '../../common/errors.js';
 import type { LogCode } from '../../common/log-codes.js';
 import type { Log, LogLevel } from '../../common/logging.js';

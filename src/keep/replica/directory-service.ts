@@ -25,7 +25,7 @@
 import { mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { CopyProgress } from '../../cluster/members/program-status.js';
+import type { CopyProgress } from '../../cluster/program/program-status.js';
 import { describeError, hasCode, isDiskError } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { durationText } from '../../core/types/duration.js';
 import type { KeptView } from '../../server/monitoring/cluster-view.js';
-import type { ProgramCondition } from '../../cluster/members/program-status.js';
+import type { ProgramCondition } from '../../cluster/program/program-status.js';
 import { number, size } from './format.js';
 
 const CONDITIONS: Readonly<Record<ProgramCondition, string>> = {

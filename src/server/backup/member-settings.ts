@@ -5,7 +5,7 @@ import type { AgentState } from '../../core/state/state.js';
 import { idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import { indexOf, memberAt } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
-import type { AgentOptions } from '../../cluster/common/options.js';
+import type { AgentOptions } from '../../options/options.js';
 import { secretInKeyFile } from './key-file.js';
 import type { BackupProblem } from './status.js';
 

@@ -40,7 +40,7 @@ import { spareBytes } from './disk-space.js';
 import { UploadLag } from './lag.js';
 import { MemberSettings, UNREADABLE_ADVICE } from './member-settings.js';
 import { noteAtStart, readBackupNote, writeBackupNote, type BackupNote } from './note.js';
-import type { BackupOptions } from '../../cluster/common/backup-options.js';
+import type { BackupOptions } from '../../options/backup-options.js';
 import { ping } from './ping.js';
 import { placementOf } from './placement.js';
 import { VERIFICATION_DIRECTORY, type BackupProgress, type UploaderReport } from './protocol.js';

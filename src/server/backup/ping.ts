@@ -1,7 +1,7 @@
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
 import { ADDRESS_TIMEOUT } from '../../common/address-timeout.js';
-import { VERSION } from '../../cluster/common/version.js';
+import { VERSION } from '../../common/version.js';
 import { errorCode } from '../../common/errors.js';
 
 const TIMEOUT_MS = 10_000;

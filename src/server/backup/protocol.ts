@@ -2,7 +2,7 @@
 import type { ActiveVersion } from '../../core/types/app-version.js';
 import type { RequestCounts } from '../../object-store/object-store.js';
 import type { Predecessor } from '../../journal/identity.js';
-import type { BackupOptions } from '../../cluster/common/backup-options.js';
+import type { BackupOptions } from '../../options/backup-options.js';
 import type { Successor } from '../../cluster/members/member-list.js';
 import type { BackupNote } from './note.js';
 

@@ -1,8 +1,8 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { listOf } from '../../cluster/common/member-lists.js';
-import { packageDirectory } from '../../cluster/common/version.js';
+import { listOf } from '../../cluster/members/member-lists.js';
+import { packageDirectory } from '../../common/version.js';
 import type { Successor } from '../../cluster/members/member-list.js';
 import type { FindSuccessor } from '../../cluster/tiebreaker/successor-watch.js';
 import { storeEnvironment } from '../../object-store/credentials.js';

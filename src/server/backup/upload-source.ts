@@ -8,9 +8,9 @@ import { barrierEntry, hashCovering, hashOfBarrier, WINDOW_ENTRIES } from '../..
 import { writeMembership } from '../../core/types/membership.js';
 import type { Identity } from '../../journal/identity.js';
 import type { AppSource } from '../../app/stream/app-stream.js';
-import { listOf } from '../../cluster/common/member-lists.js';
-import type { AgentOptions } from '../../cluster/common/options.js';
-import { randomHex } from '../../cluster/common/platform.js';
+import { listOf } from '../../cluster/members/member-lists.js';
+import type { AgentOptions } from '../../options/options.js';
+import { randomHex } from '../../common/platform.js';
 import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
 import type { AttachmentStore } from '../../snapshots/attachment-store.js';
 import type { BackupNote } from './note.js';

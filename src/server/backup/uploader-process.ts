@@ -2,7 +2,7 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { storeEnvironment } from '../../object-store/credentials.js';
 import { describeError } from '../../common/errors.js';
-import { packageDirectory } from '../../cluster/common/version.js';
+import { packageDirectory } from '../../common/version.js';
 import type {
   NodeMessage,
   UploaderMessage,

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { readWholeText } from '../../common/file-io.js';
 import type { Address } from '../../core/types/address.js';
-import { packageDirectory } from '../../cluster/common/version.js';
+import { packageDirectory } from '../../common/version.js';
 import { json, type Routes } from './routes.js';
 import { serveHttp } from './server.js';
 

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import { packageDirectory } from '../../cluster/common/version.js';
+import { packageDirectory } from '../../common/version.js';
 import { readWholeText } from '../../common/file-io.js';
 import type { AgentStatus } from '../monitoring/status.js';
 import { json, type Answer, type Route, type Routes } from './routes.js';
 import { publicText } from '../monitoring/conditions.js';
-import type { Condition } from '../../cluster/common/condition.js';
+import type { Condition } from '../../cluster/conditions/condition.js';
 
 /**
  * The status page and the OpenAPI description. They need no token because they contain no node data; the page

@@ -7,10 +7,10 @@ import type { AgentState } from '../../core/state/state.js';
 import { numericAddress } from '../../net/agents/peer-resolver.js';
 import { errorCode } from '../../common/errors.js';
 import { limitedLog, type Log } from '../../common/logging.js';
-import { clientServers } from '../../cluster/common/listening.js';
-import { HttpAddressError, type AgentOptions } from '../../cluster/common/options.js';
-import { afterTimeout } from '../../cluster/common/platform.js';
-import type { Security } from '../../cluster/common/security.js';
+import { clientServers } from '../../cluster/endpoint/listening.js';
+import { HttpAddressError, type AgentOptions } from '../../options/options.js';
+import { afterTimeout } from '../../common/platform.js';
+import type { Security } from '../../cluster/endpoint/security.js';
 import type { AgentStatus } from '../monitoring/status.js';
 import type { Monitor } from '../monitoring/monitor.js';
 import { PAGE_ROUTES, stateRoutes, viewRoutes } from './node-routes.js';
@@ -20,7 +20,7 @@ import { OpenStreams } from './requests/open-streams.js';
 import { ClusterForwarder } from './requests/request-forwarder.js';
 import type { Routes } from './routes.js';
 import { serveHttp, type HttpServer } from './server.js';
-import type { Condition } from '../../cluster/common/condition.js';
+import type { Condition } from '../../cluster/conditions/condition.js';
 
 export interface HttpParts {
   readonly options: AgentOptions;

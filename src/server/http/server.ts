@@ -19,7 +19,7 @@ import { formatAddress, type Address } from '../../core/types/address.js';
 import type { AuthConfig } from '../../net/common/auth-config.js';
 import { isLocal } from '../../net/common/hosts.js';
 import type { Log } from '../../common/logging.js';
-import { HttpAddressError } from '../../cluster/common/options.js';
+import { HttpAddressError } from '../../options/options.js';
 import { HttpConnections } from './connections.js';
 import { bearerToken, TokenCheck } from './token-check.js';
 import { whyNotFromPage, whyNotUnderName } from './cross-site.js';

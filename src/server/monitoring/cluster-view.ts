@@ -3,10 +3,10 @@ import type { Role } from '../../core/types/membership.js';
 import type { AlarmsStatus } from '../../app/time/format.js';
 import type { BackupStatus, BackupView } from '../backup/status.js';
 import type { CallsSummary } from '../../app/calls/calls.js';
-import type { KeptStatus, ProgramMoved } from '../../cluster/members/program-status.js';
+import type { KeptStatus, ProgramMoved } from '../../cluster/program/program-status.js';
 import type { Presence } from '../../cluster/members/member-list.js';
-import type { ConditionCode, Suggestion } from '../../cluster/common/condition.js';
-import type { PortMapping } from '../../cluster/common/port-mappings.js';
+import type { ConditionCode, Suggestion } from '../../cluster/conditions/condition.js';
+import type { PortMapping } from '../../cluster/program/port-mappings.js';
 import type { WrongSource } from '../../cluster/members/peers.js';
 
 /** One node's view of the cluster, as shown on the status page at `/`. Times are in milliseconds. */

@@ -26,9 +26,9 @@ import {
   type BlockingCondition,
   type Condition,
   type ConditionCode,
-} from '../../cluster/common/condition.js';
+} from '../../cluster/conditions/condition.js';
 import { CAUGHT_UP_ENTRIES, type PeerStateLookup } from '../../cluster/members/member-list.js';
-import { whyNotServed, type KeptStatus } from '../../cluster/members/program-status.js';
+import { whyNotServed, type KeptStatus } from '../../cluster/program/program-status.js';
 
 /** The inputs of `conditionsOf` that are not part of the core's state. Absent conditions do not apply. */
 export interface ConditionInputs {

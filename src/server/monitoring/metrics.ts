@@ -1,5 +1,5 @@
 import type { MemberList, MemberStatus } from '../../cluster/members/member-list.js';
-import type { ProgramReport } from '../../cluster/members/program-status.js';
+import type { ProgramReport } from '../../cluster/program/program-status.js';
 import { backupMetrics } from './backup-metrics.js';
 import type { AgentStatus } from './status.js';
 import type { DiskSpace, Problem } from './cluster-view.js';

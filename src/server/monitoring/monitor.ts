@@ -6,7 +6,7 @@ import type { AgentState } from '../../core/state/state.js';
 import { queryReport } from '../../net/agents/queries.js';
 import type { Durations } from '../../common/durations.js';
 import type { LocalEndpoint } from '../../net/common/hosts.js';
-import type { ProgramReport, ProgramMoved } from '../../cluster/members/program-status.js';
+import type { ProgramReport, ProgramMoved } from '../../cluster/program/program-status.js';
 import type { MemberList } from '../../cluster/members/member-list.js';
 import type { Peers } from '../../cluster/members/peers.js';
 import type { Application } from '../../app/runtime/application.js';
@@ -22,7 +22,7 @@ import { queuedForApp } from '../../core/state/app-window.js';
 import { BacklogWatch } from './backlog-watch.js';
 import { Stopwatch } from './stopwatch.js';
 import { StatusCollector } from './status-collector.js';
-import type { Condition } from '../../cluster/common/condition.js';
+import type { Condition } from '../../cluster/conditions/condition.js';
 import { atEveryTick } from '../../common/ticks.js';
 import { hasDefaultRetry, sharedSettings, type SharedOptions } from './shared-settings.js';
 

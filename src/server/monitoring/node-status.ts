@@ -12,17 +12,17 @@ import type { NodeBackup } from '../backup/node-backup.js';
 import type { Calls } from '../../app/calls/calls.js';
 import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
 import type { MemberList } from '../../cluster/members/member-list.js';
-import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../../cluster/program/node/replication-peers.js';
 import type { Peers } from '../../cluster/members/peers.js';
 import { versionLines } from '../../cluster/members/version-lines.js';
 import type { Monitor } from './monitor.js';
-import type { Security } from '../../cluster/common/security.js';
+import type { Security } from '../../cluster/endpoint/security.js';
 import { statusOf, type AgentStatus } from './status.js';
-import { VERSION } from '../../cluster/common/version.js';
+import { VERSION } from '../../common/version.js';
 import { conditionsOf, missingApplication, whyNotReady } from './conditions.js';
-import type { BlockingCondition, Condition } from '../../cluster/common/condition.js';
+import type { BlockingCondition, Condition } from '../../cluster/conditions/condition.js';
 import { knownLeader } from '../../core/liveness/election.js';
-import { phaseOf } from '../../cluster/members/program-phase.js';
+import { phaseOf } from '../../cluster/program/program-phase.js';
 
 /** The components that contribute to a node's status. */
 export interface NodeSources {

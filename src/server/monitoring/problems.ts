@@ -17,18 +17,23 @@ import { alarmProblems, NO_ALARMS } from '../../app/time/format.js';
 import { AGREEMENT_MS } from '../../app/time/cluster-clock.js';
 import { callProblems } from '../../app/calls/format.js';
 import { isSnapshotFault, SNAPSHOT_FAULTS, snapshotRemedy } from '../../app/runtime/snapshot-check.js';
-import { list as listed } from '../../cluster/members/plan.js';
+import { list as listed } from '../../common/english-list.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { DiskSpace, SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
-import { bypassedProxy, emptyDirectory, unreplicatedDatabases, withoutProgram } from './program-problems.js';
+import {
+  bypassedProxy,
+  emptyDirectory,
+  unreplicatedDatabases,
+  withoutProgram,
+} from './program/program-problems.js';
 import { markSymptoms } from './problem-causes.js';
 import { settingProblems } from './shared-settings.js';
 import type { BrokenLink } from '../../cluster/members/link-monitor.js';
-import { phaseOf } from '../../cluster/members/program-phase.js';
-import type { Failover } from '../../cluster/members/failover-history.js';
-import { recurringFailovers, slowService } from './failover-problems.js';
+import { phaseOf } from '../../cluster/program/program-phase.js';
+import type { Failover } from '../../cluster/program/failover-history.js';
+import { recurringFailovers, slowService } from './program/failover-problems.js';
 
 /** Warn below this fraction of free space, because a full disk stops the node. */
 const MIN_FREE_SHARE = 0.1;

@@ -5,9 +5,9 @@ import type {
   Exposure,
   HeldBack,
   UnreplicatedPaths,
-} from '../../cluster/members/program-status.js';
+} from '../../cluster/program/program-status.js';
 import { noRequests } from '../../object-store/object-store.js';
-import { readCondition } from '../../cluster/common/peer-condition.js';
+import { readCondition } from '../../cluster/conditions/peer-condition.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -5,11 +5,11 @@
  */
 import { createHash } from 'node:crypto';
 import { MAX_PENDING_BYTES } from '../../app/time/pending-limit.js';
-import type { AgentOptions } from '../../cluster/common/options.js';
-import { formatMappings, matchMappings, type PortMapping } from '../../cluster/common/port-mappings.js';
-import { DEFAULT_RETRY, RETRY_RISK } from '../../cluster/common/proxy-retry.js';
-import { list as listed } from '../../cluster/members/plan.js';
-import type { ProgramReport } from '../../cluster/members/program-status.js';
+import type { AgentOptions } from '../../options/options.js';
+import { formatMappings, matchMappings, type PortMapping } from '../../cluster/program/port-mappings.js';
+import { DEFAULT_RETRY, RETRY_RISK } from '../../cluster/program/proxy-retry.js';
+import { list as listed } from '../../common/english-list.js';
+import type { ProgramReport } from '../../cluster/program/program-status.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Problem, SelfReport } from './cluster-view.js';
 

@@ -26,9 +26,9 @@ import { formatEvents } from './format-events.js';
 import { readReport } from './read-report.js';
 import { Timeline } from './timeline.js';
 import { problemsOf } from './problems.js';
-import { untriedNote } from './program-problems.js';
+import { untriedNote } from './program/program-problems.js';
 import { retryNote } from './shared-settings.js';
-import { failoverText, placementNote } from './failover-problems.js';
+import { failoverText, placementNote } from './program/failover-problems.js';
 
 /** Requests within this time share one result, so many open pages cost no more than one. */
 const CACHE_MS = 800;

@@ -6,7 +6,7 @@ import { addressAt, indexOf } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { RolloutState } from '../../app/upgrade/rollout-state.js';
 import type { Rollout } from '../../cluster/members/rollout.js';
-import type { KeptStatus } from '../../cluster/members/program-status.js';
+import type { KeptStatus } from '../../cluster/program/program-status.js';
 import type { JournalSize } from '../../journal/segment-writer.js';
 import type { AlarmsStatus } from '../../app/time/format.js';
 import type { AppSummary } from '../../app/runtime/app-summary.js';

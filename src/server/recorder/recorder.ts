@@ -20,7 +20,7 @@ import type { Effect } from '../../core/types/effect.js';
 import type { Event } from '../../core/types/event.js';
 import { addressOf } from '../../recording/recording.js';
 import { RecordingWriter } from '../../recording/text.js';
-import { VERSION } from '../../cluster/common/version.js';
+import { VERSION } from '../../common/version.js';
 import { copyState } from './copy-state.js';
 import { EventReader } from './event-reader.js';
 import { EventWriter } from './event-writer.js';

@@ -7,7 +7,7 @@ import { expect } from 'chai';
 import { addressesOf, outcomeOf, post, retryAfter_ms, type Posting } from '../../../src/app/calls/post.js';
 import type { CallEnd } from '../../../src/app/calls/target.js';
 import { runUrl } from '../../../src/app/calls/url-run.js';
-import { VERSION } from '../../../src/cluster/common/version.js';
+import { VERSION } from '../../../src/common/version.js';
 
 type Handler = (response: ServerResponse, request: IncomingMessage) => void;
 

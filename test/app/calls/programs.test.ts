@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { CallTarget } from '../../../src/app/calls/target.js';
-import { OptionError } from '../../../src/cluster/common/options.js';
+import { OptionError } from '../../../src/options/options.js';
 import { callPrograms } from '../../../src/app/calls/programs.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
 

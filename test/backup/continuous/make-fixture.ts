@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-import { VERSION } from '../../../src/cluster/common/version.js';
+import { VERSION } from '../../../src/common/version.js';
 import { Cluster } from '../../support/cluster.js';
 import { eventually, PROJECT, runToEnd } from '../../support/process.js';
 import { releasedScript, RELEASES, type Release } from '../../support/releases.js';

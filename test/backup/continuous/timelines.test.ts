@@ -5,7 +5,7 @@ import { download } from '../../../src/backup/continuous/download.js';
 import { automaticRestorePoint, noteOfAutomaticRestore } from '../../../src/backup/continuous/first-use.js';
 import { infoKey } from '../../../src/backup/continuous/layout.js';
 import { chooseRestorePoint, readCatalog } from '../../../src/backup/continuous/restore-point.js';
-import { needsKey } from '../../../src/cluster/common/security.js';
+import { needsKey } from '../../../src/cluster/endpoint/security.js';
 import { describeError } from '../../../src/common/errors.js';
 import { NO_OP } from '../../../src/core/types/decree.js';
 import { MAX_WINDOWS, WINDOW_ENTRIES } from '../../../src/core/types/log-hashes.js';

@@ -1,7 +1,7 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ClusterClock } from '../../../src/app/time/cluster-clock.js';
-import type { BackupOptions } from '../../../src/cluster/common/backup-options.js';
+import type { BackupOptions } from '../../../src/options/backup-options.js';
 import type { Log } from '../../../src/common/logging.js';
 import { newAgent } from '../../../src/core/agent.js';
 import { DEFAULT_TIMES, type AgentState } from '../../../src/core/state/state.js';

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { BackupOptions } from '../../../src/cluster/common/backup-options.js';
+import type { BackupOptions } from '../../../src/options/backup-options.js';
 import type { Log } from '../../../src/common/logging.js';
 import { formatAddress, sameAddress, type Address } from '../../../src/core/types/address.js';
 import { ATTACHMENTS_FORMAT } from '../../../src/core/types/configuration.js';

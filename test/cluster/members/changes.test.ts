@@ -4,7 +4,7 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import type { Event } from '../../../src/core/types/event.js';
 import { memberId, type AgentIndex } from '../../../src/core/types/ids.js';
 import { changeMembers, type Member, type MemberList } from '../../../src/core/types/membership.js';
-import type { Condition } from '../../../src/cluster/common/condition.js';
+import type { Condition } from '../../../src/cluster/conditions/condition.js';
 import { MembershipChanges } from '../../../src/cluster/members/changes.js';
 import { accepted, accepted_at, config, decree, promise } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { agentIndex, entry } from '../../../src/core/types/ids.js';
 import { Handover } from '../../../src/cluster/members/handover.js';
 import { OneAgent } from '../../support/one-agent.js';
-import { readCondition } from '../../../src/cluster/common/peer-condition.js';
+import { readCondition } from '../../../src/cluster/conditions/peer-condition.js';
 
 describe('a leader whose application cannot respond', () => {
   /** Returns the successors named after `ms`, given the reason that each peer reports for being ineligible. */

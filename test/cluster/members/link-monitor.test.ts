@@ -6,7 +6,7 @@ import {
   type Pace,
 } from '../../../src/cluster/members/isolation.js';
 import { LinkMonitor } from '../../../src/cluster/members/link-monitor.js';
-import type { ProgramPhase } from '../../../src/cluster/members/program-phase.js';
+import type { ProgramPhase } from '../../../src/cluster/program/program-phase.js';
 import type { AgentIndex } from '../../../src/core/types/ids.js';
 import { SeededRandom } from '../../support/random.js';
 

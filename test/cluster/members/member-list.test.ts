@@ -3,7 +3,7 @@ import { clientId, entry } from '../../../src/core/types/ids.js';
 import { memberList } from '../../../src/cluster/members/member-list.js';
 import { NOTHING_REPORTED, type PeerState } from '../../../src/cluster/members/peer-state.js';
 import { OneAgent } from '../../support/one-agent.js';
-import type { Condition } from '../../../src/cluster/common/condition.js';
+import type { Condition } from '../../../src/cluster/conditions/condition.js';
 
 const DISK_FULL: Condition = { code: 'disk-full', text: 'the data volume is full' };
 

@@ -9,7 +9,7 @@ import {
   parseMembershipUpdate,
   type MembershipUpdate,
 } from '../../../src/cluster/members/membership-poller.js';
-import { listOf } from '../../../src/cluster/common/member-lists.js';
+import { listOf } from '../../../src/cluster/members/member-lists.js';
 import { addresses } from '../../support/make.js';
 
 const agents = addresses(3);

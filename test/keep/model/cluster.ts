@@ -3,14 +3,14 @@
  * greetings, through `PrimaryMonitor`, `RefusalProbe`, `SlowPrimary`, `LastResortWait` and, behind a firewall,
  * the link checks. With a `link_rate`, data takes time to transfer (`traffic.ts`). Elections, and the claim of a pair, are only delays.
  */
-import { FailoverHistory } from '../../../src/cluster/members/failover-history.js';
+import { FailoverHistory } from '../../../src/cluster/program/failover-history.js';
 import { DELAYED_MS } from '../../../src/cluster/members/link-trials.js';
-import { phaseOf } from '../../../src/cluster/members/program-phase.js';
+import { phaseOf } from '../../../src/cluster/program/program-phase.js';
 import {
   rankOf,
   type ReplicationReport,
   type VoterContact,
-} from '../../../src/cluster/members/program-status.js';
+} from '../../../src/cluster/program/program-status.js';
 import { DEFAULT_TIMES } from '../../../src/core/state/state.js';
 import { clientId } from '../../../src/core/types/ids.js';
 import type { PortStatus } from '../../../src/driver/ports.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { matchMappings, type PortMapping } from '../../../src/cluster/common/port-mappings.js';
+import { matchMappings, type PortMapping } from '../../../src/cluster/program/port-mappings.js';
 import { freePorts } from '../../support/cluster-ports.js';
 import { local, promote, readAll, Rig } from './rig.js';
 import { eventually } from '../../support/process.js';

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { VERSION } from '../../../src/cluster/common/version.js';
+import { VERSION } from '../../../src/common/version.js';
 import { filesBelow, read, ROOT } from './source-files.js';
 
 /** Checks that the clients and pages repeat the version in package.json. REWRITE=1 updates them. */

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { checkOptions } from '../../../src/server/check-options.js';
 import { openHttp, type HttpParts } from '../../../src/server/http/open.js';
-import type { AgentOptions } from '../../../src/cluster/common/options.js';
+import type { AgentOptions } from '../../../src/options/options.js';
 
 /** Returns the error for these options. They are checked before the other parts are used. */
 async function refusal(options: Partial<AgentOptions>): Promise<string> {

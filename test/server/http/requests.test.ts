@@ -9,7 +9,7 @@ import {
   type Answer,
 } from '../../../clients/typescript/index.js';
 import { Bodies, MAX_BODY_BYTES } from '../../../src/server/http/requests/body.js';
-import { afterTimeout } from '../../../src/cluster/common/platform.js';
+import { afterTimeout } from '../../../src/common/platform.js';
 import { OpenStreams } from '../../../src/server/http/requests/open-streams.js';
 import { RequestHandler } from '../../../src/server/http/requests/handler.js';
 import type { Key, RequestForwarder } from '../../../src/server/http/requests/request-forwarder.js';

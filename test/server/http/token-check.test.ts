@@ -9,7 +9,7 @@ import { stateRoutes } from '../../../src/server/http/node-routes.js';
 import type { AgentStatus } from '../../../src/server/monitoring/status.js';
 import { fakeRemoteAddress, testGuard, tokenFor, type TestGuard } from '../../net/guarded-port.js';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
-import type { Condition } from '../../../src/cluster/common/condition.js';
+import type { Condition } from '../../../src/cluster/conditions/condition.js';
 
 interface HttpResult {
   readonly code: number | undefined;

@@ -3,7 +3,7 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import { entry } from '../../../src/core/types/ids.js';
 import type { AppStatus } from '../../../src/app/runtime/runner/app-process.js';
 import { NOTHING_REPORTED } from '../../../src/cluster/members/peer-state.js';
-import type { KeptStatus } from '../../../src/cluster/members/program-status.js';
+import type { KeptStatus } from '../../../src/cluster/program/program-status.js';
 import type { ConditionInputs } from '../../../src/server/monitoring/conditions.js';
 import { OneAgent } from '../../support/one-agent.js';
 import { importReworded } from '../../support/reworded.js';

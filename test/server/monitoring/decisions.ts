@@ -1,7 +1,7 @@
 /** The functions that decide on conditions. `conditions.test.ts` builds copies of them with other texts. */
 export { progressCondition, summaryOfProcess } from '../../../src/app/runtime/app-summary.js';
-export { blocking } from '../../../src/cluster/common/condition.js';
-export { readCondition, ineligibleFields } from '../../../src/cluster/common/peer-condition.js';
+export { blocking } from '../../../src/cluster/conditions/condition.js';
+export { readCondition, ineligibleFields } from '../../../src/cluster/conditions/peer-condition.js';
 export { Handover } from '../../../src/cluster/members/handover.js';
 export { memberList } from '../../../src/cluster/members/member-list.js';
 export { ReadmissionDelay } from '../../../src/cluster/tiebreaker/timing.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { FailoverHistory, type Failover } from '../../../src/cluster/members/failover-history.js';
+import { FailoverHistory, type Failover } from '../../../src/cluster/program/failover-history.js';
 import type { MemberList } from '../../../src/cluster/members/member-list.js';
 import type { SelfReport } from '../../../src/server/monitoring/cluster-view.js';
 import {
@@ -7,7 +7,7 @@ import {
   placementNote,
   recurringFailovers,
   slowService,
-} from '../../../src/server/monitoring/failover-problems.js';
+} from '../../../src/server/monitoring/program/failover-problems.js';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 1_440 * MINUTE_MS;

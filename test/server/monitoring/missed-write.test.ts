@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { memberList } from '../../../src/cluster/members/member-list.js';
-import { keptStatus } from '../../../src/cluster/members/program-status.js';
+import { keptStatus } from '../../../src/cluster/program/program-status.js';
 import { Stats } from '../../../src/keep/stats.js';
 import { problemsOf } from '../../../src/server/monitoring/problems.js';
 import { readReport } from '../../../src/server/monitoring/read-report.js';

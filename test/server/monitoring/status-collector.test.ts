@@ -4,7 +4,7 @@ import { formatAddress } from '../../../src/core/types/address.js';
 import { agentIndex } from '../../../src/core/types/ids.js';
 import { NO_ALARMS } from '../../../src/app/time/format.js';
 import type { MemberList, MemberStatus } from '../../../src/cluster/members/member-list.js';
-import type { KeptStatus } from '../../../src/cluster/members/program-status.js';
+import type { KeptStatus } from '../../../src/cluster/program/program-status.js';
 import type { PeerState } from '../../../src/cluster/members/peer-state.js';
 import type { ClusterView, SelfReport } from '../../../src/server/monitoring/cluster-view.js';
 import { readReport } from '../../../src/server/monitoring/read-report.js';

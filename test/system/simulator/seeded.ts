@@ -3,7 +3,7 @@ import { closeSync, openSync, readFileSync, writeFileSync, writeSync } from 'nod
 import { StepRecorder } from '../../../tools/replay/step-recorder.js';
 import { RecordingWriter } from '../../../src/recording/text.js';
 import { serveLaboratory } from '../../../src/server/http/laboratory.js';
-import { VERSION } from '../../../src/cluster/common/version.js';
+import { VERSION } from '../../../src/common/version.js';
 import { NO_SEEDS, type SeededTest, type SeedRun } from '../../runner/seeded-test.js';
 import { generatePlan } from './generate-plan.js';
 import { Counters, SOMETIMES, unseen } from './report/counters.js';

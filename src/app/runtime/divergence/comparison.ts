@@ -21,7 +21,7 @@ import type { LocalEndpoint } from '../../../net/common/hosts.js';
 import type { ResponseRecorder } from './response-recorder.js';
 import { differenceAt, type ResponseCheck, type Difference } from './response-check.js';
 import { digestsOf, MAX_DIGESTS, readDigests } from './digests.js';
-import { peerAddress } from '../../../cluster/common/listening.js';
+import { peerAddress } from '../../../cluster/endpoint/listening.js';
 import { atNextTick } from '../../../common/ticks.js';
 
 /** A node that lags further skips entries, and returns to them if a later response differs. */

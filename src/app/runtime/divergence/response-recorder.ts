@@ -2,8 +2,7 @@ import { hasReadVersion } from '../../../core/clients/application.js';
 import type { AgentState } from '../../../core/state/state.js';
 import { entry as entryOf } from '../../../core/types/ids.js';
 import type { ResponseDigests } from '../../../journal/response-digests.js';
-import type { After } from '../../../driver/ports.js';
-import { afterTimeout } from '../../../cluster/common/platform.js';
+import { type After, afterTimeout } from '../../../common/platform.js';
 import { digestAt } from './digests.js';
 
 /**

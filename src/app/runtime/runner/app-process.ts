@@ -30,7 +30,7 @@ import {
   type OpenAppListener,
 } from './app-run.js';
 import { describeWait, isStartStep, StepWatch, type Step, type Wait, type WaitTimes } from './step-watch.js';
-import { DEFAULT_START_TIMEOUT_MS } from '../../../cluster/common/options.js';
+import { DEFAULT_START_TIMEOUT_MS } from '../../../options/options.js';
 import { durationText } from '../../../core/types/duration.js';
 import { SaveError } from '../../stream/app-files.js';
 import type { LoadFile } from '../../../snapshots/load-file.js';
@@ -39,7 +39,7 @@ import type { AppProblem } from '../../stream/app-problem.js';
 import type { AppSource, Suspects } from '../../stream/app-stream.js';
 import type { PendingActions } from '../../stream/pending-actions.js';
 import { limitedLog, printable, type Log } from '../../../common/logging.js';
-import type { After } from '../../../driver/ports.js';
+import type { After } from '../../../common/platform.js';
 import type { Value } from '../../../core/types/value.js';
 
 /**

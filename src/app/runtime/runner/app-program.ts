@@ -3,8 +3,8 @@ import { checkCommand, type CommandOptions } from '../../../process/app-command.
 import { OWN_VERSIONS } from './app-version.js';
 import { VersionWatch, type ProgramFiles } from './version-watch.js';
 import type { Log } from '../../../common/logging.js';
-import { OptionError } from '../../../cluster/common/options.js';
-import { packageDirectory } from '../../../cluster/common/version.js';
+import { OptionError } from '../../../options/options.js';
+import { packageDirectory } from '../../../common/version.js';
 
 /** In a container, only process 1 can reap orphaned processes, and Node.js does not. */
 const INIT_ADVICE =

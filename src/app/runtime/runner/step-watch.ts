@@ -12,7 +12,7 @@
  *
  * Time is counted in polls, so a pause of the whole machine is not held against the application.
  */
-import type { After } from '../../../driver/ports.js';
+import type { After } from '../../../common/platform.js';
 import type { ConnectedStep } from '../../stream/hang-watch.js';
 
 /** `register` lasts from the connection to ClientApp, and `reconnect` follows a closed connection. */

@@ -15,7 +15,7 @@ import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { quote } from 'shlex';
 import { describeError } from '../../../common/errors.js';
-import type { CopyProgress, SetAside } from '../../../cluster/members/program-status.js';
+import type { CopyProgress, SetAside } from '../../../cluster/program/program-status.js';
 import { runSliced } from '../../common/work.js';
 import { USERS_LOCK } from '../../fs/state-directory.js';
 import { ReplicaUnavailableError, unlessUnavailable, type DirectorySettings } from '../../replica/control.js';
@@ -43,7 +43,7 @@ import {
 import { legacyStoredCopy } from '../../legacy/markers.js';
 import { NO_UPGRADE, type UpgradeSettings } from '../../legacy/mixed-cluster.js';
 import { contentsOf, NO_EPOCH } from '../../common/log-entries.js';
-import type { Condition } from '../../../cluster/common/condition.js';
+import type { Condition } from '../../../cluster/conditions/condition.js';
 import type { EpochEnd, KeptData } from '../../program/files/mode.js';
 import { discardedPath, markerPath, outerStatePath } from '../../common/reserved-names.js';
 import { amendDirectoryMarker, readDirectoryMarker, type NodeEvent } from '../../fs/directory-marker.js';

@@ -1,8 +1,8 @@
 /**
  * The replica process's last report on the program's files, and what follows from it in both modes of `--keep`.
  */
-import type { Condition } from '../../../cluster/common/condition.js';
-import type { CopyProgress } from '../../../cluster/members/program-status.js';
+import type { Condition } from '../../../cluster/conditions/condition.js';
+import type { CopyProgress } from '../../../cluster/program/program-status.js';
 import type { Log } from '../../../common/logging.js';
 import type { DirectoryStatus } from '../../replica/control.js';
 import { CopyMonitor } from './copy-monitor.js';

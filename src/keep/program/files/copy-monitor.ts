@@ -5,7 +5,7 @@
  */
 import type { Log } from '../../../common/logging.js';
 import { TimeEstimate } from '../../../common/time-estimate.js';
-import type { CopyProgress } from '../../../cluster/members/program-status.js';
+import type { CopyProgress } from '../../../cluster/program/program-status.js';
 import type { DirectoryStatus } from '../../replica/control.js';
 
 const MIB = 2 ** 20;

@@ -25,7 +25,7 @@ import {
   type CopyProgress,
   type DirectoryReport,
   type ReplicationReport,
-} from '../../../cluster/members/program-status.js';
+} from '../../../cluster/program/program-status.js';
 import { contentsOf, type Epochs, type LogContents } from '../../common/log-entries.js';
 import type { PathAlias } from '../../fs/aliases.js';
 import { discardedDirectories, setAsideDirectories } from '../../checkout/displaced.js';
@@ -65,7 +65,7 @@ import {
   markedPathsBelow,
 } from './foreign-copy.js';
 import type { Volume } from './volume-monitor.js';
-import type { Condition } from '../../../cluster/common/condition.js';
+import type { Condition } from '../../../cluster/conditions/condition.js';
 import type { EpochEnd, KeepFlags, KeptData } from './mode.js';
 import { AdoptionOffer } from '../../legacy/missed-writes.js';
 import { loggedPattern, plainPattern } from '../../legacy/logged-patterns.js';

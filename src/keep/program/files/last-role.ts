@@ -3,7 +3,7 @@
  * must start the program from the files of the last primary, because a replica may never have received the
  * last writes. The primary moves by itself, and no node answers afterwards, so each one logs what it knows.
  */
-import type { ReplicationMember } from '../../../cluster/members/program-status.js';
+import type { ReplicationMember } from '../../../cluster/program/program-status.js';
 import { formatAddress } from '../../../core/types/address.js';
 import type { Epochs } from '../../common/log-entries.js';
 

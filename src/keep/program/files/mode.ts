@@ -6,8 +6,8 @@
  * has only those, because the other files may differ between the machines until a `Migration` has chosen one
  * copy.
  */
-import type { Condition } from '../../../cluster/common/condition.js';
-import type { CopyProgress } from '../../../cluster/members/program-status.js';
+import type { Condition } from '../../../cluster/conditions/condition.js';
+import type { CopyProgress } from '../../../cluster/program/program-status.js';
 import type { LogContents } from '../../common/log-entries.js';
 import type { UpgradeSettings } from '../../legacy/mixed-cluster.js';
 import type { EpochState } from '../locks/marker.js';

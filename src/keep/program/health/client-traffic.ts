@@ -5,7 +5,7 @@
  * There is no timer. A second or a window is completed by the next response or the next read, so an idle node
  * does no work. Memory is bounded by `HISTORY_S`.
  */
-import type { HeldBack, TrafficHistory } from '../../../cluster/members/program-status.js';
+import type { HeldBack, TrafficHistory } from '../../../cluster/program/program-status.js';
 import { Durations } from '../../../common/durations.js';
 import { HISTORY_S } from '../../../server/monitoring/history.js';
 

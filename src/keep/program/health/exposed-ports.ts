@@ -8,7 +8,7 @@
  */
 import { createReadStream } from 'node:fs';
 import { createInterface } from 'node:readline';
-import type { Exposure } from '../../../cluster/members/program-status.js';
+import type { Exposure } from '../../../cluster/program/program-status.js';
 import { describeError } from '../../../common/errors.js';
 import { pathExists } from '../../../common/file-io.js';
 import type { Log } from '../../../common/logging.js';

@@ -8,7 +8,7 @@
  * program.
  */
 import type { Log } from '../../../common/logging.js';
-import type { ProgramCondition } from '../../../cluster/members/program-status.js';
+import type { ProgramCondition } from '../../../cluster/program/program-status.js';
 import { describeProcesses, isStopped, processesWithOpen } from '../../../process/processes.js';
 import { isListening } from '../../proxy/dial.js';
 import { forStatus } from '../../common/for-status.js';

@@ -6,7 +6,7 @@
 import { statfsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { isAccessible } from '../../../common/path-errors.js';
-import { OptionError } from '../../../cluster/common/options.js';
+import { OptionError } from '../../../options/options.js';
 import { MAX_FILES } from '../../common/log-entries.js';
 import { isWithin } from '../../fs/paths.js';
 import { mountPoints, resolveLinks } from '../../sqlite/paths.js';

@@ -10,7 +10,7 @@
 import { type Dirent } from 'node:fs';
 import { lstat, readdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
-import { IMPORT_GUIDE, type UnreplicatedPaths } from '../../../cluster/members/program-status.js';
+import { IMPORT_GUIDE, type UnreplicatedPaths } from '../../../cluster/program/program-status.js';
 import { describeError } from '../../../common/errors.js';
 import { isAccessible } from '../../../common/path-errors.js';
 import type { Log } from '../../../common/logging.js';

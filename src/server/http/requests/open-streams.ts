@@ -1,4 +1,4 @@
-import type { After } from '../../../driver/ports.js';
+import type { After } from '../../../common/platform.js';
 import { WATCH_UNAVAILABLE_TIMEOUT_MS } from '../../../driver/watches.js';
 
 /** Interval at which the node's contact with the cluster is checked while streams are open. */

@@ -13,7 +13,7 @@ import {
   type AppSource,
 } from '../../../../src/app/stream/app-stream.js';
 import { HangWatch, type ConnectedStep } from '../../../../src/app/stream/hang-watch.js';
-import type { After } from '../../../../src/driver/ports.js';
+import type { After } from '../../../../src/common/platform.js';
 import type { AppStep } from '../world/plan.js';
 import { LogTime } from '../../../../src/app/stream/log-time.js';
 import { digestOfActions, type PendingActions } from '../../../../src/app/stream/pending-actions.js';

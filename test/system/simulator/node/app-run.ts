@@ -1,5 +1,5 @@
 import type { Wait } from '../../../../src/app/runtime/runner/step-watch.js';
-import type { After } from '../../../../src/driver/ports.js';
+import type { After } from '../../../../src/common/platform.js';
 import type { ConnectedStep } from '../../../../src/app/stream/hang-watch.js';
 import { attributeExit, type AppRunOptions } from '../../../../src/app/runtime/runner/app-run.js';
 import type { ProgramRun } from '../../../../src/app/runtime/runner/app-process.js';

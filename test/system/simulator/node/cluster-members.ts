@@ -18,8 +18,8 @@ import { REFUSED } from './releases.js';
 import type { Core, Process } from './process.js';
 import { Tiebreaker } from '../../../../src/cluster/tiebreaker/tiebreaker.js';
 import { conditionsOf, type ConditionInputs } from '../../../../src/server/monitoring/conditions.js';
-import { ineligibleFields } from '../../../../src/cluster/common/peer-condition.js';
-import type { BlockingCondition } from '../../../../src/cluster/common/condition.js';
+import { ineligibleFields } from '../../../../src/cluster/conditions/peer-condition.js';
+import type { BlockingCondition } from '../../../../src/cluster/conditions/condition.js';
 
 /** A peer is reachable if it sent a greeting within this many heartbeat intervals. */
 const PRESENT_BEATS = 2.5;

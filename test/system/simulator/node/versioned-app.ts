@@ -4,7 +4,7 @@ import type { PendingAction } from '../../../../src/core/types/pending-action.js
 import { entry as entryOf, type AgentIndex, type Entry } from '../../../../src/core/types/ids.js';
 import { isBehind, target } from '../../../../src/core/liveness/catchup.js';
 import { indexOfAddress } from '../../../../src/core/types/address.js';
-import type { After } from '../../../../src/driver/ports.js';
+import type { After } from '../../../../src/common/platform.js';
 import { ResponseDigests } from '../../../../src/journal/response-digests.js';
 import { ApplicationMetadata } from '../../../../src/journal/application-metadata.js';
 import type { Journal } from '../../../../src/journal/journal.js';

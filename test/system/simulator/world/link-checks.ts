@@ -1,6 +1,6 @@
 /** Runs the real `LinkMonitor` of every node in virtual time, for the simulator and the replication model. */
 import { LinkMonitor } from '../../../../src/cluster/members/link-monitor.js';
-import type { ProgramPhase } from '../../../../src/cluster/members/program-phase.js';
+import type { ProgramPhase } from '../../../../src/cluster/program/program-phase.js';
 import type { LinkFault } from '../../../../src/cluster/members/isolation.js';
 import { agentIndex } from '../../../../src/core/types/ids.js';
 import type { Schedule } from './schedule.js';

@@ -1,0 +1,54 @@
+import { createRequire } from 'node:module';
+import { isatty } from 'node:tty';
+import pino, { type Logger } from 'pino';
+import type Pretty from 'pino-pretty';
+import type { Log } from './logging.js';
+import { isJournald, journaldLine } from './journald.js';
+import { standardError } from './output.js';
+
+export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
+export type LogLevelName = (typeof LOG_LEVELS)[number];
+
+/**
+ * Returns the level in `LOG_LEVEL`, or `info` if it is unset. Throws a RangeError that lists the valid
+ * levels.
+ */
+export function levelFrom(env: Readonly<Record<string, string | undefined>>): LogLevelName {
+  const wanted = (env['LOG_LEVEL'] ?? '').toLowerCase();
+  if (wanted === '') return 'info';
+  const level = LOG_LEVELS.find((name) => name === wanted);
+  if (level === undefined) {
+    throw new RangeError(`LOG_LEVEL: "${wanted}" is not a log level; use one of ${LOG_LEVELS.join(', ')}`);
+  }
+  return level;
+}
+
+/** Creates a non-blocking logger on standard error: by default text on a terminal, else JSON lines. */
+export function createLogger(level: LogLevelName, is_text = isatty(2)): Logger {
+  const asShown = is_text ? prettifier() : (line: string) => line;
+  standardError.describeGap = (lines, reason) => asShown(gapLine(lines, reason));
+  return pino({ level, base: null }, { write: (line: string) => standardError.write(asShown(line)) });
+}
+
+function prettifier(): (line: string) => string {
+  if (isJournald(2)) return journaldLine;
+  // Loaded lazily, because it is needed only on a terminal.
+  const { prettyFactory } = createRequire(import.meta.url)('pino-pretty') as typeof Pretty;
+  return prettyFactory({ ignore: 'pid,hostname', translateTime: 'HH:MM:ss.l', singleLine: true });
+}
+
+/** Formats the log line that replaces dropped lines. */
+function gapLine(lines: number, reason: string): string {
+  let text = '';
+  const logger = pino({ base: null }, { write: (line: string) => (text = line) });
+  logger.warn(
+    { code: 'log-dropped', lines, reason },
+    'log lines were dropped because they could not be written',
+  );
+  return text;
+}
+
+/** Adapts a pino logger to `Log`. Each line has a searchable code, a message and structured details. */
+export function logThrough(logger: Logger): Log<string> {
+  return (level, code, text, details) => logger[level]({ code, ...details }, text);
+}
