@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { dirname } from 'node:path';
 
+import { firstGroup } from '../../support/patterns.js';
 import { filesBelow, importsOf, read, moduleOf, type Import } from './source-files.js';
 
 /**
@@ -248,6 +249,13 @@ describe('code base, imports (docs/design/architecture.md)', () => {
     expect(
       Object.fromEntries(inner.map(([, module, names = '']) => [module, names.split('`, `')])),
     ).to.deep.equal(SUBDIRECTORIES);
+  });
+
+  it('are illustrated by a write path whose files exist', () => {
+    const path = firstGroup(/## The write path\n([^]*?)\n## /, read('docs/design/architecture.md'));
+    const files = [...path.matchAll(/`([\w/-]+\.ts)`/g)].map(([, file]) => `src/${file}`);
+    expect(files).to.have.length.above(10);
+    expect(sources).to.include.members(files);
   });
 
   it('follow the order of subdirectories within a module', () => {
