@@ -16,7 +16,7 @@ const MANIFEST = JSON.parse(readText('package.json')) as {
 
 const EXAMPLES = [
   { page: 'README.md', heading: '## Quick start', tools: [], test: itUnless },
-  { page: 'README.md', heading: '### A client with only nc', tools: ['nc', 'curl'], test: itUnless },
+  { page: 'README.md', heading: '## A client with only nc', tools: ['nc', 'curl'], test: itUnless },
   {
     page: 'docs/guides/protocol.md',
     heading: '# The protocol without an SDK',
@@ -30,7 +30,6 @@ const EXAMPLES = [
     tools: ['python3', 'curl'],
     test: itUnless,
   },
-  { page: 'README.md', heading: '### Your own application', tools: ['python3'], test: itSlowUnless },
   {
     page: 'docs/guides/applications.md',
     heading: '## A first application',
