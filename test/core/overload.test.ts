@@ -81,6 +81,21 @@ describe('core, overload (spec.md, "Overload")', () => {
     expect(replies).to.include('10: overloaded');
   });
 
+  it('detects an overload although its clients leave before they time out', () => {
+    const one = slowLeader(50);
+    write(one, 50, 2);
+    for (let round = 0; round < TICKS_PER_TIMEOUT; round++) {
+      expect(one.state.clients.is_overloaded).to.not.equal(true);
+      for (let n = 1; n <= 4; n++) write(one, 4 * round + n, 1);
+      one.step({ type: 'client-closed', connection: connection(4 * round + 1) });
+      tick(respond(respond(one)), 1);
+      write(one, 49, 1, round + 1);
+    }
+    tick(one, 1);
+    expect(Math.max(...one.state.clients.queue.map(({ ticks }) => ticks))).to.be.below(TICKS_PER_TIMEOUT);
+    expect(one.state.clients.is_overloaded).to.equal(true);
+  });
+
   it('refuses no queued write while the application saves a snapshot', () => {
     const one = slowLeader(1).step({ type: 'app-busy', busy: true });
     write(one, 1, 20);

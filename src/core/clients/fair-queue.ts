@@ -7,7 +7,7 @@
  * connections wait than the window has places, they mostly wait for each other, and all their requests age.
  */
 import type { ConnectionId } from '../types/ids.js';
-import { limitsReads, roomForReads } from '../state/app-window.js';
+import { limitsReads, readsAwaitApp, roomForReads, roomForWrites } from '../state/app-window.js';
 import type { ClientsState } from '../state/clients-state.js';
 import type { Read } from '../state/reads-state.js';
 import { TICKS_PER_TIMEOUT } from './connections.js';
@@ -47,6 +47,25 @@ export function takeReads(clients: ClientsState): Read[] {
   return taken;
 }
 
+function isContended(queue: readonly QueuedRequest[], window: number): boolean {
+  return new Set(queue.map(({ connection }) => connection)).size > window;
+}
+
+/**
+ * Begins or ends an overload; call at each tick. Clients that reconnect after a few seconds never time out in
+ * the queue, so a queue that stays contended for a request timeout is an overload too.
+ */
+export function detectOverload(clients: ClientsState): void {
+  const { queue, reads, answers, contended_ticks = 0 } = clients;
+  if (answers.window === undefined) return;
+  const is_contended =
+    (roomForWrites(clients) === 0 && isContended(queue, answers.window.writes)) ||
+    (readsAwaitApp(clients) && isContended(reads.waiting, answers.window.reads));
+  clients.contended_ticks = is_contended ? contended_ticks + 1 : 0;
+  if (clients.contended_ticks >= TICKS_PER_TIMEOUT) clients.is_overloaded = true;
+  if (queue.length + reads.waiting.length === 0) clients.is_overloaded = false;
+}
+
 /**
  * Ages the queue, and removes and returns all requests of the connections whose oldest has waited too long, so
  * that none of them overtakes it. `window` is set if the queue waits for the application.
@@ -60,7 +79,7 @@ export function expireQueue<Request extends QueuedRequest>(
   const max_ticks = is_app_full && clients.is_overloaded === true ? OVERLOAD_TICKS : TICKS_PER_TIMEOUT;
   const oldest = new Map<ConnectionId, Request>();
   for (const request of queue) if (!oldest.has(request.connection)) oldest.set(request.connection, request);
-  const is_contended = is_app_full && oldest.size > window;
+  const is_contended = is_app_full && isContended(queue, window);
   for (const request of is_contended ? queue : oldest.values()) request.ticks++;
   const isExpired = ({ connection }: Request): boolean => (oldest.get(connection)?.ticks ?? 0) > max_ticks;
   const expired = queue.filter(isExpired);

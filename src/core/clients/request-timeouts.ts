@@ -3,6 +3,7 @@ import type { AgentState } from '../state/state.js';
 import { expireWaiters } from './responses.js';
 import { expireUnproposed } from './clients.js';
 import { startTicking } from './connections.js';
+import { detectOverload } from './fair-queue.js';
 import { expireReads } from './reads.js';
 
 /**
@@ -14,9 +15,6 @@ export function expireRequests(agent: AgentState, out: Outbox): void {
   const unproposed = expireUnproposed(agent, out);
   const waiters = expireWaiters(agent, out);
   const open = expireReads(agent, out);
-  const { clients } = agent;
-  if (clients.is_overloaded === true && clients.queue.length + clients.reads.waiting.length === 0) {
-    clients.is_overloaded = false;
-  }
+  detectOverload(agent.clients);
   if (unproposed || waiters || open) startTicking(agent, out);
 }

@@ -25,8 +25,10 @@ export interface ClientsState {
   readonly reads: ReadsState;
   /** State of the large-value transport. */
   readonly transport: LargeTransportState;
-  /** Set once a request has timed out while it was queued for the application, until the queues are empty. */
+  /** Whether requests wait only briefly for the application (`fair-queue.ts`). It lasts until the queues are empty. */
   is_overloaded?: boolean;
+  /** The consecutive ticks at which more connections were queued than the application's window has places. */
+  contended_ticks?: number;
   /** Whether the `requests` timer is running. */
   ticking: boolean;
 }
