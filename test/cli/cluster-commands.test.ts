@@ -7,7 +7,13 @@ import { parseBackupRequest, withCredentials } from '../../src/cli/setup/remote/
 import { editSettings } from '../../src/cli/setup/remote/config-edit.js';
 import { parseLogin } from '../../src/cli/setup/remote/machines.js';
 import { whyNotCurrent } from '../../src/cli/setup/remote/removal-proof.js';
-import { addressEdits, parseReplacement, planReplacement } from '../../src/cli/setup/remote/replacement.js';
+import { isCommitted } from '../../src/cli/setup/remote/removal.js';
+import {
+  addressEdits,
+  parseReplacement,
+  planReplacement,
+  withEdits,
+} from '../../src/cli/setup/remote/replacement.js';
 import { parseEdits, patternObstacles } from '../../src/cli/setup/remote/settings.js';
 import { MachineShell } from '../../src/cli/setup/remote/shell.js';
 import { valuesIn } from '../../src/cli/setup/remote/survey.js';
@@ -135,10 +141,20 @@ last-resort: true
 
     it('but none that runs or has its disk', () => {
       expect(plan('b=c', false, { address: 'b:7001' })).to.include('is running');
+      expect(plan('a=c', false, { address: 'c:7001', role: 'joining' })).to.include('is running');
+      expect(plan('b', false, { ...LOST, witness: true })).to.include('is a witness');
       expect(plan('b', true, LOST)).to.include('has the data directory');
       expect(plan('b=a', true, LOST)).to.include('already has a member');
       expect(plan('x', false, LOST)).to.include('No member is at x');
       expect(() => parseReplacement('b:7001')).to.throw('without ports');
+    });
+
+    it('whose name no longer resolves, because the new machine is checked with the new addresses', async () => {
+      const files = ['/etc/a.yaml', '/etc/other'].map((path) => ({ path, text: 'join: a:7001,b:7001\n' }));
+      const edited = await withEdits(JSON.stringify({ files }), '/etc/a.yaml', mapOf({ join: ['c:7001'] }));
+      expect(JSON.parse(edited)).to.eql({
+        files: [{ path: '/etc/a.yaml', text: 'join: c:7001\n' }, files[1]],
+      });
     });
 
     it('also in the address of the proxy', () => {
@@ -163,6 +179,16 @@ last-resort: true
     for (const marker of [undefined, '', stopped.replace('2', '1'), stopped.replace('stopped', 'running')]) {
       expect(doubt(marker, '{"epoch":2}')).to.include('orderly stop');
     }
+  });
+
+  it('take a removal as committed only if the data directory is in its destination', async () => {
+    const check = (...present: string[]): Promise<unknown> => {
+      const read = (file: string) => Promise.resolve(present.includes(file) ? '{}' : undefined);
+      return isCommitted('shop', { primary: 'a', destination: '/undone' }, { read }).catch(String);
+    };
+    expect(await check('/var/lib/paxosd-shop/identity.json')).to.equal(false);
+    expect(await check('/undone/paxosd-shop/identity.json')).to.equal(true);
+    expect(await check()).to.include('its files may be outdated');
   });
 
   describe('use a shell', () => {

@@ -34,7 +34,8 @@ export function addDefaultCluster(program: Command, directory = CONFIG_DIRECTORY
 
 function hasTarget(command: Command): boolean {
   // `backup --check` and `--list` need no node, and a configuration would change the key that they use.
-  const has_flag = ['config', 'ask', 'as', 'check', 'list'].some(
+  // `members --watch` may be waiting for a local cluster to start.
+  const has_flag = ['config', 'ask', 'as', 'check', 'list', 'watch'].some(
     (name) => command.getOptionValue(name) !== undefined,
   );
   const has_address =

@@ -110,6 +110,9 @@ describeSystems(
       await systems[2]!.run(`printf '# A weak machine.\\nlast-resort: true\\n' >> ${CONFIG}`);
       const primary = await primaryOf(systems);
       const command = `${SETUP} --set failover-grace-ms=6000`;
+      await first.run(
+        `printf '[Unit]\\nRequires=paxosd@notes.service\\n[Service]\\nExecStart=sleep infinity\\n' > /run/systemd/system/dependent.service; systemctl start dependent`,
+      );
       await notes.writeDuring(async () => {
         const restarts = (await first.run(command)).match(/^\S+(?=: restarting)/gm);
         expect(restarts).to.have.length(3);
@@ -120,6 +123,7 @@ describeSystems(
         `grep -x 'failover-grace-ms: 6000' ${CONFIG}; test $(stat -c %a:%G ${CONFIG}) = 640:notes`,
       );
       expect(await systems[2]!.run(`cat ${CONFIG}`)).to.include('# A weak machine.\nlast-resort: true\n');
+      await first.run('systemctl is-active dependent; systemctl stop dependent');
       const before = await fingerprints(systems);
       expect(await first.run(command)).to.include('already has this change');
       expect(await fingerprints(systems)).to.eql(before);

@@ -56,13 +56,20 @@ export async function writeFiles(shell: MachineShell, files: readonly NewFile[])
   await shell.run(await stage(shell, files));
 }
 
-/** The node starts again even if `while_stopped` fails. */
+/**
+ * The node starts again even if `while_stopped` fails. So do the units that require it, which systemd stops with
+ * the node but does not start with it.
+ */
 function restartScript(name: string, while_stopped = 'true'): string {
   return `systemctl daemon-reload
+    dependents=
+    for unit in $(systemctl show --value --property RequiredBy,RequisiteOf,BoundBy,ConsistsOf paxosd@${name}); do
+      if systemctl is-active --quiet "$unit"; then dependents="$dependents $unit"; fi
+    done
     systemctl stop paxosd@${name}
     systemctl reset-failed paxosd@${name} 2>/dev/null || true
     status=0; ${while_stopped} || status=$?
-    systemctl start --no-block paxosd@${name}
+    systemctl start --no-block paxosd@${name} $dependents
     exit $status`;
 }
 

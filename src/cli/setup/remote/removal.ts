@@ -12,7 +12,8 @@
  * - Moving the primary's data directory commits the removal, and precedes the start of the service.
  * - Nothing is deleted. The other machines retain their outdated files, and their services stay retired.
  */
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
+import { identityPath } from '../../../journal/segment.js';
 import { markerPath } from '../../../keep/common/reserved-names.js';
 import { possibleStatePaths } from '../../../keep/fs/state-directory.js';
 import { rolePath } from '../../../keep/program/locks/marker.js';
@@ -30,7 +31,7 @@ import { writeFiles } from './node-update.js';
 import { whyNotCurrent } from './removal-proof.js';
 import { confirmPlan, waitWhile, type RunOptions } from './rolling-restart.js';
 import type { MachineShell } from './shell.js';
-import { readReport, readUnit, refuseIfAny, survey } from './survey.js';
+import { readReport, readUnit, refuseIfAny, survey, type RemoteNode } from './survey.js';
 
 /** The contents of /etc/paxosd/NAME.removal. */
 interface Removal {
@@ -67,7 +68,7 @@ export async function removeCluster(machines: Machines, options: RunOptions): Pr
   await confirmPlan(summary, steps, options);
 
   const { data, removal: path } = pathsFor(name);
-  if ((await source.attempt(`test -e ${data}`)).code === 0) {
+  if (!(await isCommitted(name, removal, source))) {
     for (const shell of all) await writeFiles(shell, [{ path, text: JSON.stringify(removal), mode: 0o600 }]);
     for (const shell of all) await shell.run(`systemctl disable paxosd@${name}; sync -f /etc`);
     for (const shell of all) await shell.run(`systemctl stop paxosd@${name}`);
@@ -96,7 +97,7 @@ export async function removeCluster(machines: Machines, options: RunOptions): Pr
 /** A record is obsolete if every node is enabled, because the cluster may have changed since. */
 async function interruptedRemoval(machines: Machines): Promise<Removal | undefined> {
   const { name } = machines;
-  const { data, removal: path } = pathsFor(name);
+  const { removal: path } = pathsFor(name);
   const text = await (await machines.contact()).read(path);
   if (text === undefined) return undefined;
   const removal = JSON.parse(text) as Removal;
@@ -106,7 +107,7 @@ async function interruptedRemoval(machines: Machines): Promise<Removal | undefin
     hosts.map(async (host) => readUnit(await machines.at(host), `paxosd@${name}`)),
   );
   if (units.every((unit) => unit['UnitFileState'] === 'enabled')) return undefined;
-  const is_committed = (await (await machines.at(removal.primary)).attempt(`test -e ${data}`)).code !== 0;
+  const is_committed = await isCommitted(name, removal, await machines.at(removal.primary));
   const running = hosts.filter((_, i) => !['inactive', 'failed'].includes(units[i]?.['ActiveState'] ?? ''));
   if (is_committed && running.length > 0) {
     refuseIfAny(`undo ${name}`, [
@@ -115,6 +116,26 @@ async function interruptedRemoval(machines: Machines): Promise<Removal | undefin
     ]);
   }
   return removal;
+}
+
+/**
+ * Whether the primary's data directory has been moved to the destination. Its mere absence proves nothing: the
+ * machine may have lost its disk, or left the cluster, since the record was written.
+ */
+export async function isCommitted(
+  name: string,
+  { primary, destination }: Pick<Removal, 'primary' | 'destination'>,
+  source: Pick<MachineShell, 'read'>,
+): Promise<boolean> {
+  const { data, removal: path } = pathsFor(name);
+  if ((await source.read(identityPath(data))) !== undefined) return false;
+  if ((await source.read(identityPath(join(destination, basename(data))))) === undefined) {
+    refuseIfAny(`undo ${name}`, [
+      `${primary} no longer has ${data}, so its files may be outdated, and ${path} is obsolete. Delete that file on ` +
+        'every machine, start the cluster, and repeat this command.',
+    ]);
+  }
+  return true;
 }
 
 async function newRemoval(machines: Machines): Promise<Removal> {
@@ -140,6 +161,7 @@ async function newRemoval(machines: Machines): Promise<Removal> {
       `${shell.host}: ${service} no longer exists. Install it again, or move the program first.`,
     ]);
   }
+  refuseIfAny(`undo ${name}`, (await Promise.all(nodes.map(mountObstacles))).flat());
   return {
     replicas: others.map((node) => node.shell.host),
     witnesses: others.filter(({ member }) => member.witness).map((node) => node.shell.host),
@@ -152,6 +174,26 @@ async function newRemoval(machines: Machines): Promise<Removal> {
   };
 }
 
+/** The move of the data directory would fail only after all nodes have stopped. */
+async function mountObstacles({ name, shell }: RemoteNode): Promise<string[]> {
+  const { data } = pathsFor(name);
+  if ((await shell.attempt(`mountpoint --quiet ${data}`)).code !== 0) return [];
+  return [
+    `${shell.host}: ${data} is a mount point, and cannot be moved. See "Removing paxosd by hand" in docs/reference/cluster-commands.md.`,
+  ];
+}
+
+/** A node would set aside the files that the service has changed, if the user has started that by hand. */
+async function requireStoppedService(service: string, all: readonly MachineShell[]): Promise<void> {
+  for (const shell of all) {
+    if ((await readUnit(shell, service))['ActiveState'] !== 'active') continue;
+    throw new CommandFailure(
+      `${service} runs on ${shell.host}, so its files may be newer than the cluster's. The nodes stay stopped. ` +
+        'See "Removing paxosd by hand" in docs/reference/cluster-commands.md',
+    );
+  }
+}
+
 async function requireCurrent(
   name: string,
   removal: Removal,
@@ -159,6 +201,7 @@ async function requireCurrent(
   source: MachineShell,
 ): Promise<void> {
   const { data, removal: path } = pathsFor(name);
+  if (removal.service !== undefined) await requireStoppedService(removal.service, all);
   const nodes = await Promise.all(
     all
       .filter(({ host }) => !removal.witnesses.includes(host))

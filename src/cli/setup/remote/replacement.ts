@@ -11,7 +11,7 @@ import { CommandFailure } from '../../terminal/failure.js';
 import { print } from '../../terminal/print.js';
 import { commandLine } from '../../terminal/shell.js';
 import type { Preview } from '../install.js';
-import type { Edits } from './config-edit.js';
+import { editSettings, type Edits } from './config-edit.js';
 import { importCommand, releaseObstacles } from './create.js';
 import type { Machines } from './machines.js';
 import { writeFiles } from './node-update.js';
@@ -50,6 +50,8 @@ export function planReplacement(
   has_data: boolean,
 ): ReplacementPlan | string {
   const at = (host: string): MemberStatus[] => list.members.filter((member) => hostOf(member) === host);
+  const running = `The node at ${old_host} is running. To move it to another machine, stop and disable it first.`;
+  if (old_host !== new_host && at(old_host).some(({ presence }) => presence === 'here')) return running;
   const successor = at(new_host).find((member) => member.role === 'joining' && !isVoter(member));
   if (successor !== undefined) return { address: successor.address, lost: undefined };
   const [old] = at(old_host);
@@ -60,9 +62,9 @@ export function planReplacement(
   if (old === undefined) {
     return `No member is at ${old_host}. The members are at ${list.members.map(hostOf).join(', ')}.`;
   }
-  if (old.presence === 'here') {
-    return `The node at ${old_host} is running. To move it to another machine, stop and disable it first.`;
-  }
+  if (old.presence === 'here') return running;
+  if (old.witness)
+    return `${old_host} is a witness, whose configuration differs from the others. Replace it by hand.`;
   if (old_host !== new_host && at(new_host).length > 0) return `${new_host} already has a member.`;
   if (has_data) {
     return `${new_host} has the data directory of a node. If that is intact, start the node. Otherwise stop the node, and move the directory away.`;
@@ -109,7 +111,15 @@ export async function replaceMachine(
   }
   refuseIfAny(operation, await releaseObstacles(target));
   const { source, installation } = await exportFrom(nodes);
-  const preview = JSON.parse(await target.run(importCommand(name, 'preview'), installation)) as Preview;
+  // The old host's name may no longer resolve, and the new machine must find its own address in `join`.
+  const edited_installation = await withEdits(
+    installation,
+    config,
+    addressEdits(source.values, replacement, plan.address),
+  );
+  const preview = JSON.parse(
+    await target.run(importCommand(name, 'preview'), edited_installation),
+  ) as Preview;
 
   const edited = await Promise.all(
     nodes.map(async (node) => ({
@@ -127,7 +137,9 @@ export async function replaceMachine(
     `${new_host}: import the installation of ${source.shell.host}, as above`,
   ];
   await confirmPlan(
-    `Replace the member at ${old_host} with a new one at ${plan.address}. The old one can never return.`,
+    plan.lost === undefined
+      ? `There is already a member at ${plan.address}. Complete its installation, and remove no member.`
+      : `Replace the member at ${old_host} with a new one at ${plan.address}. The old one can never return. Settings of that machine alone, such as last-resort, are not carried over.`,
     steps,
     options,
   );
@@ -146,12 +158,23 @@ export async function replaceMachine(
   print(await source.shell.run(`paxosd members --config ${config}`));
 }
 
+/** Edits the file `config` in the output of `--export`. */
+export async function withEdits(installation: string, config: string, edits: Edits): Promise<string> {
+  const document = JSON.parse(installation) as { files: { path: string; text: string }[] };
+  for (const file of document.files) {
+    if (file.path === config) file.text = await editSettings(file.text, edits);
+  }
+  return `${JSON.stringify(document)}\n`;
+}
+
 /** A machine with a setting of its own, such as `last-resort`, refuses the export. A witness has no program. */
 async function exportFrom(
   nodes: readonly RemoteNode[],
 ): Promise<{ source: RemoteNode; installation: string }> {
   const errors: string[] = [];
-  for (const source of nodes.filter(({ values }) => !values.has('witness'))) {
+  for (const source of nodes.filter(
+    ({ member, values }) => member.presence === 'here' && !values.has('witness'),
+  )) {
     const result = await source.shell.attempt(`paxosd setup ${source.name} --export`);
     if (result.code === 0) return { source, installation: result.stdout };
     errors.push(`${source.shell.host}: ${errorIn(result)}`);
