@@ -72,7 +72,8 @@ func (c *core) request(p *pending) {
 
 func (c *core) askAgain(asked Asked, call *Call) {
 	if asked.Query {
-		c.request(newPending(asked, false, call))
+		// A queued request has no number. With the old one, it could not be removed from the queue.
+		c.request(newPending(Asked{Query: true, Entry: asked.Entry}, false, call))
 		return
 	}
 	if c.session == nil || c.session.ID != asked.ID {
@@ -412,7 +413,12 @@ func (c *core) reject(p *pending, certainty Certainty, why problem) {
 }
 
 func (c *core) expire(p *pending, call *Call, limit time.Duration) {
-	c.throttle.timedOut(limit, p.inFlight, len(c.waiting))
+	// Without a connection, the queue shows an outage and not an overload.
+	queued := 0
+	if c.connection != nil {
+		queued = len(c.waiting)
+	}
+	c.throttle.timedOut(limit, p.inFlight, queued)
 	if p.doubt || p.inFlight {
 		text := fmt.Sprintf("no response within %d ms", limit.Milliseconds())
 		if why := c.problem(); why != nil {

@@ -56,8 +56,8 @@ func (t *throttle) responded(isLate bool) {
 	now := time.Now()
 	if !t.since.IsZero() {
 		t.interval += (now.Sub(t.since) - t.interval) / smoothing
+		t.since = now
 	}
-	t.since = now
 	if isLate && t.abandoned > 0 {
 		t.abandoned--
 	} else {

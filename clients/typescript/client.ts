@@ -525,7 +525,9 @@ export class Client {
   }
 
   #expire(pending: Pending, caller: Caller, timeout_ms: number): void {
-    this.#throttle.timedOut(timeout_ms, pending.inFlight, this.#waiting.length);
+    // Without a connection, the queue shows an outage and not an overload.
+    const queued = this.#connection === undefined ? 0 : this.#waiting.length;
+    this.#throttle.timedOut(timeout_ms, pending.inFlight, queued);
     if (pending.doubt || pending.inFlight) {
       const why = this.trouble === undefined ? '' : `; ${this.trouble}`;
       this.#dismiss(pending, caller, 'unknown', 'timeout', `no response within ${timeout_ms} ms${why}`);

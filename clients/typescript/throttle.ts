@@ -50,8 +50,8 @@ export class Throttle {
     const now_ms = this.#now_ms();
     if (this.#since_ms !== undefined) {
       this.#interval_ms += (now_ms - this.#since_ms - this.#interval_ms) * SAMPLE_WEIGHT;
+      this.#since_ms = now_ms;
     }
-    this.#since_ms = now_ms;
     this.#abandoned = isLate ? Math.max(0, this.#abandoned - 1) : 0;
   }
 

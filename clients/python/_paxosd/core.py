@@ -480,7 +480,9 @@ class Core:
         pending.reject(certainty, code, text)
 
     def _expire(self, pending: Pending, future: Waiter, limit_ms: float) -> None:
-        self.throttle.timed_out(limit_ms, pending.in_flight, len(self.waiting))
+        # Without a connection, the queue shows an outage and not an overload.
+        queued = 0 if self.connection is None else len(self.waiting)
+        self.throttle.timed_out(limit_ms, pending.in_flight, queued)
         if pending.doubt or pending.in_flight:
             trouble = self.trouble()
             why = "; " + trouble if trouble else ""

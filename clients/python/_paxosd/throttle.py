@@ -56,7 +56,7 @@ class Throttle:
         now = now_ms()
         if self._since_ms is not None:
             self._interval_ms += (now - self._since_ms - self._interval_ms) * SAMPLE_WEIGHT
-        self._since_ms = now
+            self._since_ms = now
         self._abandoned = max(0, self._abandoned - 1) if is_late else 0
 
     def timed_out(self, timeout_ms: float, was_in_flight: bool, queued: int) -> None:

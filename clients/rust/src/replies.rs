@@ -160,7 +160,8 @@ impl Core {
 
     /// Handles the timeout of one caller.
     pub(crate) fn expire(&mut self, key: u64) {
-        let queued = self.waiting.len();
+        // Without a connection, the queue shows an outage and not an overload.
+        let queued = if self.connection.is_some() { self.waiting.len() } else { 0 };
         let mut all = self.numbered.iter_mut().chain(&mut self.waiting);
         let Some(pending) = all.find(|pending| pending.key == key) else { return };
         let Some(ticket) = pending.take_late() else { return };

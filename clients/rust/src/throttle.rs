@@ -51,8 +51,8 @@ impl Throttle {
         let now = Instant::now();
         if let Some(since) = self.since {
             self.interval = (self.interval * (SMOOTHING - 1) + (now - since)) / SMOOTHING;
+            self.since = Some(now);
         }
-        self.since = Some(now);
         self.abandoned = if is_late { self.abandoned.saturating_sub(1) } else { 0 };
     }
 

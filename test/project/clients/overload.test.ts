@@ -178,6 +178,15 @@ describe('the throttle of a client', () => {
     expect(sheds(10_000, 1)).to.equal(false);
   });
 
+  it('does not take the idle time after a late response for work', () => {
+    throttle.setBusy(false);
+    throttle.responded(true);
+    now_ms += 240_000;
+    throttle.setBusy(true);
+    throttle.responded(false);
+    expect(throttle.isFull(8)).to.equal(false);
+  });
+
   it('sheds nothing if the queue can drain in half of the timeout', () => {
     throttle.timedOut(10_000, true, 49);
     expect(sheds(10_000, 1)).to.equal(false);

@@ -490,7 +490,8 @@ final class Core implements LeaderFinder.Callbacks {
   }
 
   private void expire(Pending pending, AnswerFuture future, double limitMs) {
-    throttle.timedOut(limitMs, pending.isInFlight, waiting.size());
+    // Without a connection, the queue shows an outage and not an overload.
+    throttle.timedOut(limitMs, pending.isInFlight, connection == null ? 0 : waiting.size());
     if (pending.isInDoubt || pending.isInFlight) {
       String trouble = trouble();
       String text = "no response within " + Math.round(limitMs) + " ms" + (trouble == null ? "" : "; " + trouble);

@@ -58,8 +58,10 @@ final class Throttle {
   /** Records a response. A late one shows the pace too, and under overload there may be no other. */
   void responded(boolean isLate) {
     double nowMs = loop.nowMs();
-    if (sinceMs != null) intervalMs += (nowMs - sinceMs - intervalMs) * SAMPLE_WEIGHT;
-    sinceMs = nowMs;
+    if (sinceMs != null) {
+      intervalMs += (nowMs - sinceMs - intervalMs) * SAMPLE_WEIGHT;
+      sinceMs = nowMs;
+    }
     abandoned = isLate ? Math.max(0, abandoned - 1) : 0;
   }
 
