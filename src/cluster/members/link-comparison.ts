@@ -17,7 +17,7 @@ const PROMPT_MS = 1_000;
 const ROUND_TRIPS = 25;
 
 /** The queue of an overloaded link lengthens the round trip too, so the allowance has a limit. */
-const MAX_DISTANCE_MS = 3_000;
+const MAX_DISTANCE_MS = 6_000;
 
 /** A slow node needs this many times as long as the others. */
 const SLOW_FACTOR = 4;
