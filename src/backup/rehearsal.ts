@@ -25,6 +25,9 @@ import { temporaryDirectory } from '../common/utilities.js';
 /** The most entries by which one application may run ahead of the other. */
 const MAX_LEAD_ENTRIES = 4096;
 
+/** A short timeout for responses must leave time for the start of an interpreter or a virtual machine. */
+const MIN_STEP_TIMEOUT_MS = 10_000;
+
 export interface RehearsalOptions {
   readonly backup: RecoverySource;
   /** The commands of the new and the current version. */
@@ -167,7 +170,7 @@ function newProcess(
   const process = new AppProcess({
     command,
     log,
-    timing: { hang_ms },
+    timing: { hang_ms, step_timeout_ms: Math.max(hang_ms, MIN_STEP_TIMEOUT_MS) },
     source,
     chooseState: () => Promise.resolve(state),
     // An application with its own database must load the snapshot too.
@@ -190,7 +193,8 @@ function newProcess(
       onAnswer: (entry, answer) => take(entry, textOf(answer)),
       onAnswerTooLarge: (entry) => take(entry, 'a response that exceeds the size limit'),
       onProblem: (problem) => {
-        if (problem.kind === 'answer-too-large') return;
+        // A slow step is only a warning. If it reaches its timeout, an exit follows.
+        if (['answer-too-large', 'stalled', 'never-connected'].includes(problem.kind)) return;
         fail(new Error(`${flag}: ${describeProblem(problem, process.status.last_end)}`));
       },
     },

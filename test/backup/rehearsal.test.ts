@@ -169,7 +169,7 @@ describe('a rehearsal', () => {
   it('reports which application exits, and at which entry', async () => {
     const error = await rehearsed(await backup(['end']), renamed, old).catch((thrown: unknown) => thrown);
     expect(String(error)).to.match(
-      /--(app|against): the program exited with code 7 while processing entry 0$/,
+      /--(app|against): the program exited with code 7 while (saving a snapshot or )?processing entry 0$/,
     );
   });
 

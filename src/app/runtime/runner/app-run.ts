@@ -150,11 +150,13 @@ export function attributeExit(
   step: ConnectedStep['step'] | undefined,
   unanswered: Suspects | undefined,
 ): Pick<AppRunEnd, 'reason' | 'step' | 'entry' | 'suspects'> {
+  const context = step === undefined ? '' : EXIT_CONTEXTS[step];
+  // The response to a save or a read may have been in a buffer, which is lost in a crash.
+  const is_ambiguous = (step === 'save' || step === 'read') && unanswered !== undefined;
   return {
-    reason: `${exit}${step === undefined ? '' : EXIT_CONTEXTS[step]}`,
+    reason: `${exit}${context}${is_ambiguous ? ` or processing entry ${unanswered.first}` : ''}`,
     step,
     entry: step === 'entry' ? unanswered?.first : undefined,
-    // Entries that follow a save or a read remain suspects, because a buffered response is lost in a crash.
     suspects: step === 'load' ? undefined : unanswered,
   };
 }
