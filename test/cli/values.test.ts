@@ -174,7 +174,7 @@ describe('flags of a node', () => {
       '--call-once',
       'ship=./ship',
     ],
-    ...'--insecure --allow-remote-done --allow-remote-members'.split(' '),
+    ...'--start-timeout-ms 9000 --insecure --allow-remote-done --allow-remote-members'.split(' '),
   ];
 
   function parse(args: readonly string[]): NodeFlags {
@@ -192,6 +192,7 @@ describe('flags of a node', () => {
       heartbeat_ms: 50,
       leader_timeout_ms: 250,
       request_timeout_ms: 1000,
+      start_timeout_ms: 9000,
       key: 'k',
       app_user: 'kv',
       tls_cert: 'c',

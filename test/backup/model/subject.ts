@@ -48,7 +48,7 @@ const MODULES = [
   'commands/start-backup.ts',
   'commands/rebuild.ts',
   'backup/recovery-source.ts',
-  'common/security.ts',
+  'security.ts',
   'journal/identity.ts',
   'snapshots/snapshots.ts',
   'journal/storage.ts',

@@ -341,9 +341,11 @@ describe('the application process (spec.md, "Applications")', () => {
 
   it('is reported if it never connects, and then restarted with twice the timeout', async () => {
     const harness = play('unconnected', ['a'], { step_timeout_ms: 1000, grace_ms: 300 });
-    await harness.until(() => harness.problems.length === 4);
+    // On a busy machine, a slow exit is reported too.
+    const problems = (): AppProblem[] => harness.problems.filter(({ kind }) => kind !== 'stalled');
+    await harness.until(() => problems().length === 4);
     expect(harness.events).to.deep.equal([]);
-    const [report, timeout, exit, second_report] = harness.problems.map(({ text }) => text);
+    const [report, timeout, exit, second_report] = problems().map(({ text }) => text);
     expect(report).to.match(/has not connected to the node after .* idle for 1 s \(--start-timeout-ms\)/);
     expect(timeout).to.include('terminating it');
     expect(exit).to.match(/has not connected to the node within \d+ s; restarting it/);
