@@ -170,11 +170,17 @@ export class AppStream {
 
   /** Whether the window is full. Suspects are sent one at a time, so that a crash identifies its cause. */
   get full(): boolean {
-    const { first, end } = this.#suspects ?? { first: 0, end: 0 };
-    const isSuspect = (entry: number): boolean => entry >= first && entry < end;
-    // Nothing follows the last suspect either, not even a save, until it has a response.
-    const is_suspect = isSuspect(this.#next) || isSuspect(this.first_unanswered ?? Infinity);
-    return this.#awaited.length >= (is_suspect ? 1 : this.#window);
+    return this.awaits_suspect || this.#awaited.length >= (this.#isSuspect(this.#next) ? 1 : this.#window);
+  }
+
+  /** Whether a suspect has no response yet. No entry, save or read follows it until then. */
+  get awaits_suspect(): boolean {
+    const { first_unanswered } = this;
+    return first_unanswered !== undefined && this.#isSuspect(first_unanswered);
+  }
+
+  #isSuspect(entry: Entry): boolean {
+    return this.#suspects !== undefined && entry >= this.#suspects.first && entry < this.#suspects.end;
   }
 
   /** Whether the application needs the time and none has been logged yet. */

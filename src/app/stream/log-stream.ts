@@ -117,6 +117,8 @@ export class LogStream {
   #sendReads(): void {
     const { sink, mode } = this.#options;
     if (mode.kind !== 'app' || mode.reads === undefined || mode.stream.lacks_time) return;
+    // A read that kills the process would discard the buffered response, and the entry would be blamed again.
+    if (mode.stream.awaits_suspect) return;
     while (!this.#stopped && mode.reads.isReady(this.#next)) {
       if (!sink.writable) return this.#awaitCapacity();
       sink.send(mode.reads.take(this.#next));

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 
-import { entry } from '../../../src/core/types/ids.js';
+import { entry, readTicket } from '../../../src/core/types/ids.js';
 import {
   MessageType,
   type AppResponse,
@@ -8,6 +8,7 @@ import {
   type Message,
 } from '../../../src/core/types/message.js';
 import { NO_REQUEST } from '../../../src/core/types/decree.js';
+import { AppReads } from '../../../src/app/stream/app-reads.js';
 import { AppStream } from '../../../src/app/stream/app-stream.js';
 import { LogStream, READ_AHEAD_BYTES, SHORT_READ_AHEAD_ENTRIES } from '../../../src/app/stream/log-stream.js';
 import { MemoryLog, responsesOf } from './app-source.js';
@@ -257,5 +258,22 @@ describe('streaming the log', () => {
       'the journal returned entry 2 instead of 1',
       'the journal returned entry 1 instead of 0',
     ]);
+  });
+});
+
+describe('the stream of an application after a crash', () => {
+  it('withholds a read until the suspected entry has its response', async () => {
+    const log = new MemoryLog().add('a');
+    const suspects = { first: entry(0), end: entry(1) };
+    const app = new AppStream(entry(0), log, undefined, undefined, [], suspects);
+    const [sink, reads] = [new Sink(), new AppReads()];
+    reads.put(entry(1), [{ ticket: readTicket(1), request: NO_REQUEST, value: 'get' }]);
+    const mode = { kind: 'app', stream: app, reads } as const;
+    const stream = new LogStream({ source: log, sink, first: entry(0), mode, onFailed: failed });
+    await settle();
+    expect(sink.got.map(({ value }) => value)).to.deep.equal(['a']);
+    app.check({ type: MessageType.AppResponse, request: NO_REQUEST, entry: entry(0), value: '' });
+    stream.wake();
+    expect(sink.got.map(({ value }) => value)).to.deep.equal(['a', 'get']);
   });
 });

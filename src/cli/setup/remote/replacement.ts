@@ -63,8 +63,9 @@ export function planReplacement(
     return `No member is at ${old_host}. The members are at ${list.members.map(hostOf).join(', ')}.`;
   }
   if (old.presence === 'here') return running;
-  if (old.witness)
+  if (old.witness) {
     return `${old_host} is a witness, whose configuration differs from the others. Replace it by hand.`;
+  }
   if (old_host !== new_host && at(new_host).length > 0) return `${new_host} already has a member.`;
   if (has_data) {
     return `${new_host} has the data directory of a node. If that is intact, start the node. Otherwise stop the node, and move the directory away.`;
