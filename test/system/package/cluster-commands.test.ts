@@ -275,6 +275,7 @@ describeSystems(
       const has_stopped = `! ssh ${replica!.address} systemctl is-active paxosd@notes`;
       await interrupt(systems, `${SETUP} --undo`, has_stopped);
       await replica!.reboot();
+      await first.until(`ssh -o ConnectTimeout=3 ${replica!.address} echo reachable`, 'reachable');
       expect(await errorOf(first, 'paxosd restart --yes')).to.match(
         /is not enabled|none of its nodes responds/,
       );
