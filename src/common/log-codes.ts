@@ -1,6 +1,6 @@
 /**
  * Every code that a node logs, with its meaning. Codes are public, so they are never renamed. `*` marks a part
- * that is computed at run time. docs/reference/metrics-and-log-codes.md is generated from this table.
+ * that is computed at run time. docs/appendix/metrics-and-log-codes.md is generated from this table.
  */
 import { NOTE_CODES } from '../core/types/note-codes.js';
 

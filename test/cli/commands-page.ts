@@ -8,7 +8,7 @@ This page lists every command and flag. The same text is available from \`--help
 
 The page is generated: \`REWRITE=1 npm test -- test/cli/manual.test.ts\` updates it.`;
 
-/** Generates docs/reference/commands.md. `others` maps the package's other executables to their help. */
+/** Generates docs/appendix/commands.md. `others` maps the package's other executables to their help. */
 export function commandsPage(
   program: Outline,
   epilogueOf: Epilogues,

@@ -12,7 +12,7 @@ const run = promisify(execFile);
 
 const PAGE = 'dist/paxosd.1';
 
-const COMMANDS = 'docs/reference/commands.md';
+const COMMANDS = 'docs/appendix/commands.md';
 
 const KVCLIENT = 'dist/clients/typescript/kvclient.js';
 

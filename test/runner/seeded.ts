@@ -1,6 +1,6 @@
 /**
  * `npm run seeded -- TEST [OPTIONS]` runs a seeded test, and without arguments lists them. This file selects the
- * seeds and reports the result. Each test has its own faults, oracle and further options (docs/design/testing.md).
+ * seeds and reports the result. Each test has its own faults, oracle and further options (test/testing.md).
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { commit } from '../system/simulator/commit.js';

@@ -1,7 +1,7 @@
 /**
  * Selects the depth of the test run. `npm test` and `npm run test:system` run one of each group of similar tests, with
  * few iterations. `npm run test:faults` runs all tests; `-- --deep` or `FAULTS=deep` also increases the iterations. See
- * docs/design/testing.md, "Running the checks".
+ * test/testing.md, "Running the checks".
  */
 import { appendFileSync } from 'node:fs';
 

@@ -3,7 +3,7 @@ import { poll, WAIT_TIMEOUT_MS, type Probe } from './process.js';
 /** An oracle has found a fault in paxosd. Any other exception is a fault in the test or its environment. */
 export class Violation extends Error {
   override readonly name = 'Violation';
-  /** The violated property, if the oracle distinguishes several (docs/design/testing.md). */
+  /** The violated property, if the oracle distinguishes several (test/testing.md). */
   readonly kind: string | undefined;
   /** The message without the kind. */
   readonly text: string;

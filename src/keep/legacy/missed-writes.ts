@@ -1,5 +1,5 @@
 /**
- * Recovers the writes that release 0.4.0 failed to replicate (docs/reference/upgrade-notes.md).
+ * Recovers the writes that release 0.4.0 failed to replicate (docs/appendix/upgrade-notes.md).
  *
  * That release could miss writes, so the directory of its last primary may have more than the store. If the
  * user starts that node with `--keep-adopt`, it is promoted first, and its files replace the store's instead

@@ -19,6 +19,7 @@ const NAMING_FILES = [
   'README.md',
   'CONTRIBUTING.md',
   'tools/README.md',
+  'test/testing.md',
   'test/system/faults/README.md',
   ...markdownFiles('docs'),
 ].filter((page) => !page.endsWith('tutorial.md'));

@@ -9,7 +9,7 @@ import { logCallsIn, logCodes } from './log-codes.js';
 import { readText } from './markdown.js';
 import type { Metric } from '../../../src/server/monitoring/exposition.js';
 
-const PAGE = 'docs/reference/metrics-and-log-codes.md';
+const PAGE = 'docs/appendix/metrics-and-log-codes.md';
 
 const DESCRIPTIONS: Readonly<Record<string, string>> = LOG_CODES;
 

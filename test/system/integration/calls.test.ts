@@ -28,7 +28,7 @@ async function expectCallReports(leader: TestNode): Promise<void> {
     name,
     type,
   ]);
-  const table = tableRows(section(readText('docs/reference/metrics-and-log-codes.md'), '### Outbound calls'));
+  const table = tableRows(section(readText('docs/appendix/metrics-and-log-codes.md'), '### Outbound calls'));
   expect(table.map(([name = '', type]) => [codeSpans(name)[0], type])).to.have.deep.members(own);
 }
 

@@ -36,7 +36,7 @@ async function getText({ node }: NotesMachine, path: string): Promise<string> {
   return (await node.request(path, { token: testToken() })).body;
 }
 
-/** Every node reports the primary, whose metrics match docs/reference/metrics-and-log-codes.md. */
+/** Every node reports the primary, whose metrics match docs/appendix/metrics-and-log-codes.md. */
 async function expectStatusAndMetrics(machines: readonly NotesMachine[]): Promise<void> {
   for (const machine of machines) {
     await eventually('the primary in the status', async () => {
@@ -48,7 +48,7 @@ async function expectStatusAndMetrics(machines: readonly NotesMachine[]): Promis
   const primary = await servingMachine(machines);
   const own = [...(await getText(primary, '/metrics')).matchAll(/^# TYPE (paxosd_kept_\w+) (\w+)/gm)];
   const table = tableRows(
-    section(readText('docs/reference/metrics-and-log-codes.md'), '### Replicated programs'),
+    section(readText('docs/appendix/metrics-and-log-codes.md'), '### Replicated programs'),
   );
   expect(table.map(([name = '', type]) => [codeSpans(name)[0], type])).to.have.deep.members(
     own.map(([, name, type]) => [name, type]),

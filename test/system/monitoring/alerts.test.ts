@@ -53,13 +53,13 @@ describe('monitoring', function () {
     }
   });
 
-  it('documents every metric and its type in docs/reference/metrics-and-log-codes.md', async () => {
+  it('documents every metric and its type in docs/appendix/metrics-and-log-codes.md', async () => {
     const own = [...(await metrics()).matchAll(/^# TYPE (paxosd_\w+) (\w+)/gm)].map(([, name, type]) => [
       name,
       type,
     ]);
     const documented = tableRows(
-      section(readText('docs/reference/metrics-and-log-codes.md'), '### All nodes'),
+      section(readText('docs/appendix/metrics-and-log-codes.md'), '### All nodes'),
     ).map(([name = '', type]) => [codeSpans(name)[0], type]);
     // Three nodes are no pair, so that metric has no samples.
     expect(documented).to.have.deep.members([...own, ['paxosd_pair_state', 'gauge']]);

@@ -45,7 +45,7 @@ export async function awaitRecovery(deployment: Deployment): Promise<void> {
   }
 }
 
-/** With `--keep FILE`, a node of a release before 0.5.0 is not ready once an upgraded one is the primary (docs/reference/upgrade-notes.md). */
+/** With `--keep FILE`, a node of a release before 0.5.0 is not ready once an upgraded one is the primary (docs/appendix/upgrade-notes.md). */
 async function onlyForwards(deployment: Deployment, { build }: Machine): Promise<boolean> {
   const { service } = deployment;
   if (!build.logs_changesets || !(service instanceof SqliteService) || service.kept !== 'database') {

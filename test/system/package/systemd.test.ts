@@ -230,7 +230,7 @@ describeSystems('an installation of 0.4.0 from npm', () => {
     const deployment = await Deployment.boot(site());
     await deployment.everywhere(INSTALL_0_4_0);
     await deployment.setUpByHand();
-    // The order is that of "Upgrading a replicated directory from 0.4.0" in docs/reference/upgrade-notes.md.
+    // The order is that of "Upgrading a replicated directory from 0.4.0" in docs/appendix/upgrade-notes.md.
     await deployment.notes.writeDuring(async () => {
       const primary = await deployment.primary();
       const replicas = deployment.systems.filter((system) => system !== primary);

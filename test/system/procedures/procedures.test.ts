@@ -1,5 +1,5 @@
 /**
- * Every procedure that chooses a source of data, under each of five conditions (docs/design/testing.md, "Procedures
+ * Every procedure that chooses a source of data, under each of five conditions (test/testing.md, "Procedures
  * that choose a source"). A cell runs on real nodes, unless the table names another test or a reason for it.
  */
 import { expect } from 'chai';

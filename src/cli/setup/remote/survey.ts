@@ -191,7 +191,7 @@ async function obstaclesOf(node: RemoteNode): Promise<string[]> {
   }
   if (status !== undefined && status.version.localeCompare(OLDEST_RELEASE, 'en', { numeric: true }) < 0) {
     obstacles.push(
-      `It runs release ${status.version}. Upgrade it by hand, as in docs/reference/upgrade-notes.md.`,
+      `It runs release ${status.version}. Upgrade it by hand, as in docs/appendix/upgrade-notes.md.`,
     );
   }
   return obstacles.map((text) => `${shell.host}: ${text}`);

@@ -32,7 +32,7 @@ function checkScript(name: string): string {
       fail 'The package is for another architecture. Upgrade this cluster by hand.'
     version=$(dpkg-deb --field ${PACKAGE} Version)
     dpkg --compare-versions "$version" ge "$installed" ||
-      fail "$version is older than $installed. See Downgrading in docs/reference/upgrade-notes.md."
+      fail "$version is older than $installed. See Downgrading in docs/appendix/upgrade-notes.md."
     others=$(systemctl list-units --plain --no-legend --state active,activating 'paxosd*.service' | cut -d ' ' -f 1 |
       grep -vxF paxosd@${name}.service || true)
     [ -z "$others" ] || fail 'These nodes use the same package, and would have to stop too:' $others. Upgrade the machine by hand.
