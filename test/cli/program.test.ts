@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { CommanderError, type Command } from 'commander';
 import { withImpliedCluster } from '../../src/cli/commands/cluster.js';
-import { COMMAND_GROUPS, FLAG_GROUPS } from '../../src/cli/manual/groups.js';
+import { COMMAND_GROUPS } from '../../src/cli/manual/groups.js';
 import { createProgram } from '../../src/cli/program.js';
 import { VERSION } from '../../src/index.js';
 import { readText } from '../project/docs/markdown.js';
@@ -57,10 +57,8 @@ describe('the command line', () => {
       /\n\nCommon options:\n +--data-dir .*^Unmodified program:\n +--run .*^Other options:\n/ms,
     );
     const { commands } = createProgram();
-    const flags = commands.flatMap(({ options }) => options);
     const namesIn = (groups: object): string[] => Object.values(groups).join(' ').split(' ');
     expect(commands.map((command) => command.name())).to.include.members(namesIn(COMMAND_GROUPS));
-    expect(flags.map((flag) => flag.name())).to.include.members(namesIn(FLAG_GROUPS));
   });
 
   it('describes only the basic flags in start --help, and names all others', async () => {

@@ -1,19 +1,14 @@
 import { expect } from 'chai';
-import { Command } from 'commander';
-import {
-  addProxyFlags,
-  checkProxyFlags,
-  proxyArguments,
-  proxySettings,
-  type ProxyFlags,
-} from '../../src/cli/arguments/proxy-flags.js';
+import { nodeArguments } from '../../src/cli/arguments/node-flags.js';
+import { checkKeepFlags } from '../../src/cli/arguments/keep-flags.js';
+import { checkProxyFlags, proxySettings, type ProxyFlags } from '../../src/cli/arguments/proxy-flags.js';
 import { stopWait_ms } from '../../src/cli/cluster/supervised.js';
+import { parseClusterFlags } from './flags.js';
 
 const FRONTS = [{ port: 3000 }, { port: 2222 }];
 
 function parse(line: string): ProxyFlags {
-  const given = addProxyFlags(new Command()).parse(line.split(' ').filter(Boolean), { from: 'user' });
-  const flags = { ...given.opts<ProxyFlags>(), front: FRONTS };
+  const flags = { ...parseClusterFlags(line.split(' ').filter(Boolean)), front: FRONTS };
   checkProxyFlags(flags);
   return flags;
 }
@@ -51,7 +46,7 @@ describe('the flags of the proxy', () => {
       drain_ms: 5,
       wait_ms: 6,
     });
-    expect(parse(proxyArguments(flags).join(' '))).to.deep.equal(flags);
+    expect(parse(nodeArguments({ ...flags, front: undefined }, 0).join(' '))).to.deep.equal(flags);
   });
 
   it('are rejected with the cause and the remedy', () => {
@@ -68,6 +63,6 @@ describe('the flags of the proxy', () => {
       '--front-wait-ms 30s': /is not an integer from 1 to/,
     };
     for (const [line, message] of Object.entries(refusals)) expect(() => parse(line), line).to.throw(message);
-    expect(() => checkProxyFlags({ frontWaitMs: 1 })).to.throw('--front-wait-ms: requires --run');
+    expect(() => checkKeepFlags({ frontWaitMs: 1 })).to.throw('--front-wait-ms: requires --run');
   });
 });

@@ -1,21 +1,17 @@
 import { expect } from 'chai';
-import { Command } from 'commander';
+import { checkKeepFlags } from '../../src/cli/arguments/keep-flags.js';
+import { nodeArguments } from '../../src/cli/arguments/node-flags.js';
 import {
-  addSupervisionFlags,
   checkSupervisionFlags,
-  supervisionArguments,
   supervisionFrom,
   type SupervisionFlags,
 } from '../../src/cli/arguments/supervision-flags.js';
+import { parseClusterFlags } from './flags.js';
 
 const PROGRAM = { run: 'notes', front: [{ listen: { address: '0.0.0.0', port: '8090' }, port: 8000 }] };
 
 function parse(...args: string[]): SupervisionFlags & typeof PROGRAM {
-  const command = new Command().exitOverride().configureOutput({ writeErr: () => undefined });
-  const flags = {
-    ...PROGRAM,
-    ...addSupervisionFlags(command).parse(args, { from: 'user' }).opts<SupervisionFlags>(),
-  };
+  const flags = { ...PROGRAM, ...parseClusterFlags(args) };
   checkSupervisionFlags(flags);
   return flags;
 }
@@ -35,7 +31,7 @@ describe('cli, the supervision flags', () => {
 
   it('passes all flags to the nodes of a local cluster', () => {
     const flags = parse('--pre-start', 'sh migrate.sh', '--health-command', 'true', '--health-failures', '5');
-    expect(parse(...supervisionArguments(flags))).to.deep.equal(flags);
+    expect(parse(...nodeArguments(flags, 0))).to.deep.equal(flags);
   });
 
   for (const [args, message] of [
@@ -52,6 +48,6 @@ describe('cli, the supervision flags', () => {
   }
 
   it('rejects them without a program', () => {
-    expect(() => checkSupervisionFlags({ preStart: 'true' })).to.throw('--pre-start: requires --run');
+    expect(() => checkKeepFlags({ preStart: 'true' })).to.throw('--pre-start: requires --run');
   });
 });

@@ -4,6 +4,7 @@ import { describeFailure, Exit, exitCodeOf } from '../../src/cli/terminal/failur
 import {
   addNodeFlags,
   agentOptionsFrom,
+  flagNamed,
   nodeArguments,
   type NodeFlags,
 } from '../../src/cli/arguments/node-flags.js';
@@ -25,6 +26,7 @@ import { SNAPSHOT_LOG_BYTES } from '../../src/cluster/snapshots/snapshot-schedul
 import { MAX_PENDING_BYTES } from '../../src/app/time/pending-limit.js';
 import { DEFAULT_LISTENER_LIMITS } from '../../src/net/clients/client-listener.js';
 import { formatAddress, JournalError, OptionError, parseAddress, type Address } from '../../src/index.js';
+import { parseClusterFlags } from './flags.js';
 
 const at = (text: string): Address => parseAddress(text, 'test');
 
@@ -72,7 +74,7 @@ describe('command-line argument parsing', () => {
   });
 
   it('documents the actual defaults of a node in the help', () => {
-    const help = addNodeFlags(new Command()).helpInformation().replaceAll(/\s+/g, ' ');
+    const help = addNodeFlags(new Command(), 'start').helpInformation().replaceAll(/\s+/g, ' ');
     const { max_connections, max_line_bytes, idle_ms, max_buffered_bytes } = DEFAULT_LISTENER_LIMITS;
     const { heartbeat_ms, leader_timeout_ms, request_timeout_ms } = DEFAULT_TIMES;
     const defaults = {
@@ -178,8 +180,7 @@ describe('flags of a node', () => {
   ];
 
   function parse(args: readonly string[]): NodeFlags {
-    const command = addNodeFlags(new Command('start').exitOverride());
-    return command.parse(args, { from: 'user' }).opts<NodeFlags>();
+    return parseClusterFlags(args);
   }
 
   it('map to the corresponding agent options', () => {
@@ -211,13 +212,13 @@ describe('flags of a node', () => {
       max_pending_bytes: 4096,
       record_bytes: 0,
     });
-    const flags = addNodeFlags(new Command()).options.map(({ long }) => long);
-    expect(ALL).to.include.members(flags);
+    const flags = addNodeFlags(new Command(), 'cluster').options.map(({ long }) => long!);
+    expect(ALL).to.include.members(flags.filter((name) => flagNamed('cluster', name)?.sets !== undefined));
   });
 
   it('are forwarded unchanged to the nodes of a local cluster', () => {
-    expect(parse(nodeArguments(parse(ALL)))).to.deep.equal(parse(ALL));
-    expect(nodeArguments(parse([]))).to.deep.equal([]);
+    expect(parse(nodeArguments(parse(ALL), 0))).to.deep.equal(parse(ALL));
+    expect(nodeArguments(parse([]), 0)).to.deep.equal([]);
     expect(agentOptionsFrom(parse([]))).to.deep.equal({ limits: {} });
   });
 });

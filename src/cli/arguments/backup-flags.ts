@@ -1,60 +1,67 @@
 import { resolve, sep } from 'node:path';
-import { InvalidArgumentError, Option, type Command } from 'commander';
+import { InvalidArgumentError, Option } from 'commander';
 import { parseLocation } from '../../object-store/location.js';
 import { describeError } from '../../common/errors.js';
 import { OptionError, type AgentOptions } from '../../index.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { DAY_MS } from '../../server/backup/status.js';
+import { checkRequirements, type FlagTable, type FlagValues } from './flag.js';
 import type { KeepFlags } from './keep-flags.js';
 import { readDuration } from './times.js';
-
-/** The flags of `start` for continuous backup. */
-export interface BackupFlags {
-  readonly backupTo?: string;
-  readonly backupEvery?: number;
-  readonly backupRetain?: number;
-  readonly backupKey?: string;
-  readonly backupPing?: string;
-  readonly restoreIfEmpty?: true;
-}
 
 const DEFAULT_RETAIN_MS = 7 * DAY_MS;
 const MIN_INTERVAL_MS = 100;
 const MAX_INTERVAL_MS = 3_600_000;
 
-export function addBackupFlags(command: Command): Command {
-  return command
-    .option(
-      '--backup-to <url>',
-      'back up continuously to s3://BUCKET/PREFIX[?endpoint=URL&region=REGION] or a directory; identical on all nodes',
-    )
-    .option(
-      '--backup-every <duration>',
-      'interval between uploads, such as 500ms or 1m (default: 1s with one voter, otherwise 10s)',
-      (text: string) =>
-        duration(text, MIN_INTERVAL_MS, MAX_INTERVAL_MS, 'Expected a duration from 100ms to 1h.'),
-    )
-    .option(
-      '--backup-retain <duration>',
-      'period that stays restorable, such as 30d, or "forever" (default: 7d)',
-      (text: string) =>
-        text === 'forever'
-          ? Infinity
-          : duration(text, 3_600_000, Infinity, 'Expected at least 1h, such as 30d, or "forever".'),
-    )
-    .addOption(
-      backupKeyOption('encrypt the backup with this key; store a copy elsewhere, because a restore needs it'),
-    )
-    .option(
-      '--backup-ping <url>',
-      'URL of a heartbeat monitor, requested every minute while the backup is healthy',
-    )
-    .option(
-      '--restore-if-empty',
-      'if the data directory is empty, restore it from --backup-to, or create a single-node cluster if there is no backup',
-    );
-}
+/** The flags of `start` for continuous backup. */
+export const BACKUP_FLAGS = {
+  backupTo: {
+    value: '<url>',
+    help: 'back up continuously to s3://BUCKET/PREFIX[?endpoint=URL&region=REGION] or a directory; identical on all nodes',
+    is_basic: true,
+  },
+  backupKey: {
+    value: '<file>',
+    help: 'encrypt the backup with this key; store a copy elsewhere, because a restore needs it',
+    requires: ['--backup-to'],
+  },
+  backupEvery: {
+    value: '<duration>',
+    help: 'interval between uploads, such as 500ms or 1m',
+    default: '1s with one voter, otherwise 10s',
+    parse: (text) =>
+      duration(text, MIN_INTERVAL_MS, MAX_INTERVAL_MS, 'Expected a duration from 100ms to 1h.'),
+    requires: ['--backup-to'],
+  },
+  backupRetain: {
+    value: '<duration>',
+    help: 'period that stays restorable, such as 30d, or "forever"',
+    default: `${DEFAULT_RETAIN_MS / DAY_MS}d`,
+    parse: (text) =>
+      text === 'forever'
+        ? Infinity
+        : duration(text, 3_600_000, Infinity, 'Expected at least 1h, such as 30d, or "forever".'),
+    requires: ['--backup-to'],
+  },
+  backupPing: {
+    value: '<url>',
+    help: 'URL of a heartbeat monitor, requested every minute while the backup is healthy',
+    requires: ['--backup-to'],
+  },
+  backupSync: {
+    help: 'while this node is the only voter, respond only after the backup has received the write',
+    sets: 'backup_sync',
+  },
+  restoreIfEmpty: {
+    help: 'if the data directory is empty, restore it from --backup-to, or create a single-node cluster if there is no backup',
+    requires: ['--backup-to'],
+    is_own: true,
+  },
+} as const satisfies FlagTable;
 
+export type BackupFlags = FlagValues<typeof BACKUP_FLAGS>;
+
+/** `--backup-key` for the commands that read a backup. */
 export function backupKeyOption(help = 'key of an encrypted continuous backup'): Option {
   return new Option('--backup-key <file>', help);
 }
@@ -87,18 +94,8 @@ export function backupOptions(
   data_dir: string,
 ): Pick<AgentOptions, 'backup'> {
   const { backupTo, backupEvery, backupRetain, backupKey, backupPing, restoreIfEmpty } = flags;
-  if (backupTo === undefined) {
-    const others = {
-      '--backup-every': backupEvery,
-      '--backup-retain': backupRetain,
-      '--backup-key': backupKey,
-      '--backup-ping': backupPing,
-      '--restore-if-empty': restoreIfEmpty,
-    };
-    const [other] = Object.entries(others).find(([, value]) => value !== undefined) ?? [];
-    if (other !== undefined) throw new OptionError(`${other}: requires --backup-to`);
-    return {};
-  }
+  checkRequirements(BACKUP_FLAGS, flags);
+  if (backupTo === undefined) return {};
   const url = storeUrl(backupTo, '--backup-to');
   for (const path of url.startsWith(sep) ? [data_dir, ...(flags.keep ?? [])] : []) {
     if ((resolveLinks(url) + sep).startsWith(resolveLinks(path) + sep)) {

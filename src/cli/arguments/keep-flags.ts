@@ -1,6 +1,5 @@
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { Command } from 'commander';
 import type { Log } from '../../common/logging.js';
 import { formatAddress, OptionError, parseAddress, type AgentOptions } from '../../index.js';
 import { unsupportedPlatform } from '../../journal/native-lock.js';
@@ -12,115 +11,79 @@ import { ProgramManager, type ProxyPorts } from '../../keep/program-manager.js';
 import type { Supervision } from '../../keep/program/process/supervision.js';
 import { isWildcard } from '../../net/common/hosts.js';
 import { joinWords } from '../../process/shell-words.js';
-import type { NodeFlags } from './node-flags.js';
-import {
-  addProxyFlags,
-  checkProxyFlags,
-  proxyArguments,
-  proxySettings,
-  type ProxyFlags,
-} from './proxy-flags.js';
-import {
-  addSupervisionFlags,
-  checkSupervisionFlags,
-  supervisionArguments,
-  supervisionFrom,
-  type SupervisionFlags,
-} from './supervision-flags.js';
+import type { AppFlags } from './app-flags.js';
+import { checkRequirements, type FlagTable, type FlagValues } from './flag.js';
+import { PROGRAM_RECORD_BYTES, type LimitFlags } from './limit-flags.js';
+import type { MembershipFlags } from './membership-flags.js';
+import { checkProxyFlags, DEFAULT_PROXY_CONNECTIONS, PROXY_FLAGS, proxySettings } from './proxy-flags.js';
+import { checkSupervisionFlags, SUPERVISION_FLAGS, supervisionFrom } from './supervision-flags.js';
 import { hasReplicated } from '../../keep/databases/node/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../options/descriptors.js';
 import { DEFAULT_START_TIMEOUT_MS } from '../../options/options.js';
 import { joinsLocalCluster } from './local-cluster.js';
-import { DEFAULT_GRACE_MS } from '../../keep/primary/primary-monitor.js';
 import { readRunEnvironment } from './run-environment.js';
-import { wholeNumber } from './values.js';
 
 /**
- * The entry cache and the flight recorder are smaller than for an application, because a program has only one
- * changeset in flight. Each still holds the largest chunk.
+ * The entry cache is smaller than for an application, because a program has only one changeset in flight. It
+ * still holds the largest chunk.
  */
 const RETAINED_LENGTH = 1024 * 1024;
-const RECORD_BYTES = 4 * 1024 * 1024;
-
-/** The flags that replicate an unmodified program. */
-export interface KeepFlags extends ProxyFlags, SupervisionFlags {
-  readonly keep?: readonly string[];
-  readonly run?: string;
-  readonly runEnvironment?: string;
-  readonly front?: readonly ProxyPorts[];
-  readonly frontMaxConnections?: number;
-  readonly lastResort?: true;
-  readonly keepRenamed?: true;
-  readonly keepAdopt?: true;
-  readonly keepIgnore?: readonly string[];
-}
 
 /**
  * The version of the replication log format. Nodes with different versions would apply the log differently.
  */
 const REPLICA_VERSION = 'kept-1';
 
-/** Ten minutes. A longer value is probably in the wrong unit. */
-const MAX_GRACE_MS = 600_000;
-
 const MAX_PORT = 65_535;
 
-const DEFAULT_PROXY_CONNECTIONS = 10_000;
-
-export function addKeepFlags(command: Command): Command {
-  command
-    .option(
-      '--run <command>',
-      'program to run on the primary and restart on another node at failover; requires --keep and --front',
-    )
-    .option(
-      '--keep <path>',
-      'data directory of the program to replicate, or one of its SQLite databases; repeatable, in the same order on all nodes',
-      (path: string, before?: readonly string[]) => addPath(before ?? [], path),
-    )
-    .option(
-      '--front <host:port=port>',
-      "proxy listen address and the program's local port; repeatable",
-      (text: string, before?: readonly ProxyPorts[]) => [...(before ?? []), readFront(text)],
-    )
-    .option(
-      '--front-max-connections <count>',
-      `limit on proxy connections to this node, if the limit on open files allows it (default: ${DEFAULT_PROXY_CONNECTIONS})`,
-      positiveInteger('--front-max-connections'),
-    )
-    .option(
-      '--failover-grace-ms <ms>',
-      'time for which a silent or isolated primary may stall before another node starts ' +
-        `the program (default: ${DEFAULT_GRACE_MS}, or the leader timeout if that is longer)`,
-      wholeNumber(1, MAX_GRACE_MS),
-    )
-    .option(
-      '--keep-ignore <pattern>',
+/** The flags that replicate an unmodified program. */
+export const KEEP_FLAGS = {
+  run: {
+    value: '<command>',
+    help: 'program to run on the primary and restart on another node at failover; requires --keep and --front',
+    is_basic: true,
+  },
+  keep: {
+    value: '<path>',
+    help: 'data directory of the program to replicate, or one of its SQLite databases; repeatable, in the same order on all nodes',
+    is_basic: true,
+    is_repeated: true,
+    check: refuseRepeatedPath,
+  },
+  front: {
+    value: '<host:port=port>',
+    help: "proxy listen address and the program's local port; repeatable",
+    is_basic: true,
+    parse: readFront,
+    is_repeated: true,
+    format: (front: ProxyPorts, node) => `${proxyAddress(front, node)}=${front.port}`,
+  },
+  keepIgnore: {
+    value: '<pattern>',
+    help:
       'files that need not be replicated, such as a cache: ' +
-        'one pattern with the wildcards *, ** and ? (no ! or [...]), or with --keep FILE a path; repeatable',
-      (file: string, before?: readonly string[]) => [...(before ?? []), file],
-    )
-    .option(
-      '--keep-adopt',
-      "replicate this node's directory if several nodes have files at the first start, if an earlier cluster has left it, or after an upgrade from 0.4.0",
-    )
-    .option('--keep-renamed', 'accept --keep paths that differ from those this node has used before');
-  return addSupervisionFlags(addProxyFlags(command));
-}
+      'one pattern with the wildcards *, ** and ? (no ! or [...]), or with --keep FILE a path; repeatable',
+    is_basic: true,
+    is_repeated: true,
+  },
+  keepAdopt: {
+    help: "replicate this node's directory if several nodes have files at the first start, if an earlier cluster has left it, or after an upgrade from 0.4.0",
+    is_own: true,
+    // The nodes of a local cluster share one directory, so there is nothing to choose.
+    is_withheld: true,
+  },
+  keepRenamed: { help: 'accept --keep paths that differ from those this node has used before', is_own: true },
+} as const satisfies FlagTable;
 
-function positiveInteger(flag: string): (text: string) => number {
-  return (text) => {
-    if (!/^[1-9]\d{0,8}$/.test(text)) throw new OptionError(`${flag}: "${text}" is not a positive integer`);
-    return Number(text);
-  };
-}
+/** All parsed flags that concern the program. */
+export type KeepFlags = FlagValues<typeof KEEP_FLAGS & typeof PROXY_FLAGS & typeof SUPERVISION_FLAGS> &
+  Pick<MembershipFlags, 'lastResort' | 'failoverGraceMs'>;
 
-function addPath(before: readonly string[], file: string): readonly string[] {
+function refuseRepeatedPath(file: string, before: readonly string[]): void {
   if (before.some((one) => resolveLinks(one) === resolveLinks(file))) {
     throw new OptionError(`--keep: ${file} is listed twice`);
   }
-  return [...before, file];
 }
 
 /** Parses a value such as `0.0.0.0:8090=8000`. The host defaults to the loopback address. */
@@ -142,29 +105,25 @@ function readFront(text: string): ProxyPorts {
 }
 
 /** Rejects incomplete or conflicting flags. */
-export function checkKeepFlags(
-  flags: KeepFlags & Pick<NodeFlags, 'app' | 'call' | 'callOnce'> & { readonly httpRequests?: true },
-): void {
-  checkProxyFlags(flags);
+export function checkKeepFlags(flags: KeepFlags & AppFlags): void {
   const { keep, run, front, app, call, callOnce, httpRequests } = flags;
-  checkSupervisionFlags(flags);
   const given = { '--run': run, '--keep': keep, '--front': front };
   const missing = Object.entries(given)
     .filter(([, value]) => value === undefined)
     .map(([flag]) => flag);
-  if (missing.length === 3) {
-    if (flags.runEnvironment !== undefined) {
-      throw new OptionError('--run-environment: has no effect without --run');
-    }
-    if (flags.failoverGraceMs === undefined && flags.lastResort === undefined) return;
-    const flag = flags.lastResort ? '--last-resort' : '--failover-grace-ms';
-    throw new OptionError(`${flag}: has no effect without --run, --keep and --front`);
-  }
-  if (missing.length > 0) {
+  if (missing.length === 1 || missing.length === 2) {
     throw new OptionError(
       `${missing.join(' and ')}: missing; replicating a program requires --run, --keep and --front`,
     );
   }
+  checkRequirements({ ...PROXY_FLAGS, ...SUPERVISION_FLAGS }, flags);
+  if (run === undefined) {
+    if (flags.failoverGraceMs === undefined && flags.lastResort === undefined) return;
+    const flag = flags.lastResort ? '--last-resort' : '--failover-grace-ms';
+    throw new OptionError(`${flag}: has no effect without --run, --keep and --front`);
+  }
+  checkProxyFlags(flags);
+  checkSupervisionFlags(flags);
   if (process.platform !== 'linux') {
     throw unsupportedPlatform(
       "--keep: finding a program's writes requires the inotify, file leases and /proc of Linux",
@@ -181,7 +140,7 @@ export function checkKeepFlags(
 }
 
 /** Returns the options that run the replica process as the node's application. */
-export function replicaOptions(flags: KeepFlags & NodeFlags, data_dir: string): Partial<AgentOptions> {
+export function replicaOptions(flags: KeepFlags & LimitFlags, data_dir: string): Partial<AgentOptions> {
   if (flags.keep === undefined) {
     if (!hasReplicated(replicaDirectory(data_dir))) return {};
     throw new OptionError(
@@ -194,7 +153,7 @@ export function replicaOptions(flags: KeepFlags & NodeFlags, data_dir: string): 
     app_version: REPLICA_VERSION,
     members_write: true,
     retained_length: RETAINED_LENGTH,
-    record_bytes: flags.recordBytes ?? RECORD_BYTES,
+    record_bytes: flags.recordBytes ?? PROGRAM_RECORD_BYTES,
     reserved_descriptors: 2 * maxConnections(flags),
   };
 }
@@ -224,7 +183,7 @@ export function programSupervision(flags: KeepFlags): Supervision {
  * data.
  */
 export function programManagerFrom(
-  flags: KeepFlags & Pick<NodeFlags, 'startTimeoutMs'> & { readonly keepShared?: true },
+  flags: KeepFlags & { readonly keepShared?: true },
   data_dir: string,
   own_directories: readonly string[],
   log: Log,
@@ -263,29 +222,12 @@ export function programManagerFrom(
   });
 }
 
-/**
- * Returns the flags for one node of a single-machine cluster. The nodes share the paths, but not the proxy
- * ports.
- */
-export function keepArguments(flags: KeepFlags, node: number): string[] {
-  const { keep, run, front = [] } = flags;
-  if (keep === undefined || run === undefined) return [];
-  const optional = [
-    ...proxyArguments(flags),
-    ...supervisionArguments(flags),
-    ...(flags.keepIgnore ?? []).flatMap((file) => ['--keep-ignore', file]),
-    ...(flags.frontMaxConnections === undefined
-      ? []
-      : ['--front-max-connections', String(flags.frontMaxConnections)]),
-    ...(flags.failoverGraceMs === undefined ? [] : ['--failover-grace-ms', String(flags.failoverGraceMs)]),
-    ...(flags.keepRenamed === undefined ? [] : ['--keep-renamed']),
-  ];
-  const addresses = frontsOf(flags, node);
-  const fronts = front.flatMap(({ port }, i) => ['--front', `${addresses[i]}=${port}`]);
-  return [...keep.flatMap((file) => ['--keep', file]), '--keep-shared', '--run', run, ...fronts, ...optional];
-}
-
 /** Returns the proxy addresses of one node of a single-machine cluster. */
 export function frontsOf({ front = [] }: KeepFlags, node: number): string[] {
-  return front.map(({ listen }) => formatAddress({ ...listen, port: String(Number(listen.port) + node) }));
+  return front.map((one) => proxyAddress(one, node));
+}
+
+/** The nodes of a single-machine cluster use consecutive proxy ports. */
+function proxyAddress({ listen }: ProxyPorts, node: number): string {
+  return formatAddress({ ...listen, port: String(Number(listen.port) + node) });
 }

@@ -1,26 +1,15 @@
-import type { Command } from 'commander';
 import { DEFAULT_RETRY, RETRY_POLICIES, type RetryPolicy } from '../../cluster/program/proxy-retry.js';
 import { OptionError } from '../../index.js';
 import type { ProxySettings } from '../../keep/proxy/proxy.js';
 import { PROXY_MODES, type ProxyMode } from '../../keep/proxy/router.js';
 import { parseSubnet, type Subnet } from '../../keep/proxy/trusted-hosts.js';
+import type { FlagTable, FlagValues } from './flag.js';
+import { webUrl } from './values.js';
 
 /** One `--front-mode`. Without a port it applies to every `--front` that has no mode of its own. */
 interface ModeFlag {
   readonly port: number | undefined;
   readonly mode: ProxyMode;
-}
-
-/** The flags that configure the proxy of a replicated program (docs/guides/proxy.md). */
-export interface ProxyFlags {
-  readonly front?: readonly { readonly port: number }[];
-  readonly frontMode?: readonly ModeFlag[];
-  readonly frontRetry?: RetryPolicy;
-  readonly frontTrust?: readonly Subnet[];
-  readonly frontAcceptProxy?: true;
-  readonly frontDrainMs?: number;
-  readonly frontWaitMs?: number;
-  readonly failoverGraceMs?: number;
 }
 
 const DEFAULT_DRAIN_MS = 10_000;
@@ -32,34 +21,85 @@ const DEFAULT_WAIT_MS = 30_000;
 const MAX_DRAIN_MS = 300_000;
 const MAX_WAIT_MS = 3_600_000;
 
-export function addProxyFlags(command: Command): Command {
-  return command
-    .option(
-      '--front-mode <[port=]mode>',
-      `proxy mode: ${PROXY_MODES.join(', ')}; with a port of the program, for that --front only; repeatable (default: tcp)`,
-      (text: string, before?: readonly ModeFlag[]) => [...(before ?? []), parseMode(text)],
-    )
-    .option(
-      '--front-retry <requests>',
-      `requests that HTTP mode repeats after a crash: reads (recommended), or idempotent, which adds PUT and DELETE (default: ${DEFAULT_RETRY})`,
-      parseRetry,
-    )
-    .option(
-      '--front-trust <cidr>',
-      "address or network of a load balancer that may report a client's address; repeatable",
-      (text: string, before?: readonly Subnet[]) => [...(before ?? []), parseTrusted(text)],
-    )
-    .option('--front-accept-proxy', 'require a PROXY protocol header from the --front-trust addresses')
-    .option(
-      '--front-drain-ms <ms>',
-      `time for HTTP requests in progress at a switchover or shutdown (default: ${DEFAULT_DRAIN_MS})`,
-      milliseconds('--front-drain-ms', MAX_DRAIN_MS),
-    )
-    .option(
-      '--front-wait-ms <ms>',
-      `time that a client waits for a primary (default: ${DEFAULT_WAIT_MS}, or twice --failover-grace-ms if that is longer)`,
-      milliseconds('--front-wait-ms', MAX_WAIT_MS),
-    );
+export const DEFAULT_PROXY_CONNECTIONS = 10_000;
+
+const PROGRAM_FLAGS = ['--run', '--keep', '--front'];
+
+/** The flags that configure the proxy of a replicated program (docs/guides/proxy.md). */
+export const PROXY_FLAGS = {
+  frontMode: {
+    value: '<[port=]mode>',
+    help: `proxy mode: ${PROXY_MODES.join(', ')}; with a port of the program, for that --front only; repeatable`,
+    default: 'tcp',
+    is_basic: true,
+    parse: parseMode,
+    is_repeated: true,
+    requires: PROGRAM_FLAGS,
+    format: ({ port, mode }: ModeFlag) => (port === undefined ? mode : `${port}=${mode}`),
+  },
+  frontRetry: {
+    value: '<requests>',
+    help: 'requests that HTTP mode repeats after a crash: reads (recommended), or idempotent, which adds PUT and DELETE',
+    default: DEFAULT_RETRY,
+    is_basic: true,
+    parse: parseRetry,
+    requires: PROGRAM_FLAGS,
+  },
+  frontTrust: {
+    value: '<cidr>',
+    help: "address or network of a load balancer that may report a client's address; repeatable",
+    parse: parseTrusted,
+    is_repeated: true,
+    requires: PROGRAM_FLAGS,
+    format: ({ address, prefix }: Subnet) => `${address}/${prefix}`,
+  },
+  frontAcceptProxy: {
+    help: 'require a PROXY protocol header from the --front-trust addresses',
+    requires: PROGRAM_FLAGS,
+  },
+  frontDrainMs: {
+    value: '<ms>',
+    help: 'time for HTTP requests in progress at a switchover or shutdown',
+    default: DEFAULT_DRAIN_MS,
+    parse: milliseconds('--front-drain-ms', MAX_DRAIN_MS),
+    requires: PROGRAM_FLAGS,
+  },
+  frontWaitMs: {
+    value: '<ms>',
+    help: 'time that a client waits for a primary',
+    default: `${DEFAULT_WAIT_MS}, or twice --failover-grace-ms if that is longer`,
+    parse: milliseconds('--front-wait-ms', MAX_WAIT_MS),
+    requires: PROGRAM_FLAGS,
+  },
+  frontMaxConnections: {
+    value: '<count>',
+    help: 'limit on proxy connections to this node, if the limit on open files allows it',
+    default: DEFAULT_PROXY_CONNECTIONS,
+    parse: parseConnections,
+  },
+  publicUrl: {
+    value: '<url>',
+    help: 'link to the program in the status',
+    default: "this node's first proxy port",
+    parse: parsePublicUrl,
+    requires: ['--run'],
+  },
+} as const satisfies FlagTable;
+
+export interface ProxyFlags extends FlagValues<typeof PROXY_FLAGS> {
+  readonly front?: readonly { readonly port: number }[];
+  readonly failoverGraceMs?: number;
+}
+
+function parseConnections(text: string): number {
+  if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
+  throw new OptionError(`--front-max-connections: "${text}" is not a positive integer`);
+}
+
+function parsePublicUrl(text: string): string {
+  const url = webUrl(text);
+  if (url?.username === '') return url.href;
+  throw new OptionError(`--public-url: "${text}" is not a URL such as https://notes.example.com`);
 }
 
 function parseMode(text: string): ModeFlag {
@@ -106,10 +146,6 @@ function milliseconds(flag: string, max_ms: number): (text: string) => number {
  */
 export function checkProxyFlags(flags: ProxyFlags): void {
   const { front, frontMode = [], frontTrust, frontAcceptProxy } = flags;
-  const [given] = proxyArguments(flags);
-  if (front === undefined && given !== undefined) {
-    throw new OptionError(`${given}: requires --run, --keep and --front`);
-  }
   const ports = front?.map(({ port }) => port) ?? [];
   for (const [i, { port }] of frontMode.entries()) {
     if (port !== undefined && !ports.includes(port)) {
@@ -142,17 +178,4 @@ export function proxySettings(flags: ProxyFlags): ProxySettings {
     drain_ms: flags.frontDrainMs ?? DEFAULT_DRAIN_MS,
     wait_ms: flags.frontWaitMs ?? Math.max(DEFAULT_WAIT_MS, 2 * (flags.failoverGraceMs ?? 0)),
   };
-}
-
-/** Returns the flags as command-line arguments. */
-export function proxyArguments(flags: ProxyFlags): string[] {
-  const { frontMode = [], frontRetry, frontTrust = [], frontDrainMs, frontWaitMs } = flags;
-  return [
-    ...frontMode.flatMap(({ port, mode }) => ['--front-mode', port === undefined ? mode : `${port}=${mode}`]),
-    ...(frontRetry === undefined ? [] : ['--front-retry', frontRetry]),
-    ...frontTrust.flatMap(({ address, prefix }) => ['--front-trust', `${address}/${prefix}`]),
-    ...(flags.frontAcceptProxy ? ['--front-accept-proxy'] : []),
-    ...(frontDrainMs === undefined ? [] : ['--front-drain-ms', String(frontDrainMs)]),
-    ...(frontWaitMs === undefined ? [] : ['--front-wait-ms', String(frontWaitMs)]),
-  ];
 }

@@ -1,4 +1,3 @@
-import type { Command } from 'commander';
 import { OptionError } from '../../index.js';
 import type { ProxyPorts } from '../../keep/program-manager.js';
 import {
@@ -6,34 +5,9 @@ import {
   type HttpCheck,
   type Supervision,
 } from '../../keep/program/process/supervision.js';
-import { wholeNumber } from './values.js';
-
-/** The flags that control how a node starts, checks and stops the program of `--run`. */
-export interface SupervisionFlags {
-  readonly stopTimeoutMs?: number;
-  readonly preStart?: string;
-  readonly healthUrl?: string;
-  readonly healthHost?: string;
-  readonly healthCommand?: string;
-  readonly healthIntervalMs?: number;
-  readonly healthTimeoutMs?: number;
-  readonly healthFailures?: number;
-  readonly publicUrl?: string;
-}
-
-type Flags = SupervisionFlags & { readonly run?: string; readonly front?: readonly ProxyPorts[] };
-
-const NAMES: Readonly<Record<keyof SupervisionFlags, string>> = {
-  stopTimeoutMs: '--stop-timeout-ms',
-  preStart: '--pre-start',
-  healthUrl: '--health-url',
-  healthHost: '--health-host',
-  healthCommand: '--health-command',
-  healthIntervalMs: '--health-interval-ms',
-  healthTimeoutMs: '--health-timeout-ms',
-  healthFailures: '--health-failures',
-  publicUrl: '--public-url',
-};
+import { DEFAULT_START_TIMEOUT_MS } from '../../options/options.js';
+import { givenFlags, type FlagTable, type FlagValues } from './flag.js';
+import { webUrl, wholeNumber } from './values.js';
 
 /** With these, a program that hangs is restarted after about 20 s. */
 const DEFAULT_INTERVAL_MS = 2_000;
@@ -46,52 +20,84 @@ const MAX_FAILURES = 1_000;
 
 const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/;
 
-export function addSupervisionFlags(command: Command): Command {
-  return command
-    .option(
-      '--stop-timeout-ms <ms>',
-      `time for the program to exit after SIGTERM before it is killed (default: ${DEFAULT_STOP_TIMEOUT_MS})`,
-      duration,
-    )
-    .option(
-      '--pre-start <command>',
-      'command that must succeed on the primary before each start of the program, such as a migration',
-    )
-    .option(
-      '--health-url <url>',
-      "health check: a path on the program's first port, or a loopback URL; passes with a status below 400",
-      readHealthUrl,
-    )
-    .option(
-      '--health-host <name>',
-      'Host header for --health-url, if the program accepts only its public name',
-      readHost,
-    )
-    .option('--health-command <command>', 'health check: a command that passes with exit code 0')
-    .option(
-      '--health-interval-ms <ms>',
-      `time between health checks (default: ${DEFAULT_INTERVAL_MS})`,
-      duration,
-    )
-    .option(
-      '--health-timeout-ms <ms>',
-      `time after which a health check fails (default: ${DEFAULT_TIMEOUT_MS})`,
-      duration,
-    )
-    .option(
-      '--health-failures <count>',
-      `consecutive failed health checks that cause a restart or failover (default: ${DEFAULT_FAILURES})`,
-      wholeNumber(1, MAX_FAILURES),
-    )
-    .option(
-      '--public-url <url>',
-      "link to the program in the status (default: this node's first proxy port)",
-      readPublicUrl,
-    );
-}
+/** Eleven days, for a user who wants no limit. */
+const MAX_START_TIMEOUT_MS = 999_999_999;
 
-function webUrl(text: string): URL | undefined {
-  return /^https?:\/\//i.test(text) && URL.canParse(text) ? new URL(text) : undefined;
+/** The flags that control how a node starts, checks and stops the program of `--run`. */
+export const SUPERVISION_FLAGS = {
+  runEnvironment: {
+    value: '<file>',
+    help: 'variables for the program and its commands, but not for the node, in the format of "env -0"',
+    requires: ['--run'],
+    is_start_only: true,
+  },
+  preStart: {
+    value: '<command>',
+    help: 'command that must succeed on the primary before each start of the program, such as a migration',
+    requires: ['--run'],
+  },
+  healthUrl: {
+    value: '<url>',
+    help: "health check: a path on the program's first port, or a loopback URL; passes with a status below 400",
+    parse: readHealthUrl,
+    requires: ['--run'],
+  },
+  healthHost: {
+    value: '<name>',
+    help: 'Host header for --health-url, if the program accepts only its public name',
+    parse: readHost,
+    requires: ['--run'],
+  },
+  healthCommand: {
+    value: '<command>',
+    help: 'health check: a command that passes with exit code 0',
+    requires: ['--run'],
+  },
+  healthIntervalMs: {
+    value: '<ms>',
+    help: 'time between health checks',
+    default: DEFAULT_INTERVAL_MS,
+    parse: duration,
+    requires: ['--run'],
+  },
+  healthTimeoutMs: {
+    value: '<ms>',
+    help: 'time after which a health check fails',
+    default: DEFAULT_TIMEOUT_MS,
+    parse: duration,
+    requires: ['--run'],
+  },
+  healthFailures: {
+    value: '<count>',
+    help: 'consecutive failed health checks that cause a restart or failover',
+    default: DEFAULT_FAILURES,
+    parse: wholeNumber(1, MAX_FAILURES),
+    requires: ['--run'],
+  },
+  startTimeoutMs: {
+    value: '<n>',
+    help:
+      'time for a program to become ready or write to its database before failover, or for an application to ' +
+      'make progress in any step before it is restarted',
+    default: DEFAULT_START_TIMEOUT_MS,
+    parse: wholeNumber(1, MAX_START_TIMEOUT_MS),
+    sets: 'start_timeout_ms',
+  },
+  stopTimeoutMs: {
+    value: '<ms>',
+    help: 'time for the program to exit after SIGTERM before it is killed',
+    default: DEFAULT_STOP_TIMEOUT_MS,
+    parse: duration,
+    requires: ['--run'],
+  },
+} as const satisfies FlagTable;
+
+export type SupervisionFlags = FlagValues<typeof SUPERVISION_FLAGS>;
+
+interface Flags extends SupervisionFlags {
+  readonly run?: string;
+  readonly front?: readonly ProxyPorts[];
+  readonly publicUrl?: string;
 }
 
 function readHealthUrl(text: string): string {
@@ -116,24 +122,6 @@ function readHost(text: string): string {
   throw new OptionError(`--health-host: "${text}" is not a host name such as notes.example.com`);
 }
 
-function readPublicUrl(text: string): string {
-  const url = webUrl(text);
-  if (url?.username === '') return url.href;
-  throw new OptionError(`--public-url: "${text}" is not a URL such as https://notes.example.com`);
-}
-
-function given(flags: SupervisionFlags): [name: string, value: string][] {
-  return Object.entries(NAMES).flatMap(([key, name]) => {
-    const value = flags[key as keyof SupervisionFlags];
-    return value === undefined ? [] : [[name, String(value)]];
-  });
-}
-
-/** Returns the given flags as arguments for another node. */
-export function supervisionArguments(flags: SupervisionFlags): string[] {
-  return given(flags).flat();
-}
-
 /** Returns the stop timeout, or 0 without a program. */
 export function programStop_ms({ run, stopTimeoutMs = DEFAULT_STOP_TIMEOUT_MS }: Flags): number {
   return run === undefined ? 0 : stopTimeoutMs;
@@ -141,9 +129,8 @@ export function programStop_ms({ run, stopTimeoutMs = DEFAULT_STOP_TIMEOUT_MS }:
 
 /** Rejects flags that would have no effect. */
 export function checkSupervisionFlags(flags: Flags): void {
-  const { run, front, healthUrl, healthHost, healthCommand } = flags;
-  const names = given(flags).map(([name]) => name);
-  if (run === undefined && names[0] !== undefined) throw new OptionError(`${names[0]}: requires --run`);
+  const { front, healthUrl, healthHost, healthCommand } = flags;
+  const names = givenFlags(SUPERVISION_FLAGS, flags).map(({ name }) => name);
   if (healthUrl !== undefined && healthCommand !== undefined) {
     throw new OptionError('--health-command: cannot be combined with --health-url; use one health check');
   }

@@ -76,3 +76,11 @@ export function reachableMembers(self: Address, peers: readonly Address[], flag 
   }
   return agents;
 }
+
+/** Parses milliseconds, up to one day. Node.js timers overflow after 24 days. */
+export const timeout = wholeNumber(1, 24 * 3600 * 1000);
+
+/** Parses an `http://` or `https://` URL; undefined for any other text. */
+export function webUrl(text: string): URL | undefined {
+  return /^https?:\/\//i.test(text) && URL.canParse(text) ? new URL(text) : undefined;
+}

@@ -1,7 +1,6 @@
 import { isatty } from 'node:tty';
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
 import { isAccessible } from '../../common/path-errors.js';
-import { MAX_AGENTS } from '../../core/types/limits.js';
 import { formatAddress, OptionError } from '../../index.js';
 import { needsKey } from '../../cluster/endpoint/security.js';
 import { levelFrom } from '../../common/log.js';
@@ -21,24 +20,15 @@ import { stopWait_ms } from '../cluster/supervised.js';
 import { Exit } from '../terminal/failure.js';
 import { makeKeyFile } from '../../keys/key-file.js';
 import { addNodeFlags, nodeArguments, type NodeFlags } from '../arguments/node-flags.js';
-import {
-  addKeepFlags,
-  checkKeepFlags,
-  frontsOf,
-  keepArguments,
-  type KeepFlags,
-} from '../arguments/keep-flags.js';
+import { checkKeepFlags, frontsOf, type KeepFlags } from '../arguments/keep-flags.js';
 import { print } from '../terminal/print.js';
 import { onStopSignals, ignoreOtherSignals } from '../terminal/signals.js';
 import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
-import { wholeNumber } from '../arguments/values.js';
 
 interface ClusterFlags extends NodeFlags, KeepFlags, LayoutOptions {
   readonly restart?: true;
   readonly logFormat?: 'pretty' | 'json';
 }
-
-const MAX_PORT = 65_535;
 
 const EXAMPLES = `
 Examples:
@@ -55,29 +45,13 @@ Exit codes: 0 all nodes stopped, 1 a node could not start, failed or was killed 
 
 /** `paxosd cluster`: runs a local cluster. */
 export function addCluster(program: Command): void {
-  const port = wholeNumber(1, MAX_PORT);
   const command = program
     .command('cluster')
     .summary('run a local cluster')
     .description(
       'Run a cluster on this machine until Ctrl-C, creating it if necessary. Each node is a child process.',
-    )
-    .option('--nodes <n>', `number of nodes, up to ${MAX_AGENTS}`, wholeNumber(1, MAX_AGENTS), 3)
-    .option('--base-port <port>', 'port of the first node; the others use consecutive ports', port, 7001)
-    .option('--data-dir <dir>', "parent of the nodes' data directories", 'data')
-    .option(
-      '--http-base-port <port>',
-      'HTTP port of the first node, for status and requests (default: base port + 1000)',
-      port,
-    )
-    .option('--restart', 'restart failed nodes with exponential backoff; nodes stopped by Done stay stopped');
-  addKeepFlags(addNodeFlags(command))
-    .addOption(
-      new Option(
-        '--log-format <format>',
-        "format of the nodes' logs (default: pretty on a terminal, else json)",
-      ).choices(['pretty', 'json']),
-    )
+    );
+  addNodeFlags(command, 'cluster')
     .addHelpText('after', EXAMPLES)
     .action(async (flags: ClusterFlags) => {
       process.exit(await runCluster(flags, command.getOptionValueSource('dataDir') === 'default'));
@@ -157,6 +131,6 @@ async function runCluster(flags: ClusterFlags, has_default_directory: boolean): 
 function startArguments({ directory, http }: NodePlan, index: number, flags: ClusterFlags): string[] {
   const status = ['--data-dir', directory, '--http', formatAddress(http)];
   // HTTP requests are safe to enable, since all ports are on loopback. With --keep the log accepts none.
-  const requests = flags.keep === undefined ? ['--http-requests'] : [];
-  return [...status, ...requests, ...nodeArguments(flags), ...keepArguments(flags, index)];
+  const mode = flags.keep === undefined ? '--http-requests' : '--keep-shared';
+  return [...status, mode, ...nodeArguments(flags, index)];
 }

@@ -1,6 +1,6 @@
 import { Option, type Command } from 'commander';
 import { checkPaths } from '../arguments/literal-paths.js';
-import { KEY_VARIABLE } from '../arguments/node-flags.js';
+import { KEY_VARIABLE } from '../arguments/common-flags.js';
 import { applyFile, nodeOptions } from '../config/config-flag.js';
 import { print } from '../terminal/print.js';
 import { addDerive } from './config-derive.js';

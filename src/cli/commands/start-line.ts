@@ -3,19 +3,7 @@ import type { Command } from 'commander';
 import { formatAddress, type Address } from '../../index.js';
 import { readAddress } from '../../core/types/address.js';
 import { isWildcard } from '../../net/common/hosts.js';
-
-/** Flags that describe one node, and that a new member must not copy. */
-export const OWN_FLAGS: ReadonlySet<string> = new Set([
-  '--join',
-  '--auto-init',
-  '--listen',
-  '--address',
-  '--learner',
-  '--last-resort',
-  '--keep-renamed',
-  '--keep-adopt',
-  '--restore-if-empty',
-]);
+import { isOwnFlag } from '../arguments/node-flags.js';
 
 /** The only hidden flag that a new member needs, if it joins `paxosd cluster` on the same machine. */
 const KEEP_SHARED = '--keep-shared';
@@ -36,7 +24,7 @@ export function sharedStartFlags(command: Command, words: readonly string[]): st
     const has_value =
       option?.required === true || (option?.optional === true && words[i + 1]?.startsWith('-') === false);
     const flag = has_value && !word.includes('=') ? `${word}=${words[++i]}` : word;
-    const is_common = option?.hidden === false && !OWN_FLAGS.has(option.long ?? '');
+    const is_common = option?.hidden === false && !isOwnFlag(option.long ?? '');
     if (is_common || flag === KEEP_SHARED) flags.push(flag);
   }
   if (command.getOptionValueSource('key') === 'env') {

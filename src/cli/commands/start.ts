@@ -1,10 +1,9 @@
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
 import {
   createAgent,
   createLogger,
   logThrough,
   OptionError,
-  type Address,
   type Agent,
   type AgentOptions,
   type Log,
@@ -19,16 +18,10 @@ import { standardError } from '../../common/output.js';
 import { aboutReplica } from '../../cluster/program/program-status.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
 import { configureHeap } from '../../common/heap.js';
-import {
-  addBackupFlags,
-  backupDirectories,
-  backupOptions,
-  type BackupFlags,
-} from '../arguments/backup-flags.js';
+import { backupDirectories, backupOptions, type BackupFlags } from '../arguments/backup-flags.js';
 import { checkPaths } from '../arguments/literal-paths.js';
 import { addNodeFlags, agentOptionsFrom, type NodeFlags } from '../arguments/node-flags.js';
 import {
-  addKeepFlags,
   checkKeepFlags,
   replicaOptions,
   programManagerFrom,
@@ -46,31 +39,23 @@ import { serviceManager } from '../terminal/service-manager.js';
 import { recovery, taskOf } from '../terminal/task.js';
 import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
 import { onClusterGone, reportToCluster, reportVersion, stopWait_ms } from '../cluster/supervised.js';
-import { addressOf, targetsOf } from '../arguments/values.js';
-import { autoInit, checkAutoInit, type AutoInitFlags } from './auto-init.js';
+import type { OTHER_START_FLAGS, START_FLAGS } from '../arguments/common-flags.js';
+import type { FlagValues } from '../arguments/flag.js';
+import { autoInit, checkAutoInit } from './auto-init.js';
 import { joinCluster } from './join.js';
 import { withOwnFronts } from './own-address.js';
 import { prepareBackup, protectCredentials } from './start-backup.js';
 import { sharedStartFlags } from './start-line.js';
-import { addPairFlags, pairOptionsFrom, type PairFlags } from '../arguments/pair-flags.js';
+import type { MembershipFlags } from '../arguments/membership-flags.js';
 import { nodeOptions } from '../config/config-flag.js';
 import { consumeVariables } from '../config/environment.js';
 import { takeProgramCommand } from './start-command.js';
 
-export interface StartFlags extends BackupFlags, PairFlags, NodeFlags, KeepFlags, AutoInitFlags {
-  readonly http?: Address;
-  readonly httpRequests?: true;
-  readonly logFormat?: 'pretty' | 'json';
-  /** Hidden. The node reports to its parent, `paxosd cluster`, and stops when the parent exits. */
-  readonly supervised?: true;
-  /**
-   * The node belongs to `paxosd cluster`, also if it was restarted by hand, and uses the same files as its
-   * peers.
-   */
-  readonly keepShared?: true;
-  /** Hidden. The parent owns the terminal and displays the node's progress. */
-  readonly reportProgress?: true;
-}
+export type StartFlags = FlagValues<typeof START_FLAGS & typeof OTHER_START_FLAGS> &
+  NodeFlags &
+  KeepFlags &
+  BackupFlags &
+  MembershipFlags & { readonly dataDir: string };
 
 const EXAMPLES = `
 Examples:
@@ -93,59 +78,14 @@ export function addStart(program: Command): Command {
     .description(
       'Run a node from a data directory created by "paxosd init", or add a new node to a cluster with --join.',
     )
-    .argument('[command...]', 'the program and its arguments, after --; the same as --run')
-    .requiredOption('--data-dir <dir>', "the node's data directory")
-    .option(
-      '--join <host:port,…>',
-      'members of the cluster to join if the data directory is empty; may include this node; ignored once it has joined',
-      targetsOf('--join'),
-    )
-    .option('--auto-init', 'create the cluster if every node of --join responds and none has any state')
-    .option(
-      '--listen <host:port>',
-      'listen address, saved for later starts; peers use the address in "paxosd members" ' +
-        "(default: unchanged; with --join, this machine's address)",
-      addressOf('--listen'),
-    )
-    .option(
-      '--address <host:port>',
-      'advertised address of a node that joins, if it differs from --listen',
-      addressOf('--address'),
-    )
-    .option('--learner', 'join as a non-voting member')
-    .option(
-      '--http <host:port>',
-      'listen address for the status page, /metrics, /status and the other routes (default: disabled)',
-      addressOf('--http'),
-    )
-    .option(
-      '--last-resort',
-      'make this node the primary only if no other can run the program; for a distant or weak machine',
-    )
-    .option(
-      '--run-environment <file>',
-      'variables for the program and its commands, but not for the node, in the format of "env -0"',
-    )
-    .option('--http-requests', 'accept client requests over HTTP; without a key they are not authenticated');
-  return (
-    addBackupFlags(addKeepFlags(addPairFlags(addNodeFlags(command))))
-      .addOption(
-        new Option('--log-format <format>', 'log format (default: pretty on a terminal, else json)').choices([
-          'pretty',
-          'json',
-        ]),
-      )
-      // A parent that was started before an upgrade does not pass --keep-shared.
-      .addOption(new Option('--supervised').implies({ keepShared: true }).hideHelp())
-      .addOption(new Option('--keep-shared').hideHelp())
-      .addOption(new Option('--report-progress').hideHelp())
-      .addHelpText('after', EXAMPLES)
-      .action(async (_: readonly string[], flags: StartFlags) => {
-        const start_flags = sharedStartFlags(command, takeProgramCommand(command));
-        const variable_warnings = consumeVariables(command, nodeOptions(program));
-        process.exit(await start(flags, start_flags, checkPaths(command), variable_warnings));
-      })
-  );
+    .argument('[command...]', 'the program and its arguments, after --; the same as --run');
+  return addNodeFlags(command, 'start')
+    .addHelpText('after', EXAMPLES)
+    .action(async (_: readonly string[], flags: StartFlags) => {
+      const start_flags = sharedStartFlags(command, takeProgramCommand(command));
+      const variable_warnings = consumeVariables(command, nodeOptions(program));
+      process.exit(await start(flags, start_flags, checkPaths(command), variable_warnings));
+    });
 }
 
 /**
@@ -153,18 +93,10 @@ export function addStart(program: Command): Command {
  * flags whose files, programs or ports are unavailable on this machine.
  */
 export async function startOptions(flags: StartFlags): Promise<AgentOptions> {
-  const { dataDir: data_dir, listen, http, httpRequests: http_requests } = flags;
+  const { dataDir: data_dir } = flags;
   checkKeepFlags(flags);
   checkAutoInit(flags);
-  const options = {
-    ...agentOptionsFrom(flags),
-    ...pairOptionsFrom(flags),
-    ...backupOptions(flags, data_dir),
-    data_dir,
-    ...(listen !== undefined && { listen }),
-    ...(http !== undefined && { http }),
-    ...(http_requests !== undefined && { http_requests }),
-  };
+  const options = { ...agentOptionsFrom(flags), ...backupOptions(flags, data_dir), data_dir };
   if (flags.restoreIfEmpty && flags.join !== undefined) {
     throw new OptionError(
       '--restore-if-empty: cannot be combined with --join, because it creates a single-node cluster',

@@ -1,5 +1,7 @@
 import type { Command, Option } from 'commander';
 import { OptionError } from '../../index.js';
+import { CONFIG_FLAG } from '../arguments/common-flags.js';
+import { optionOf } from '../arguments/flag.js';
 import { suggestConfig } from '../terminal/shell.js';
 import { addressNode, useKey } from './admin-config.js';
 import { readSettings } from './config-file.js';
@@ -25,11 +27,8 @@ export function addConfigFlags(program: Command): void {
   for (const command of program.commands) {
     const name = command.name();
     if (name === 'start' || name === 'init' || name === 'cluster') {
-      onConfig(
-        command,
-        'YAML file with values for any of these flags; the command line overrides it',
-        (path) => applyFile(program, command, path, environmentOf(command)),
-      );
+      if (name === 'init') command.addOption(optionOf('config', CONFIG_FLAG));
+      readConfigWith(command, (path) => applyFile(program, command, path, environmentOf(command)));
     } else if (name === 'restore') {
       onConfig(command, "the node's configuration file, for its data directory and keys", async (path) => {
         const settings = await nodeSettings(program, command, path);
@@ -136,7 +135,12 @@ async function loadSettings(
 }
 
 function onConfig(command: Command, help: string, use: (path: string | undefined) => Promise<void>): void {
-  command.option('--config <file>', help).hook('preAction', async () => {
+  command.option('--config <file>', help);
+  readConfigWith(command, use);
+}
+
+function readConfigWith(command: Command, use: (path: string | undefined) => Promise<void>): void {
+  command.hook('preAction', async () => {
     const inherited = environmentOf(command)[CONFIG_VARIABLE];
     if (inherited && command.getOptionValue('config') === undefined) {
       command.setOptionValueWithSource('config', inherited, 'env');

@@ -17,7 +17,7 @@ import { OptionError } from '../../index.js';
 import { isWildcard } from '../../net/common/hosts.js';
 import { hideOutput } from '../commands/key.js';
 import { hasIdentity } from '../commands/join.js';
-import { OWN_FLAGS } from '../commands/start-line.js';
+import { isOwnFlag } from '../arguments/node-flags.js';
 import { pathsFor } from '../derive/files.js';
 import type { Setting } from '../derive/node-config.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -214,8 +214,7 @@ async function exportInstallation(program: Command, name: string): Promise<void>
   const { settings, flags } = await parseConfiguration(program, name);
   const shared = ['--join', '--auto-init', ...(flags.listen && isWildcard(flags.listen) ? ['--listen'] : [])];
   const own = settings.find(
-    ({ option: { long = '' }, value }) =>
-      value !== undefined && OWN_FLAGS.has(long) && !shared.includes(long),
+    ({ option: { long = '' }, value }) => value !== undefined && isOwnFlag(long) && !shared.includes(long),
   );
   if (own !== undefined) {
     throw new CommandFailure(

@@ -38,7 +38,7 @@ const SEND_TIMEOUT_MS = 30_000;
  * Idle timeout. Load balancers keep connections for one to ten minutes and must close them first; otherwise a
  * request can race with the close and its outcome is unknown.
  */
-const IDLE_MS = 620_000;
+export const HTTP_IDLE_MS = 620_000;
 
 /** Default connection limit, ample for monitoring. */
 const MAX_CONNECTIONS = 1_024;
@@ -70,7 +70,14 @@ export async function serveHttp(
   routes: Routes,
   options: HttpOptions = {},
 ): Promise<HttpServer> {
-  const { guard, requests, names = [], idle_ms = IDLE_MS, max_connections = MAX_CONNECTIONS, log } = options;
+  const {
+    guard,
+    requests,
+    names = [],
+    idle_ms = HTTP_IDLE_MS,
+    max_connections = MAX_CONNECTIONS,
+    log,
+  } = options;
   const connections = new HttpConnections(max_connections, () =>
     log?.(
       'warn',

@@ -1,7 +1,7 @@
 /** `paxosd setup NAME --set` and `--unset`: changes settings on every machine. */
 import type { Option } from 'commander';
 import { OptionError } from '../../../index.js';
-import { OWN_FLAGS } from '../../commands/start-line.js';
+import { isOwnFlag } from '../../arguments/node-flags.js';
 import { parseValues } from '../../config/settings.js';
 import { pathsFor } from '../../derive/files.js';
 import { print } from '../../terminal/print.js';
@@ -53,7 +53,7 @@ export function parseEdits(
 
 function whyFixed(name: string, is_removal: boolean): string | undefined {
   if (name === 'join' || name === 'http') return is_removal ? 'this command needs it' : undefined;
-  if (name === 'witness' || OWN_FLAGS.has(`--${name}`)) {
+  if (name === 'witness' || isOwnFlag(`--${name}`)) {
     return 'it describes one machine. Edit the file there, and run "paxosd restart"';
   }
   return Object.hasOwn(FIXED_SETTINGS, name) ? FIXED_SETTINGS[name] : undefined;
