@@ -5,7 +5,7 @@ import { readAddress } from '../../core/types/address.js';
 import type { Address } from '../../index.js';
 import type { Credentials } from '../../keys/credentials.js';
 import { REPORT } from '../../net/agents/queries.js';
-import { readReport } from '../../server/monitoring/read-report.js';
+import { readReport } from '../../server/monitoring/self-report.js';
 import { requestMembers } from '../commands/members-request.js';
 import { isThisMachine } from '../commands/own-address.js';
 import type { Cluster, CrashResponse } from './drill.js';

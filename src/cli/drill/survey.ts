@@ -4,7 +4,7 @@ import { whyTooOldForCrash } from '../../cluster/program/node/switchover.js';
 import { readAddress } from '../../core/types/address.js';
 import { formatAddress, type Address } from '../../index.js';
 import { isLoopback, isWildcard } from '../../net/common/hosts.js';
-import type { SelfReport } from '../../server/monitoring/cluster-view.js';
+import type { SelfReport } from '../../server/monitoring/self-report.js';
 
 export type MemberReport = Pick<SelfReport, 'ready' | 'reason' | 'kept' | 'proxy_address'>;
 

@@ -6,6 +6,7 @@ import { conditionText } from '../../cluster/program/program-status.js';
 import { printable } from '../../common/logging.js';
 import { remarkOf } from '../../pages/live/member-role.js';
 import { notesOnFiles, notesOnPorts, overviewOf } from '../../pages/live/overview.js';
+import { programNotes } from '../../pages/live/program-notes.js';
 import { causesAmong, verdictOf } from '../../pages/live/verdict.js';
 import { paragraph, table } from './columns.js';
 import { MEMBER_HEADINGS, memberRow } from './member-row.js';
@@ -114,10 +115,7 @@ function notesOf(view: ShownView, nodes: readonly AgentStatus[]): string[] {
       const remark = remarkOf(member, kept);
       return remark !== '' && member.report?.ready === true ? [`${member.address}: ${remark}`] : [];
     }),
-    ...(kept ? [...notesOnFiles(kept), ...notesOnPorts(kept)] : []),
-    ...(kept?.placement === undefined ? [] : [kept.placement]),
-    ...(kept?.untried === undefined ? [] : [kept.untried]),
-    ...(kept?.default_retry === undefined ? [] : [kept.default_retry]),
+    ...(kept ? [...notesOnFiles(kept), ...notesOnPorts(kept), ...programNotes(kept)] : []),
     // The primary's own status has the same lines.
     ...(nodes.some(({ address }) => address === kept?.primary) ? [] : (kept?.costly ?? [])),
     ...nodes.flatMap((node) => warningsOf(node, isReachable)),

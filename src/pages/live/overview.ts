@@ -1,7 +1,8 @@
 import { durationText, latencyText } from '../../core/types/duration.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { BackupPlacement } from '../../server/backup/status.js';
-import type { ClusterView, KeptView, MemberView, Plots } from '../../server/monitoring/cluster-view.js';
+import type { ClusterView, KeptView, MemberView } from '../../server/monitoring/cluster-view.js';
+import type { Plots } from '../../server/monitoring/self-report.js';
 
 /** A node of an earlier release omits `kept` or `backup_state`. */
 type OverviewInputs = Pick<ClusterView, 'voters' | 'may_fail' | 'members' | 'troubles' | 'plots'> &

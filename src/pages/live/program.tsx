@@ -3,6 +3,7 @@ import { durationText } from '../../core/types/duration.js';
 import type { KeptView } from '../../server/monitoring/cluster-view.js';
 import type { ProgramCondition } from '../../cluster/program/program-status.js';
 import { number, size } from './format.js';
+import { programNotes } from './program-notes.js';
 
 const CONDITIONS: Readonly<Record<ProgramCondition, string>> = {
   'pre-start': 'The pre-start command is running',
@@ -55,9 +56,9 @@ export function Program({ kept }: { kept: KeptView }): JSX.Element {
           {file}, {size(bytes)}
         </p>
         {kept.last_failover !== undefined && <p>Last failover: {kept.last_failover}</p>}
-        {kept.placement !== undefined && <p>{kept.placement}</p>}
-        {kept.untried !== undefined && <p>{kept.untried}</p>}
-        {kept.default_retry !== undefined && <p>{kept.default_retry}</p>}
+        {programNotes(kept).map((note) => (
+          <p key={note}>{note}</p>
+        ))}
         <dl>
           {rows.map(([name, value]) => (
             <div key={name}>

@@ -1,4 +1,4 @@
-import type { NodeEvent } from './cluster-view.js';
+import type { NodeEvent } from './node-event.js';
 
 /** More than the status page shows. Older events are dropped. */
 const MAX_EVENTS = 40;

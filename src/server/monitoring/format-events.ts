@@ -1,4 +1,6 @@
-import type { EventView, NodeEvent, SelfReport } from './cluster-view.js';
+import type { EventView } from './cluster-view.js';
+import type { NodeEvent } from './node-event.js';
+import type { SelfReport } from './self-report.js';
 import { stepDownText } from './step-down-text.js';
 
 /** The number of events that fits on the page. */

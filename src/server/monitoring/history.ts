@@ -1,4 +1,4 @@
-import type { Seconds } from './cluster-view.js';
+import type { Seconds } from './self-report.js';
 import type { Stopwatch } from './stopwatch.js';
 
 /** Length of the history. */

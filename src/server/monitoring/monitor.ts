@@ -13,7 +13,7 @@ import type { Application } from '../../app/runtime/application.js';
 import { NO_ALARMS } from '../../app/time/format.js';
 import type { AgentStatus } from './status.js';
 import { EventLog, SLOW_FLUSH_SHARE } from './event-log.js';
-import type { DiskSpace, SelfReport } from './cluster-view.js';
+import type { DiskSpace, SelfReport } from './self-report.js';
 import { expose } from './exposition.js';
 import { History } from './history.js';
 import { metricsOf } from './metrics.js';

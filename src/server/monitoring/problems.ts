@@ -19,7 +19,8 @@ import { callProblems } from '../../app/calls/format.js';
 import { isSnapshotFault, SNAPSHOT_FAULTS, snapshotRemedy } from '../../app/runtime/snapshot-check.js';
 import { list as listed } from '../../common/english-list.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import type { DiskSpace, SelfReport, Problem } from './cluster-view.js';
+import type { DiskSpace, SelfReport } from './self-report.js';
+import type { Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
 import {

@@ -19,16 +19,15 @@ import { CAUGHT_UP_ENTRIES, type MemberList, type MemberStatus } from '../../clu
 import type { PeerState } from '../../cluster/members/peer-state.js';
 import { alarmsText, NO_ALARMS } from '../../app/time/format.js';
 import { versionLines } from '../../cluster/members/version-lines.js';
-import type { ClusterView, KeptView, MemberView, Problem, SelfReport } from './cluster-view.js';
+import type { ClusterView, KeptView, MemberView, Problem } from './cluster-view.js';
 import { backupText, backupView, type BackupView } from '../backup/status.js';
 import { callsText } from '../../app/calls/format.js';
 import { formatEvents } from './format-events.js';
-import { readReport } from './read-report.js';
+import { readReport, type SelfReport } from './self-report.js';
 import { Timeline } from './timeline.js';
 import { problemsOf } from './problems.js';
-import { untriedNote } from './program/program-problems.js';
-import { retryNote } from './shared-settings.js';
-import { failoverText, placementNote } from './program/failover-problems.js';
+import { notesOf } from './program/notes.js';
+import { failoverText } from './program/failover-problems.js';
 
 /** Requests within this time share one result, so many open pages cost no more than one. */
 const CACHE_MS = 800;
@@ -260,8 +259,6 @@ function keptView(
   } = reports.get(member ?? self)?.kept ?? own;
   const costly = directory?.costly ?? [];
   const failover = own.failovers?.at(-1);
-  const placement = placementNote(list, reports, member, has_key);
-  const untried = untriedNote(list, has_key);
   return {
     ...own,
     since_ms,
@@ -277,8 +274,6 @@ function keptView(
     connections,
     costly,
     ...(failover && { last_failover: failoverText(failover, Date.now()) }),
-    ...(placement !== undefined && { placement }),
-    ...(untried !== undefined && { untried }),
-    default_retry: retryNote(reports.values()),
+    ...notesOf({ list, reports, primary: member, has_key }),
   };
 }

@@ -1,4 +1,4 @@
-import type { Plots, Seconds } from './cluster-view.js';
+import type { Plots, Seconds } from './self-report.js';
 import { HISTORY_S } from './history.js';
 
 interface Second {

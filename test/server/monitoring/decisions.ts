@@ -7,4 +7,4 @@ export { memberList } from '../../../src/cluster/members/member-list.js';
 export { ReadmissionDelay } from '../../../src/cluster/tiebreaker/timing.js';
 export { conditionsOf, publicText, whyNotReady } from '../../../src/server/monitoring/conditions.js';
 export { problemsOf } from '../../../src/server/monitoring/problems.js';
-export { readReport } from '../../../src/server/monitoring/read-report.js';
+export { readReport } from '../../../src/server/monitoring/self-report.js';

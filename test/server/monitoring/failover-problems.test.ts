@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { FailoverHistory, type Failover } from '../../../src/cluster/program/failover-history.js';
 import type { MemberList } from '../../../src/cluster/members/member-list.js';
-import type { SelfReport } from '../../../src/server/monitoring/cluster-view.js';
+import type { SelfReport } from '../../../src/server/monitoring/self-report.js';
 import {
   failoverText,
   placementNote,

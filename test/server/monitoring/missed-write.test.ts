@@ -3,7 +3,7 @@ import { memberList } from '../../../src/cluster/members/member-list.js';
 import { keptStatus } from '../../../src/cluster/program/program-status.js';
 import { Stats } from '../../../src/keep/stats.js';
 import { problemsOf } from '../../../src/server/monitoring/problems.js';
-import { readReport } from '../../../src/server/monitoring/read-report.js';
+import { readReport } from '../../../src/server/monitoring/self-report.js';
 import { NOTHING_REPORTED } from '../../../src/cluster/members/peer-state.js';
 import { OneAgent } from '../../support/one-agent.js';
 

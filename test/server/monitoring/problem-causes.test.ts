@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { MemberList } from '../../../src/cluster/members/member-list.js';
-import type { SelfReport } from '../../../src/server/monitoring/cluster-view.js';
+import type { SelfReport } from '../../../src/server/monitoring/self-report.js';
 import { causesAmong } from '../../../src/pages/live/verdict.js';
 import { problemsOf } from '../../../src/server/monitoring/problems.js';
 

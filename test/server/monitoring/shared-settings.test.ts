@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import type { SelfReport } from '../../../src/server/monitoring/cluster-view.js';
-import { readReport } from '../../../src/server/monitoring/read-report.js';
+import type { SelfReport } from '../../../src/server/monitoring/self-report.js';
+import { readReport } from '../../../src/server/monitoring/self-report.js';
 import {
   hasDefaultRetry,
   retryNote,

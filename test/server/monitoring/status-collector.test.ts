@@ -6,8 +6,9 @@ import { NO_ALARMS } from '../../../src/app/time/format.js';
 import type { MemberList, MemberStatus } from '../../../src/cluster/members/member-list.js';
 import type { KeptStatus } from '../../../src/cluster/program/program-status.js';
 import type { PeerState } from '../../../src/cluster/members/peer-state.js';
-import type { ClusterView, SelfReport } from '../../../src/server/monitoring/cluster-view.js';
-import { readReport } from '../../../src/server/monitoring/read-report.js';
+import type { ClusterView } from '../../../src/server/monitoring/cluster-view.js';
+import type { SelfReport } from '../../../src/server/monitoring/self-report.js';
+import { readReport } from '../../../src/server/monitoring/self-report.js';
 import { StatusCollector } from '../../../src/server/monitoring/status-collector.js';
 import { addresses, config } from '../../support/make.js';
 
