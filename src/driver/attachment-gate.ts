@@ -37,8 +37,8 @@ export interface AttachmentGateOptions {
   readonly store: Attachments;
   /** Whether a node that is behind has disk space for another attachment. By default it has. */
   readonly hasRoomFor?: ((purpose: LaggingDownload) => boolean) | undefined;
-  /** Whether this node replicates a program (`--keep`). */
-  readonly is_replica: boolean;
+  /** Whether the values of the log's consumer may name attachments, as with `--keep`. */
+  readonly has_attachments: boolean;
   /** Retries a peer message whose attachment has arrived. */
   readonly receive: (from: AgentIndex, message: PeerMessage) => void;
   readonly onFailed: (text: string) => void;
@@ -74,16 +74,16 @@ export class AttachmentGate {
 
   /** The attachment that a value names, or would name after a format change that is not applied here yet. */
   #nameIn(value: Value): string | undefined {
-    const { state, store, is_replica } = this.#options;
+    const { state, store, has_attachments } = this.#options;
     const { has_app, is_witness = false } = state.config;
-    const is_application = has_app && !is_witness && !is_replica && !this.#is_enabled;
+    const is_application = has_app && !is_witness && !has_attachments && !this.#is_enabled;
     return is_application ? undefined : store.nameIn(value);
   }
 
   /** Whether the core may handle a peer message now. If not, the message is retried later or dropped. */
   admits(from: AgentIndex, message: PeerMessage): boolean {
     if (message.type !== MessageType.AcceptRequest && message.type !== MessageType.Promise) return true;
-    const { state, store, is_replica } = this.#options;
+    const { state, store, has_attachments } = this.#options;
     const is_promise = message.type === MessageType.Promise;
     const name = this.#nameIn(is_promise ? message.roundvalue.value : message.value);
     if (name === undefined || store.has(name)) return true;
@@ -91,7 +91,7 @@ export class AttachmentGate {
       if (message.entry <= state.learner.committed) return true;
       // The format at that entry is unknown. An acceptor catches up first, but a candidate cannot wait.
       if (!is_promise) return false;
-      if (!is_replica) return true;
+      if (!has_attachments) return true;
     }
     if (!is_promise && !this.#canAffordVote(from, message.entry)) return false;
     this.#delay(`${from} ${message.type} ${message.entry} ${name}`, name, from, message);
@@ -161,10 +161,10 @@ export class AttachmentGate {
   }
 
   #neededBy(message: ClientInput['message']): string | undefined {
-    const { store, is_replica } = this.#options;
+    const { store, has_attachments } = this.#options;
     if (message?.type !== MessageType.ClientRequest || message.request.noset) return undefined;
     // A request may be proposed after a format change, so a replica checks it even before one.
-    const name = is_replica || this.#is_enabled ? store.nameIn(message.value) : undefined;
+    const name = has_attachments || this.#is_enabled ? store.nameIn(message.value) : undefined;
     return name === undefined || (this.#is_enabled && store.has(name)) ? undefined : name;
   }
 

@@ -122,8 +122,8 @@ export interface DriverOptions {
   readonly transfer: SnapshotReceiver;
   readonly attachments?: Attachments | undefined;
   readonly hasRoomFor?: AttachmentGateOptions['hasRoomFor'];
-  /** Whether the application is the replica of a program (`--keep`). */
-  readonly is_replica?: boolean;
+  /** The properties of the log's consumer that concern the driver. The default is the user's application. */
+  readonly consumer?: { readonly has_attachments: boolean; readonly serves_clients: boolean };
   readonly watch?: RequestObserver;
   readonly replies?: ReplyGate | undefined;
   /** Returns a system entry to propose ahead of a client message, if any. */
@@ -180,11 +180,11 @@ export class Driver {
         state,
         store: options.attachments,
         hasRoomFor: options.hasRoomFor,
-        is_replica: options.is_replica === true,
+        has_attachments: options.consumer?.has_attachments === true,
         receive: (from, message) => this.receive(from, message),
         onFailed: (text) => this.#stopped || options.limited_log('warn', 'attachment-unavailable', text),
       });
-    this.#capacity = options.is_replica === true ? undefined : new AppCapacity(state, now_ms);
+    this.#capacity = options.consumer?.serves_clients === false ? undefined : new AppCapacity(state, now_ms);
     this.#staleness = new Staleness(state.clients.reads, now_ms);
     this.#batch_timers = new BatchTimers(after, () => this.#begin());
     const { heartbeat_ms, leader_timeout_ms } = state.config;

@@ -518,7 +518,7 @@ export class Node implements StatusSource {
       transfer: snapshots.transfer,
       attachments: snapshots.attachments,
       hasRoomFor: (purpose) => snapshots.hasRoomFor(purpose),
-      is_replica: options.members_write === true,
+      consumer: this.#recovered.application.consumer,
       ports: nodePorts({ state, here: security.here, clock, socket: this.#socket, peers: this.#peers }),
       watch: this.#monitor.stopwatch,
       replies: this.#backup_sync,
@@ -667,7 +667,7 @@ export class Node implements StatusSource {
       record,
       query: queryDigests,
       recorder: this.#responses,
-      is_replica: this.#recovered.options.members_write === true,
+      verifies_entries: application.consumer.verifies_entries,
       newestSnapshotEntry: () => snapshots.newest,
     });
   }

@@ -33,7 +33,7 @@ class Harness {
     this.state = state;
     this.gate = new AttachmentGate({
       state,
-      is_replica: kind === 'replica',
+      has_attachments: kind === 'replica',
       store: {
         nameIn: (value) => attachmentOf(value, 5),
         has: () => this.#is_held,

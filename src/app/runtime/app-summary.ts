@@ -4,6 +4,7 @@ import { describeWait } from './runner/step-watch.js';
 import type { LogReaders } from '../stream/app-readers.js';
 import type { Comparisons } from './divergence/standby.js';
 import { suggesting, type Condition } from '../../cluster/conditions/condition.js';
+import type { Consumer } from '../../options/consumer.js';
 
 /**
  * The state of a node's application: none, one that connected on its own, or the process started by `--app`.
@@ -61,19 +62,8 @@ export interface LocalApp {
   readonly condition: Condition | undefined;
   /** Whether followers run it too. */
   readonly is_everywhere: boolean;
-  /** Whether it is the replica process of a managed program. */
-  readonly is_replica: boolean;
+  readonly consumer: Consumer;
 }
-
-/** Names the application in a message. With a managed program, a reader would take it for the program. */
-export function subjectOf({ is_replica }: { readonly is_replica?: boolean }): string {
-  return is_replica === true ? 'the replica process' : 'the application';
-}
-
-/**
- * The remedy if the replica process crashes. Its entries must not be skipped, and a crash has a local cause.
- */
-export const REPLICA_CRASH_ADVICE = 'Check the free space in the data directory';
 
 function versionOf({ version, standby }: CommonInputs): Pick<AppSummary, 'version' | 'standby'> {
   const { compared = 0, different = 0, first } = standby ?? {};
@@ -137,7 +127,7 @@ export interface AppProgress extends Partial<Pick<AppStatus, 'last_end' | 'faili
    * Whether another version is active. That version has already processed any entry that crashes this one.
    */
   readonly is_other?: boolean;
-  readonly is_replica?: boolean;
+  readonly consumer: Consumer;
 }
 
 /** Why the application could not serve a request now; undefined if it could. */
@@ -145,7 +135,7 @@ export function progressCondition(app: AppProgress): Condition | undefined {
   const { done = 0, replay_to, last_end = '', hanging_entry } = app;
   const of = (code: Condition['code'], predicate: string): Condition => ({
     code,
-    text: `${subjectOf(app)} ${predicate}`,
+    text: `${app.consumer.subject} ${predicate}`,
   });
   const stall = app.state === 'stopped' || app.state === 'failing' ? undefined : stallText(app);
   if (stall !== undefined) return of('app-hanging', stall);
@@ -184,14 +174,15 @@ function stallText({ stalled_step: step, busy }: AppProgress): string | undefine
 function crashCondition(app: AppProgress): Condition {
   const { failing_entry = 0, last_end = '' } = app;
   const code = 'app-crashing';
-  const cause = `${subjectOf(app)} crashes repeatedly at entry ${failing_entry}: it ${last_end}`;
+  const cause = `${app.consumer.subject} crashes repeatedly at entry ${failing_entry}: it ${last_end}`;
   if (app.is_other === true) return { code, text: `${cause}. Fix it` };
-  if (app.is_replica === true) return { code, text: `${cause}. ${REPLICA_CRASH_ADVICE}` };
+  const { crash_advice } = app.consumer;
+  if (crash_advice !== undefined) return { code, text: `${cause}. ${crash_advice}` };
   return { code, ...suggesting(`${cause}. Fix it or roll it back`, `skip ${failing_entry}`) };
 }
 
-export function divergenceCondition(app: Pick<LocalApp, 'is_replica'>, entry: number): Condition {
-  return { code: 'app-diverged', text: `${subjectOf(app)} diverges at entry ${entry}` };
+export function divergenceCondition(app: Pick<LocalApp, 'consumer'>, entry: number): Condition {
+  return { code: 'app-diverged', text: `${app.consumer.subject} diverges at entry ${entry}` };
 }
 
 /**
@@ -210,18 +201,18 @@ export function replacementCondition(app: LocalApp, is_compared: boolean): Condi
   if (is_compared) return undefined;
   return {
     code: 'app-unverified',
-    text: `${subjectOf(app)} is being verified against the leader's`,
+    text: `${app.consumer.subject} is being verified against the leader's`,
   };
 }
 
 /** How the application last failed; undefined if it has not, or has since replayed the log. */
-export function failureOf(local: Pick<LocalApp, 'summary' | 'is_replica'>): string | undefined {
+export function failureOf(local: Pick<LocalApp, 'summary' | 'consumer'>): string | undefined {
   const app = local.summary;
   if (!('saves' in app) || app.obstacle === null) return undefined;
   const { state, last_end, hanging_entry, replay_to } = app;
   if (state === 'failing' || hanging_entry !== null) return app.obstacle;
   const is_down = state === 'starting' || app.busy === 'loading' || replay_to !== undefined;
   return state === 'restarting' || (is_down && app.has_failed === true)
-    ? `${subjectOf(local)} ${last_end}`
+    ? `${local.consumer.subject} ${last_end}`
     : undefined;
 }

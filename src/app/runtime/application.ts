@@ -39,6 +39,7 @@ import type { AppVersion } from './runner/app-version.js';
 import type { SharedFileGuard, SharedFileGuardOptions } from './shared-files.js';
 import type { CheckedApp, SnapshotChecker, SnapshotFault } from './snapshot-check.js';
 import { versionName } from './version-name.js';
+import { APPLICATION, type Consumer } from '../../options/consumer.js';
 
 /** Runs the `--app` program. */
 export type AppRunner = Pick<
@@ -80,6 +81,7 @@ export type LoggedAppState = Pick<LearnerState, 'active_version' | 'skips'>;
 
 export abstract class Application {
   protected readonly options: ApplicationOptions;
+  readonly consumer: Consumer;
   protected readonly program: AppProgram;
   /** Checks the application's responses against those that clients received. */
   readonly answers: ResponseCheck;
@@ -115,6 +117,7 @@ export abstract class Application {
   constructor(options: ApplicationOptions) {
     const { sent_responses = NO_SENT_RESPONSES } = options;
     this.options = options;
+    this.consumer = options.consumer ?? APPLICATION;
     this.answers = new ResponseCheck(sent_responses);
     this.standby = new Standby(sent_responses);
     this.program = new AppProgram(options, () => {
@@ -157,7 +160,7 @@ export abstract class Application {
   /** Applies a change of the program or of the active version. Returns whether the local version has changed. */
   protected updateVersion(): boolean {
     const active = this.logged.active_version?.version;
-    if (this.answers.verdict === 'changed' && active !== undefined && !this.is_replica) {
+    if (this.answers.verdict === 'changed' && active !== undefined && this.consumer.has_versions) {
       // An unnamed new version: it becomes a standby like any other.
       this.#diverged_from = active;
       if (this.#version !== undefined) this.answers.reset();
@@ -268,10 +271,6 @@ export abstract class Application {
   /** Whether followers run the application too. */
   get is_everywhere(): boolean {
     return this.options.place === 'all';
-  }
-
-  get is_replica(): boolean {
-    return this.options.is_replica === true;
   }
 
   /**

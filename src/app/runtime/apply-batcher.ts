@@ -7,13 +7,6 @@ import { type After, afterTimeout } from '../../common/platform.js';
  */
 const FOLLOWER_BATCH_MS = 20;
 
-/**
- * The replica process serves no reads, so its batch continues for this many intervals while the log grows.
- * The promotion of a node is the last entry until that node has applied it, so it waits for two intervals at
- * most.
- */
-export const REPLICA_BATCH_INTERVALS = 5;
-
 /** Controls how much of the log a follower's application may receive. */
 export class ApplyBatcher {
   #cancel: (() => void) | undefined;

@@ -29,15 +29,9 @@ import type { PendingActions } from '../stream/pending-actions.js';
 import type { CommandOptions } from '../../process/app-command.js';
 import { AppFailures } from './app-failures.js';
 import { AppRole } from './app-role.js';
-import {
-  summaryOfProcess,
-  divergenceCondition,
-  progressCondition,
-  REPLICA_CRASH_ADVICE,
-  type AppSummary,
-} from './app-summary.js';
+import { summaryOfProcess, divergenceCondition, progressCondition, type AppSummary } from './app-summary.js';
 import { Application, type ApplicationOptions, type AppRunner, type LoggedAppState } from './application.js';
-import { ApplyBatcher, REPLICA_BATCH_INTERVALS } from './apply-batcher.js';
+import { ApplyBatcher } from './apply-batcher.js';
 import { answerEvent, clientCallbacks, type Dispatcher } from './dispatcher.js';
 import { DivergenceHandler } from './divergence/divergence-handler.js';
 import type { Difference } from './divergence/response-check.js';
@@ -48,9 +42,6 @@ import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
 import { SharedFileGuard } from './shared-files.js';
 import type { SnapshotChecker, SnapshotFault } from './snapshot-check.js';
 import { StartingState } from './starting-state.js';
-
-/** `--start-timeout-ms` is the program's. On a slow disk, the replica process may flush for a long time. */
-const REPLICA_STEP_TIMEOUT_MS = 600_000;
 
 /** An application that lags by more entries counts as replaying the log. */
 const MAX_LACKING_ENTRIES = 4096;
@@ -86,7 +77,7 @@ export class ChildApplication extends Application {
       () => this.#source?.committed() ?? entry(0),
       () => this.#process?.wake(),
       options.after,
-      options.is_replica === true ? REPLICA_BATCH_INTERVALS : 1,
+      this.consumer.batch_intervals,
     );
     this.#starting_state = new StartingState({
       states: options.states,
@@ -158,7 +149,7 @@ export class ChildApplication extends Application {
   #newProcess(command: CommandOptions, source: AppSource, driver: Dispatcher, role: AppRole): AppRunner {
     const { sent_responses = NO_SENT_RESPONSES, log, hang_ms } = this.options;
     const { run = (options: AppProcessOptions) => new AppProcess(options) } = this.options;
-    const step_timeout_ms = this.is_replica ? REPLICA_STEP_TIMEOUT_MS : this.options.step_timeout_ms;
+    const step_timeout_ms = this.consumer.step_timeout_ms ?? this.options.step_timeout_ms;
     return run({
       command,
       chooseState: () => this.#chooseState(driver),
@@ -185,7 +176,7 @@ export class ChildApplication extends Application {
       watch: this.program.versions,
       admit: () => this.shared_files?.admit(),
       isStandby: () => !role.is_active,
-      crash_advice: this.is_replica ? REPLICA_CRASH_ADVICE : undefined,
+      crash_advice: this.consumer.crash_advice,
       log,
       timing: { hang_ms, ...(step_timeout_ms !== undefined && { step_timeout_ms }) },
       ...(this.options.is_guarded && { openListener: openOwnerCheckedListener(this.options.user) }),
@@ -268,7 +259,7 @@ export class ChildApplication extends Application {
   /** The entry that repeatedly crashes the active version, if that version can save its state. */
   get unsaved_crash(): Entry | undefined {
     const can_save = this.features.lacks_save !== true && this.answers.difference === undefined;
-    const is_active = this.#role?.is_active === true && !this.is_replica;
+    const is_active = this.#role?.is_active === true && this.consumer.has_versions;
     const { state, failing_entry } = this.#process?.status ?? {};
     return can_save && is_active && state !== 'stopped' ? failing_entry : undefined;
   }
@@ -322,11 +313,11 @@ export class ChildApplication extends Application {
   get condition(): Condition | undefined {
     if (this.#process === undefined) return undefined;
     const is_other = this.#role?.is_active === false;
-    const { replay_to, is_replica } = this;
+    const { replay_to, consumer } = this;
     return (
       this.divergence_condition ??
       this.time_condition ??
-      progressCondition({ is_other, ...this.#process.status, replay_to, is_replica })
+      progressCondition({ is_other, ...this.#process.status, replay_to, consumer })
     );
   }
 
@@ -553,8 +544,9 @@ export class ChildApplication extends Application {
 
   #respondFromCache(index: Entry, reads: readonly AppRead[]): boolean {
     const [read] = reads;
+    if (!this.consumer.has_repeatable_reads) return false;
     // Watches evaluate their reads without the core.
-    if (!this.is_replica || read === undefined || reads.length > 1 || 'answered' in read) return false;
+    if (read === undefined || reads.length > 1 || 'answered' in read) return false;
     const value = this.answers.may_answer && !this.is_standby ? this.#reads.lookUp(index, read) : undefined;
     if (value !== undefined) this.driver?.dispatch({ type: 'read-answered', ticket: read.ticket, value });
     return value !== undefined;

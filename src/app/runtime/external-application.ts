@@ -39,10 +39,10 @@ export class ExternalApplication extends Application {
     const app = this.readers?.app;
     if (app === undefined) return undefined;
     const { done, hanging: hanging_entry } = app;
-    const { replay_to, is_replica } = this;
+    const { replay_to, consumer } = this;
     return (
       this.time_condition ??
-      progressCondition({ state: 'connected', done, hanging_entry, replay_to, is_replica })
+      progressCondition({ state: 'connected', done, hanging_entry, replay_to, consumer })
     );
   }
 

@@ -18,6 +18,7 @@ import {
   timesFrom,
   type AgentOptions,
 } from '../../options/options.js';
+import { consumerOf } from '../../options/consumer.js';
 
 export function newApplication(options: ApplicationOptions): Application {
   return options.command === undefined ? new ExternalApplication(options) : new ChildApplication(options);
@@ -44,8 +45,7 @@ export async function openApplication(
   // The data directory is older than any state that the log has produced. The time is 0 if it is not recorded.
   const findShared = async (pid: number): Promise<string | undefined> =>
     findSharedFile(pid, (await stat(data_dir)).birthtimeMs);
-  // Only the members of a cluster with a managed program write to the log themselves.
-  const is_replica = options.members_write === true;
+  const consumer = consumerOf(options);
   const application = newApplication({
     command,
     version: version === undefined ? undefined : parseAppVersion(version),
@@ -59,9 +59,8 @@ export async function openApplication(
     exchange,
     sent_responses: record,
     note,
-    is_replica,
-    // The replica process is paxosd's own, and closes its snapshots.
-    newSnapshotCheck: is_replica ? undefined : (app) => new SnapshotCheck(app, log),
+    consumer,
+    newSnapshotCheck: consumer.needs_snapshot_check ? (app) => new SnapshotCheck(app, log) : undefined,
     log,
   });
   await application.check();

@@ -43,7 +43,7 @@ import { StandbyReloader, wantedStates, type SavedState, type SnapshotFilter } f
 import type { UnansweredIndex } from './unanswered-index.js';
 import { firstUnconfirmedRead, frontierOf, type ResponseReport } from '../common/evidence.js';
 import { describe, type Divergence } from '../runtime/divergence/standby.js';
-import { failureOf, subjectOf } from '../runtime/app-summary.js';
+import { failureOf } from '../runtime/app-summary.js';
 import { MAX_WAIT_MS, RETRY_MS } from './cutover.js';
 import { whyVersionsUnsupported } from './format-support.js';
 import { localAppOf, type InspectedApp, type InspectedSnapshots } from './local-app.js';
@@ -75,7 +75,7 @@ export interface VersionsOptions extends Omit<UpgradeRunnerOptions, 'view' | 'co
     InspectedApp &
     Pick<
       Application,
-      | 'is_replica'
+      | 'consumer'
       | 'is_child'
       | 'has_process'
       | 'is_everywhere'
@@ -163,7 +163,7 @@ export class Versions {
   /** Whether this node takes part in closing a version. A witness has a vote and a disk to contribute. */
   get closes(): boolean {
     const { state, application } = this.#options;
-    return !application.is_replica && (application.is_child || state.config.is_witness === true);
+    return application.consumer.has_versions && (application.is_child || state.config.is_witness === true);
   }
 
   /** Announces that this node stops. Resolves when it may exit; see `stop.ts`. */
@@ -328,13 +328,13 @@ export class Versions {
     if (!this.#reloader.is_due) {
       return { code: 'app-snapshot-missing', text: missingSnapshotText(active_version) };
     }
-    const text = `${subjectOf(application)} has to restart from a snapshot of the active version`;
+    const text = `${application.consumer.subject} has to restart from a snapshot of the active version`;
     return { code: 'app-reloading', text };
   }
 
   #describe(rollout: Rollout): string {
     const { application } = this.#options;
-    return `version ${application.version ?? ''} of ${subjectOf(application)} ${describeRollout(rollout)}`;
+    return `version ${application.version ?? ''} of ${application.consumer.subject} ${describeRollout(rollout)}`;
   }
 
   get #fingerprint(): string {

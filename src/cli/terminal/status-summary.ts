@@ -1,7 +1,8 @@
 import { durationText } from '../../core/types/duration.js';
 import type { AgentStatus } from '../../index.js';
 import { backupView } from '../../server/backup/status.js';
-import type { KeptView, Problem } from '../../server/monitoring/cluster-view.js';
+import type { KeptView } from '../../server/monitoring/cluster-view.js';
+import type { Problem } from '../../server/monitoring/problem.js';
 import { conditionText } from '../../cluster/program/program-status.js';
 import { printable } from '../../common/logging.js';
 import { remarkOf } from '../../pages/live/member-role.js';

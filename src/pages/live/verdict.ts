@@ -1,4 +1,5 @@
-import type { ClusterView, Problem } from '../../server/monitoring/cluster-view.js';
+import type { ClusterView } from '../../server/monitoring/cluster-view.js';
+import type { Problem } from '../../server/monitoring/problem.js';
 
 /** The fields of a `ClusterView` that every release reports, and `kept`, which 0.2.0 lacks. */
 type VerdictInputs = Pick<

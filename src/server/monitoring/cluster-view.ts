@@ -3,6 +3,7 @@ import type { BackupView } from '../backup/status.js';
 import type { KeptStatus } from '../../cluster/program/program-status.js';
 import type { Presence } from '../../cluster/members/member-list.js';
 import type { NodeEvent } from './node-event.js';
+import type { Problem } from './problem.js';
 import type { ProgramNotes } from './program/notes.js';
 import type { Plots, SelfReport } from './self-report.js';
 
@@ -84,15 +85,4 @@ export interface EventView {
   readonly ago_ms: number;
   readonly kind: NodeEvent['kind'];
   readonly text: string;
-}
-
-/** A problem, its remedy and an optional command for the operator. */
-export interface Problem {
-  /** The label in `paxosd_problems`, which `problemsOf` adds. Releases up to 0.5.0 omit it. */
-  readonly code?: string;
-  readonly text: string;
-  readonly advice: string;
-  readonly command?: string;
-  /** The code of another listed problem with the same cause. The page and `paxosd status` show only that one. */
-  readonly explained_by?: string;
 }

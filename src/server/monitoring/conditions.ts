@@ -13,12 +13,7 @@ import { hasReadyApp, knownLeader } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
 import { runsActiveVersion } from '../../core/state/versions.js';
 import { memberAt } from '../../core/types/membership.js';
-import {
-  replacementCondition,
-  subjectOf,
-  type AppSummary,
-  type LocalApp,
-} from '../../app/runtime/app-summary.js';
+import { replacementCondition, type AppSummary, type LocalApp } from '../../app/runtime/app-summary.js';
 import {
   blocking,
   isExclusion,
@@ -146,7 +141,7 @@ function addReplacementConditions(state: AgentState, inputs: ConditionInputs, ad
   }
   add(inputs.version ?? replacementCondition(app, inputs.is_compared), ...serve, ...lead, 'stay-leader');
   add(inputs.missing_app, ...lead, 'stay-leader');
-  add(!has_ready_app && { code: 'app-starting', text: `${subjectOf(app)} is not ready` }, 'lead');
+  add(!has_ready_app && { code: 'app-starting', text: `${app.consumer.subject} is not ready` }, 'lead');
 }
 
 /** Returns the reason that `/readyz` reports, which also covers the managed program; undefined if ready. */

@@ -3,7 +3,7 @@ import type { ProgramReport } from '../../cluster/program/program-status.js';
 import { backupMetrics } from './backup-metrics.js';
 import type { AgentStatus } from './status.js';
 import type { DiskSpace } from './self-report.js';
-import type { Problem } from './cluster-view.js';
+import type { Problem } from './problem.js';
 import { PROBLEM_CODES } from './problems.js';
 import type { Durations } from '../../common/durations.js';
 import { REQUEST_KINDS, type Stopwatch } from './stopwatch.js';

@@ -44,13 +44,7 @@ export interface MonitorOptions {
   readonly list: () => MemberList;
   readonly application: Pick<
     Application,
-    | 'invalid_response'
-    | 'snapshot_fault'
-    | 'save_failure'
-    | 'done'
-    | 'condition'
-    | 'is_standby'
-    | 'is_replica'
+    'invalid_response' | 'snapshot_fault' | 'save_failure' | 'done' | 'condition' | 'is_standby' | 'consumer'
   >;
   /** The managed program's statistics; undefined if there is none. */
   readonly kept: () => ProgramReport | undefined;
@@ -215,9 +209,10 @@ export class Monitor {
 
   #sampleBacklog(): void {
     const { learner, clients } = this.#options.state;
-    const { done, condition, is_standby, is_replica } = this.#options.application;
+    const { done, condition, is_standby, consumer } = this.#options.application;
     // An application that is not ready has its own problem. Entries may be withheld from a standby.
-    const is_serving = done !== undefined && condition === undefined && !is_standby && !is_replica;
+    const is_serving =
+      done !== undefined && condition === undefined && !is_standby && consumer.serves_clients;
     this.#backlog_watch.add(
       is_serving ? { committed: learner.committed, done, queued: queuedForApp(clients) } : undefined,
     );

@@ -23,6 +23,7 @@ import { conditionsOf, missingApplication, whyNotReady } from './conditions.js';
 import type { BlockingCondition, Condition } from '../../cluster/conditions/condition.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import { phaseOf } from '../../cluster/program/program-phase.js';
+import { APPLICATION } from '../../options/consumer.js';
 
 /** The components that contribute to a node's status. */
 export interface NodeSources {
@@ -50,10 +51,10 @@ export interface NodeSources {
 /** Collects the conditions of a node from its components. */
 export function nodeConditions(state: AgentState, sources: NodeSources): BlockingCondition[] {
   const { application, comparison, versions, monitor, listener, peers, backup_sync } = sources;
-  const { summary, condition, is_everywhere, is_replica } = application;
+  const { summary, condition, is_everywhere, consumer } = application;
   const leader = knownLeader(state);
   return conditionsOf(state, {
-    app: { summary, condition, is_everywhere, is_replica },
+    app: { summary, condition, is_everywhere, consumer },
     is_compared: comparison.is_over,
     version: versions.condition,
     peers: peers.condition,
@@ -116,7 +117,7 @@ export function statusInRecovery(state: AgentState, started_ms: number): AgentSt
     summary: { state: 'none' },
     condition: undefined,
     is_everywhere: false,
-    is_replica: false,
+    consumer: APPLICATION,
   } as const;
   return statusOf(state, {
     lastSeen: () => undefined,

@@ -2,7 +2,7 @@
  * Marks the problems that only repeat the cause of another one. They keep their codes in JSON and in the
  * metrics, so that alerts still fire, but an operator sees one problem for each cause.
  */
-import type { Problem } from './cluster-view.js';
+import type { Problem } from './problem.js';
 
 /** For each symptom, the problems that explain it, the most specific first. */
 const EXPLANATIONS: Readonly<Record<string, readonly string[]>> = {

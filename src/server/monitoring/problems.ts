@@ -20,7 +20,7 @@ import { isSnapshotFault, SNAPSHOT_FAULTS, snapshotRemedy } from '../../app/runt
 import { list as listed } from '../../common/english-list.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { DiskSpace, SelfReport } from './self-report.js';
-import type { Problem } from './cluster-view.js';
+import type { Problem } from './problem.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
 import {

@@ -11,7 +11,7 @@ import { DEFAULT_RETRY, RETRY_RISK } from '../../cluster/program/proxy-retry.js'
 import { list as listed } from '../../common/english-list.js';
 import type { ProgramReport } from '../../cluster/program/program-status.js';
 import type { AgentState } from '../../core/state/state.js';
-import type { Problem } from './cluster-view.js';
+import type { Problem } from './problem.js';
 import type { SelfReport } from './self-report.js';
 
 /** A longer value ends with a digest, so that a report and a problem stay short. */

@@ -19,7 +19,8 @@ import { CAUGHT_UP_ENTRIES, type MemberList, type MemberStatus } from '../../clu
 import type { PeerState } from '../../cluster/members/peer-state.js';
 import { alarmsText, NO_ALARMS } from '../../app/time/format.js';
 import { versionLines } from '../../cluster/members/version-lines.js';
-import type { ClusterView, KeptView, MemberView, Problem } from './cluster-view.js';
+import type { ClusterView, KeptView, MemberView } from './cluster-view.js';
+import type { Problem } from './problem.js';
 import { backupText, backupView, type BackupView } from '../backup/status.js';
 import { callsText } from '../../app/calls/format.js';
 import { formatEvents } from './format-events.js';

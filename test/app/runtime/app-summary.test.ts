@@ -1,10 +1,12 @@
 import { expect } from 'chai';
 import { entry } from '../../../src/core/types/ids.js';
 import { progressCondition, type AppProgress } from '../../../src/app/runtime/app-summary.js';
+import { APPLICATION } from '../../../src/options/consumer.js';
 
 describe('the reason that an application cannot serve requests', () => {
   const healthy: AppProgress = {
     state: 'connected',
+    consumer: APPLICATION,
     done: entry(9),
     hanging_entry: undefined,
     replay_to: entry(9),

@@ -16,6 +16,7 @@ import { MemoryLog } from '../stream/app-source.js';
 import type { Event } from '../../../src/core/types/event.js';
 import type { AppProcessCallbacks } from '../../../src/app/runtime/runner/app-process.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
+import { APPLICATION, REPLICA } from '../../../src/options/consumer.js';
 
 describe('Application', () => {
   it('reports a detected or configured version after the check, also without a command', async () => {
@@ -158,7 +159,13 @@ describe('Application', () => {
     const log = new MemoryLog();
     let app!: AppProcessCallbacks;
     const application = newApplication({
-      ...{ command: 'kvapp', place: 'all', hang_ms: 1000, log: () => undefined, is_replica },
+      ...{
+        command: 'kvapp',
+        place: 'all',
+        hang_ms: 1000,
+        log: () => undefined,
+        consumer: is_replica ? REPLICA : APPLICATION,
+      },
       run: ({ callbacks }) => {
         app = callbacks;
         const read = (index: number, [{ ticket, value }]: [{ ticket: ReadTicket; value: string }]): void => {
@@ -198,7 +205,13 @@ describe('Application', () => {
     const limits = [true, false].map((is_replica) => {
       let limit_ms: number | undefined;
       const application = newApplication({
-        ...{ command: 'kvapp', place: 'all', hang_ms: 1000, log: () => undefined, is_replica },
+        ...{
+          command: 'kvapp',
+          place: 'all',
+          hang_ms: 1000,
+          log: () => undefined,
+          consumer: is_replica ? REPLICA : APPLICATION,
+        },
         run: ({ timing }) => ((limit_ms = timing?.step_timeout_ms), {} as never),
       });
       application.attach(new MemoryLog(), {} as Dispatcher, () => entry(0));

@@ -9,6 +9,7 @@ import { NOTHING_REPORTED, type PeerState } from '../../../src/cluster/members/p
 import { digestOf } from '../../../src/app/runtime/divergence/digests.js';
 import { OneAgent } from '../../support/one-agent.js';
 import { conditionsOf, whyNotReady } from '../../../src/server/monitoring/conditions.js';
+import { APPLICATION } from '../../../src/options/consumer.js';
 
 const CONNECTED = { state: 'connected', next: 1, done: 1, unanswered: 0, hanging_entry: null } as const;
 
@@ -44,7 +45,7 @@ class Harness {
         ...{ version: 'new', is_version_confirmed: true, is_standby: true, standby, is_fresh: false },
         ...{
           summary: { ...CONNECTED, obstacle: null },
-          is_replica: false,
+          consumer: APPLICATION,
           lacks_state: false,
           features: {},
           replay_to: entry(1),
@@ -159,7 +160,7 @@ describe("a leader whose version is active, but has started from its predecessor
     const harness = new Harness();
     const { state, standby, kept, log } = harness;
     const summary = { ...CONNECTED, obstacle: null };
-    const app = { summary, condition: undefined, is_everywhere: true, is_replica: false };
+    const app = { summary, condition: undefined, is_everywhere: true, consumer: APPLICATION };
     const whyUnready = (): string | undefined => {
       harness.after(0);
       const conditions = conditionsOf(state, { app, is_compared: true, version: harness.versions.condition });

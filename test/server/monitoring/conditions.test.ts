@@ -9,6 +9,7 @@ import { OneAgent } from '../../support/one-agent.js';
 import { importReworded } from '../../support/reworded.js';
 import * as original from './decisions.js';
 import { heartbeat } from '../../support/make.js';
+import { APPLICATION, REPLICA, type Consumer } from '../../../src/options/consumer.js';
 
 type Release = typeof original;
 
@@ -18,7 +19,7 @@ interface Case {
   readonly change?: (state: AgentState) => void;
   readonly app?: Partial<AppStatus>;
   readonly differs_at?: number;
-  readonly is_replica?: boolean;
+  readonly consumer?: Consumer;
   readonly is_stopping?: boolean;
   readonly inputs?: Partial<ConditionInputs>;
   readonly kept?: Partial<KeptStatus>;
@@ -43,7 +44,7 @@ const CASES = {
   'leading with a hanging application': { role: 'leader', app: { hanging_entry: entry(7) } },
   crashing: { app: CRASHING },
   diverged: { differs_at: 7 },
-  'with a crashing replica': { app: CRASHING, is_replica: true },
+  'with a crashing replica': { app: CRASHING, consumer: REPLICA },
   'without a primary': { kept: { runs_on: null, problem: null } },
   'with a failed program': { kept: { runs_on: null, problem: 'port 8000 is taken' } },
   'with a broken volume': { app: CRASHING, kept: { volume_problem: 'read-only' } },
@@ -57,13 +58,13 @@ function stateOf({ role = 'follower', change }: Case): AgentState {
   return agent.state;
 }
 
-function appOf(release: Release, { app, differs_at, is_replica = false }: Case): ConditionInputs['app'] {
+function appOf(release: Release, { app, differs_at, consumer = APPLICATION }: Case): ConditionInputs['app'] {
   const status = { state: 'connected', done: entry(0), saves: true, ...app } as AppStatus;
   const about = { version: undefined, standby: undefined, replay_to: entry(0), state_bytes: 0 };
-  const condition = release.progressCondition({ ...status, ...about, is_replica });
+  const condition = release.progressCondition({ ...status, ...about, consumer });
   const differs = differs_at === undefined ? undefined : entry(differs_at);
   const summary = release.summaryOfProcess(status, { ...about, condition, differs_at: differs });
-  return { summary, condition, is_replica, is_everywhere: true };
+  return { summary, condition, consumer, is_everywhere: true };
 }
 
 /** The decisions of a node that runs `release`, and the fields that it sends to its peers. */

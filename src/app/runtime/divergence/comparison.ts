@@ -66,8 +66,8 @@ export interface ComparisonOptions {
   readonly record: Pick<ResponseDigests, 'end' | 'set' | 'cut'>;
   /** Returns the entry of the newest snapshot. */
   readonly newestSnapshotEntry: () => Entry;
-  /** Whether the application is the replica process, which verifies each entry itself. */
-  readonly is_replica?: boolean;
+  /** See `Consumer`. */
+  readonly verifies_entries?: boolean;
   readonly query: typeof queryDigests;
   /** Records the responses while this node leads. */
   readonly recorder: Pick<ResponseRecorder, 'start' | 'stop'>;
@@ -125,7 +125,7 @@ export class Comparison {
         const { committed } = this.#options.state.learner;
         const is_busy =
           this.is_over &&
-          (this.#options.is_replica === true || committed - this.#paused_at > MANY_PER_MS * pause_ms);
+          (this.#options.verifies_entries === true || committed - this.#paused_at > MANY_PER_MS * pause_ms);
         this.#paused_at = committed;
         this.#wait(is_waited_for ? SEARCH_PAUSE_MS : is_busy ? BUSY_PAUSE_MS : PAUSE_MS);
       });

@@ -5,6 +5,7 @@ import { VersionWatch, type ProgramFiles } from './version-watch.js';
 import type { Log } from '../../../common/logging.js';
 import { OptionError } from '../../../options/options.js';
 import { packageDirectory } from '../../../common/version.js';
+import type { Consumer } from '../../../options/consumer.js';
 
 /** In a container, only process 1 can reap orphaned processes, and Node.js does not. */
 const INIT_ADVICE =
@@ -19,8 +20,8 @@ export interface AppProgramOptions {
   /** The explicit version (`--app-version`). */
   readonly version?: string | undefined;
   readonly log: Log;
-  /** Whether it is paxosd's own replica of a managed program, which operators do not upgrade or roll back. */
-  readonly is_replica?: boolean;
+  /** The default is the user's application. */
+  readonly consumer?: Consumer;
   /** The files of a program that is not on this machine's disk, as in the simulator. */
   readonly files?: ProgramFiles | undefined;
   /** Overrides the process ID in tests. */
@@ -44,7 +45,7 @@ export class AppProgram {
     this.versions = new VersionWatch({
       given,
       command: this.command,
-      is_builtin: options.is_replica,
+      is_builtin: options.consumer?.has_versions === false,
       files,
       log,
       onVersion,

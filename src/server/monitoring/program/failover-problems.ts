@@ -15,7 +15,7 @@ import type { MemberList } from '../../../cluster/members/member-list.js';
 import { list as listed } from '../../../common/english-list.js';
 import { phaseOf } from '../../../cluster/program/program-phase.js';
 import { quorumSize } from '../../../core/types/quorum.js';
-import type { Problem } from '../cluster-view.js';
+import type { Problem } from '../problem.js';
 import type { SelfReport } from '../self-report.js';
 
 type Reports = ReadonlyMap<number, SelfReport>;

@@ -2,7 +2,7 @@ import type { MemberList } from '../../../cluster/members/member-list.js';
 import { commandsVia } from '../../../cluster/members/commands.js';
 import { list as listed } from '../../../common/english-list.js';
 import { IMPORT_GUIDE, type KeptStatus } from '../../../cluster/program/program-status.js';
-import type { Problem } from '../cluster-view.js';
+import type { Problem } from '../problem.js';
 import type { SelfReport } from '../self-report.js';
 import { phaseOf } from '../../../cluster/program/program-phase.js';
 

@@ -2,7 +2,8 @@
 import { expect } from 'chai';
 import { appendFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { ClusterView, Problem } from '../../../../src/server/monitoring/cluster-view.js';
+import type { ClusterView } from '../../../../src/server/monitoring/cluster-view.js';
+import type { Problem } from '../../../../src/server/monitoring/problem.js';
 import { firing, samplesOf } from '../../monitoring/promtool.js';
 import type { TestNode } from '../../../support/cluster.js';
 import { slowRows, some } from '../../../support/depth.js';

@@ -20,6 +20,7 @@ import { Tiebreaker } from '../../../../src/cluster/tiebreaker/tiebreaker.js';
 import { conditionsOf, type ConditionInputs } from '../../../../src/server/monitoring/conditions.js';
 import { ineligibleFields } from '../../../../src/cluster/conditions/peer-condition.js';
 import type { BlockingCondition } from '../../../../src/cluster/conditions/condition.js';
+import { APPLICATION } from '../../../../src/options/consumer.js';
 
 /** A peer is reachable if it sent a greeting within this many heartbeat intervals. */
 const PRESENT_BEATS = 2.5;
@@ -45,7 +46,7 @@ export interface ChangingApp {
 }
 
 const NO_APP: ConditionInputs = {
-  app: { summary: { state: 'none' }, condition: undefined, is_everywhere: false, is_replica: false },
+  app: { summary: { state: 'none' }, condition: undefined, is_everywhere: false, consumer: APPLICATION },
   is_compared: true,
 };
 

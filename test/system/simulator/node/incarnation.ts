@@ -37,6 +37,7 @@ import { ProcessSnapshots } from './snapshots.js';
 import { VersionedApp, type StoredResponses } from './versioned-app.js';
 import type { StopRequest } from '../../../../src/server/leave.js';
 import { claimsLeadership } from '../../../../src/cluster/members/isolation.js';
+import { APPLICATION, REPLICA } from '../../../../src/options/consumer.js';
 
 /** Datagrams that a socket buffers while the process is paused. */
 const RECEIVE_BUFFER_DATAGRAMS = 166;
@@ -115,7 +116,8 @@ export class Incarnation implements Core {
       callbacks: this.#callbacks(),
       transfer: snapshots?.transfer ?? NO_SNAPSHOTS,
       attachments: store,
-      is_replica: plan.attachments?.raise_ms !== undefined && plan.witness !== machine.index,
+      consumer:
+        plan.attachments?.raise_ms !== undefined && plan.witness !== machine.index ? REPLICA : APPLICATION,
       step: (event) => this.#step(event),
       ahead: (message) => this.time?.timekeeper.ahead(message),
       log,
