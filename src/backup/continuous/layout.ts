@@ -1,5 +1,5 @@
 /**
- * The names of a backup's objects (docs/reference/backup.md). They contain everything needed to plan a
+ * The names of a backup's objects (docs/appendix/formats.md). They contain everything needed to plan a
  * restore, so planning costs one listing.
  */
 import { hash as hashOf, randomBytes } from 'node:crypto';

@@ -30,7 +30,7 @@ describe('spec.md and the code', () => {
     );
     const tables = [
       section(spec, '### Format constants'),
-      section(readText('docs/reference/limits.md'), '## Implementation limits'),
+      readText('docs/appendix/implementation-limits.md'),
     ];
     const rows = tables.flatMap((text) => tableRows(text));
     expect(rows).to.not.be.empty;

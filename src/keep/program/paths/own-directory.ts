@@ -6,7 +6,7 @@
 import { dirname } from 'node:path';
 import { resolveLinks } from '../../sqlite/paths.js';
 
-/** The entries that a node creates in its data directory (docs/reference/limits.md). Temporary ones have a suffix. */
+/** The entries that a node creates in its data directory (docs/appendix/formats.md). Temporary ones have a suffix. */
 const NODE_ENTRIES = [
   'answers',
   'application.json',
