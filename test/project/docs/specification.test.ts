@@ -30,7 +30,7 @@ describe('spec.md and the code', () => {
     );
     const tables = [
       section(spec, '### Format constants'),
-      readText('docs/appendix/implementation-limits.md'),
+      section(readText('docs/appendix/implementation-limits.md'), '## Queues and caches'),
     ];
     const rows = tables.flatMap((text) => tableRows(text));
     expect(rows).to.not.be.empty;

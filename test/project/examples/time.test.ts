@@ -12,7 +12,7 @@ import { itWith } from '../../support/it-with.js';
 import { eventually, PROJECT } from '../../support/process.js';
 import { useRuns, type AppRun } from './app-run.js';
 
-const PAGES = ['docs/guides/applications.md', 'docs/reference/applications.md'].map(readText).join('\n');
+const PAGES = ['docs/guides/applications.md', 'examples/lock/README.md'].map(readText).join('\n');
 
 /** Returns the code block of the pages that contains `part`. */
 function programWith(fence: string, part: string): string {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { PROBLEM_CODES } from '../../../src/server/monitoring/problems.js';
-import { readText, section } from '../../project/docs/markdown.js';
+import { readText } from '../../project/docs/markdown.js';
 import { TEST_TIMEOUT_MS } from '../../support/cluster-hooks.js';
 import { firing, withPromtool } from './promtool.js';
 
@@ -39,7 +39,7 @@ describe('monitoring: alerts for problems', function () {
   );
 
   it('documents every code, and labels the rules only with existing codes', () => {
-    const page = section(readText('docs/reference/status.md'), '## Problems');
+    const page = readText('docs/appendix/problem-codes.md');
     expect(PROBLEM_CODES.filter((code) => !page.includes(`\`${code}\``))).to.eql([]);
     const labels = readText('docs/monitoring/alerts.yaml').match(/(?<=code: )[\w-]+/g);
     expect(PROBLEM_CODES).to.include.members(labels!);

@@ -1,4 +1,4 @@
-/** docs/guides/programs.md, "Starting the cluster", and docs/reference/programs.md, "The directory". */
+/** docs/reference/programs.md, "The first copy" and "Reusing an earlier cluster's files". */
 import { expect } from 'chai';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';

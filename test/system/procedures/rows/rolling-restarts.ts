@@ -51,7 +51,7 @@ async function expectServedOrSetAside({ site, oracle }: Trial): Promise<void> {
   oracle.rewind(Object.fromEntries(Object.entries(required).filter(([name]) => served[name] !== null)));
 }
 
-/** docs/guides/sqlite.md, "Migrating from `--keep FILE`". The second run has `--keep-adopt` on two nodes. */
+/** docs/appendix/keep-file.md, "Migrating from `--keep FILE`". The second run has `--keep-adopt` on two nodes. */
 export const MIGRATION: Procedure = {
   async prepare(trial) {
     for (const { path } of trial.site.machines) mkdirSync(path);
@@ -91,7 +91,7 @@ export const MIGRATION: Procedure = {
   },
 };
 
-/** docs/guides/programs.md, "Ignored files". The second run adds the pattern again first, so the replicas have old files. */
+/** docs/reference/programs.md, "Ignore patterns". The second run adds the pattern again first, so the replicas have old files. */
 export const PATTERN_CHANGE: Procedure = {
   async prepare(trial) {
     for (const machine of trial.site.machines) trial.site.configure(machine, ...IGNORE_UPLOADS);
