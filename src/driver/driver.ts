@@ -233,6 +233,12 @@ export class Driver {
     this.#timers.expire('leader');
   }
 
+  /** Campaigns without waiting for the leader timeout and the election delay. */
+  campaignNow(): void {
+    this.#timers.expire('leader');
+    this.#timers.expire('election');
+  }
+
   /** Passes an event to the core and executes its effects. */
   dispatch(event: Event): void {
     if (this.#several.length > 0) this.settle();

@@ -74,6 +74,7 @@ import { removalOf, type RemovedError } from '../cluster/members/commands.js';
 import type { EntryDecisions } from '../cluster/member-requests.js';
 import { pairText } from '../cluster/members/member-list.js';
 import { Members } from '../cluster/members/members.js';
+import { mayStartFirstElection } from '../cluster/members/first-election.js';
 import { Peers } from '../cluster/members/peers.js';
 import { nextConfiguration } from '../cluster/members/plan.js';
 import { Scheduler } from '../app/scheduler.js';
@@ -391,6 +392,7 @@ export class Node implements StatusSource {
         this.#backup_sync?.poll();
         this.#versions.onGreeting(from);
         this.replication.onReport(from, greeting.keeps);
+        if (mayStartFirstElection(state, (peer) => this.#peers.isConnected(peer))) this.#driver.campaignNow();
       },
       onUnknownSender: (from, greeting) => this.#peers.onUnknownGreeting(from, greeting),
       onUnknownSource: (from, greeting) => this.#peers.onWrongSource(from, greeting),

@@ -633,6 +633,13 @@ export class Peers {
     };
   }
 
+  /** Whether a peer is present, and the two nodes may exchange votes. */
+  isConnected(peer: AgentIndex): boolean {
+    return (
+      this.peerState(peer).is_present && this.#greetings.mayAddress(peer) && this.#greetings.mayAccept(peer)
+    );
+  }
+
   /** Returns the reply to a greeting received over TCP. */
   answerTo(greeting: Greeting): Greeting {
     return this.#greetings.identify(greeting);

@@ -35,6 +35,11 @@ describe('integration: failover and restarts', function () {
     expect(found.value).to.equal('{"ok":true,"value":"meanwhile"}');
   });
 
+  it('a new cluster elects a leader without waiting for the leader timeout', async () => {
+    const all = await cluster({ nodes: 3, flags: ['--leader-timeout-ms', '3600000'] });
+    expect((await all.client().request('first')).value).to.equal('first');
+  });
+
   it('a follower detects a killed leader by its refused connection, before the leader timeout', async () => {
     const flags = ['--heartbeat-ms', '500', '--leader-timeout-ms', '4000'];
     const all = await cluster({ nodes: 3, flags });
