@@ -46,7 +46,9 @@ const COMMANDS = {
   scan: 'node scripts/compile-scan.js',
   native: 'node scripts/copy-native.js',
   bundle: [
-    bundleCommand('dist/src/cli/main.js', 'dist/main.js'),
+    ...['main', 'main-start', 'main-cluster'].map((name) =>
+      bundleCommand(`dist/src/cli/${name}.js`, `dist/${name}.js`),
+    ),
     bundleCommand(
       'dist/src/keep/replica/main.js',
       'dist/replica.js',

@@ -1,23 +1,7 @@
-import { CommanderError } from 'commander';
-import { exitProcess } from './terminal/exit.js';
-import { Exit } from './terminal/failure.js';
-import { printed } from './terminal/print.js';
-import { withImpliedCluster } from './commands/cluster.js';
-import { withConfigLine } from './config/config-flag.js';
 import { createProgram } from './program.js';
-import { exitWithoutTerminal } from './terminal/terminal.js';
-import { requireText } from './arguments/encoding.js';
+import { runCommand } from './run-command.js';
 
-/** Runs the command and reports any failure as one line and an exit code. */
-export async function main(): Promise<void> {
-  exitWithoutTerminal();
-  const program = createProgram();
-  try {
-    requireText(process.argv);
-    await program.parseAsync(withImpliedCluster(process.argv.slice(2)), { from: 'user' });
-  } catch (error) {
-    if (error instanceof CommanderError) process.exitCode = error.exitCode === 0 ? Exit.Ok : Exit.Usage;
-    else exitProcess(withConfigLine(program, error));
-  }
-  await printed().catch(exitProcess);
+/** Runs any command. */
+export function main(): Promise<void> {
+  return runCommand(createProgram());
 }

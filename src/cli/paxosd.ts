@@ -3,6 +3,7 @@
  * Entry point of `paxosd`. Checks the Node.js version before loading modules that would crash on an old one.
  */
 import { Exit } from './terminal/failure.js';
+import { withImpliedCluster } from './implied-cluster.js';
 import { checkPlatform } from './platform.js';
 
 /** Shell convention: a command killed by a signal exits with 128 plus the signal number. */
@@ -17,14 +18,26 @@ if (process.pid === 1) {
   }
 }
 
-const problem = checkPlatform();
-if (problem === undefined) {
-  if (process.argv[2] === 'start') {
+/**
+ * Each entry point is a bundle of its own. The two commands that run nodes do not load the others, because a
+ * failover or a test script may be waiting for them.
+ */
+async function run(args: readonly string[]): Promise<void> {
+  const [command] = withImpliedCluster(args);
+  if (command === 'start') {
     (await import('../common/allocator.js')).shareArena();
     (await import('../common/heap.js')).holdYoungSpace();
+    await (await import('#entry/main-start')).main();
+  } else if (command === 'cluster' || command === '--version') {
+    await (await import('#entry/main-cluster')).main();
+  } else {
+    await (await import('#entry/main')).main();
   }
-  const { main } = await import('#main');
-  await main();
+}
+
+const problem = checkPlatform();
+if (problem === undefined) {
+  await run(process.argv.slice(2));
 } else {
   process.stderr.write(`paxosd: ${problem}.\n`);
   process.exitCode = Exit.Refused;

@@ -1,10 +1,14 @@
 import { createRequire } from 'node:module';
 import { isatty } from 'node:tty';
-import pino, { type Logger } from 'pino';
+import type { default as Pino, Logger } from 'pino';
 import type Pretty from 'pino-pretty';
 import type { Log } from './logging.js';
 import { isJournald, journaldLine } from './journald.js';
 import { standardError } from './output.js';
+
+/** The loggers are loaded on first use. Only a node needs pino, and only a terminal pino-pretty. */
+const require = createRequire(import.meta.url);
+const loadPino = (): typeof Pino => require('pino') as typeof Pino;
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
 export type LogLevelName = (typeof LOG_LEVELS)[number];
@@ -27,19 +31,20 @@ export function levelFrom(env: Readonly<Record<string, string | undefined>>): Lo
 export function createLogger(level: LogLevelName, is_text = isatty(2)): Logger {
   const asShown = is_text ? prettifier() : (line: string) => line;
   standardError.describeGap = (lines, reason) => asShown(gapLine(lines, reason));
+  const pino = loadPino();
   return pino({ level, base: null }, { write: (line: string) => standardError.write(asShown(line)) });
 }
 
 function prettifier(): (line: string) => string {
   if (isJournald(2)) return journaldLine;
-  // Loaded lazily, because it is needed only on a terminal.
-  const { prettyFactory } = createRequire(import.meta.url)('pino-pretty') as typeof Pretty;
+  const { prettyFactory } = require('pino-pretty') as typeof Pretty;
   return prettyFactory({ ignore: 'pid,hostname', translateTime: 'HH:MM:ss.l', singleLine: true });
 }
 
 /** Formats the log line that replaces dropped lines. */
 function gapLine(lines: number, reason: string): string {
   let text = '';
+  const pino = loadPino();
   const logger = pino({ base: null }, { write: (line: string) => (text = line) });
   logger.warn(
     { code: 'log-dropped', lines, reason },

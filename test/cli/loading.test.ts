@@ -23,10 +23,10 @@ describe('package loading', function () {
     env = { NODE_OPTIONS: `--require=${path('probe.cjs')}` };
   });
 
-  it('omits ajv, pino-pretty and cli-progress for --version', async () => {
+  it('omits ajv, the loggers and cli-progress for --version', async () => {
     const packages = loaded((await runWith(env, '--version')).stderr);
     expect(packages).to.include('commander');
-    for (const name of ['ajv', 'pino-pretty', 'cli-progress']) expect(packages).not.to.include(name);
+    for (const name of ['ajv', 'pino', 'pino-pretty', 'cli-progress']) expect(packages).not.to.include(name);
   });
 
   it('omits ajv in a node that has decoded messages', async () => {

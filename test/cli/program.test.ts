@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { CommanderError, type Command } from 'commander';
-import { withImpliedCluster } from '../../src/cli/commands/cluster.js';
+import { withImpliedCluster } from '../../src/cli/implied-cluster.js';
 import { COMMAND_GROUPS } from '../../src/cli/manual/groups.js';
 import { createProgram } from '../../src/cli/program.js';
 import { VERSION } from '../../src/index.js';

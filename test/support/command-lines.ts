@@ -1,6 +1,6 @@
 import { CommanderError, type Command } from 'commander';
 import { split } from 'shlex';
-import { withImpliedCluster } from '../../src/cli/commands/cluster.js';
+import { withImpliedCluster } from '../../src/cli/implied-cluster.js';
 import { createProgram } from '../../src/cli/program.js';
 
 /** Sample values for placeholders. */

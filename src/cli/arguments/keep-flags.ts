@@ -1,13 +1,11 @@
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { Log } from '../../common/logging.js';
 import { formatAddress, OptionError, parseAddress, type AgentOptions } from '../../index.js';
 import { unsupportedPlatform } from '../../journal/native-lock.js';
-import { unescapePattern, whyInvalidPatterns } from '../../keep/program/paths/ignore-flag.js';
-import { removeFence } from '../../keep/legacy/fence.js';
+import { whyInvalidPatterns } from '../../keep/program/paths/ignore-flag.js';
 import { LOOPBACK_HOSTS } from '../../keep/program/health/port-owner.js';
 import { classifyKeepPaths } from '../../keep/program/paths/keep-paths.js';
-import { ProgramManager, type ProxyPorts } from '../../keep/program-manager.js';
+import type { ProxyPorts } from '../../keep/program-manager.js';
 import type { Supervision } from '../../keep/program/process/supervision.js';
 import { isWildcard } from '../../net/common/hosts.js';
 import { joinWords } from '../../process/shell-words.js';
@@ -20,8 +18,6 @@ import { checkSupervisionFlags, SUPERVISION_FLAGS, supervisionFrom } from './sup
 import { hasReplicated } from '../../keep/databases/node/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../options/descriptors.js';
-import { DEFAULT_START_TIMEOUT_MS } from '../../options/options.js';
-import { joinsLocalCluster } from './local-cluster.js';
 import { readRunEnvironment } from './run-environment.js';
 
 /**
@@ -163,7 +159,7 @@ export function replicaCommand(): string {
   return joinWords([process.execPath, fileURLToPath(import.meta.resolve('#replica'))]);
 }
 
-function maxConnections({ frontMaxConnections = DEFAULT_PROXY_CONNECTIONS }: KeepFlags): number {
+export function maxConnections({ frontMaxConnections = DEFAULT_PROXY_CONNECTIONS }: KeepFlags): number {
   return proxyConnections(frontMaxConnections);
 }
 
@@ -176,50 +172,6 @@ export function programSupervision(flags: KeepFlags): Supervision {
   const { runEnvironment: path } = flags;
   const variables = path === undefined ? undefined : readRunEnvironment(path);
   return { ...supervisionFrom(flags, proxySettings(flags).modes), variables };
-}
-
-/**
- * `own_directories` are those that the node writes besides `data_dir`, and must not report as unreplicated
- * data.
- */
-export function programManagerFrom(
-  flags: KeepFlags & { readonly keepShared?: true },
-  data_dir: string,
-  own_directories: readonly string[],
-  log: Log,
-): ProgramManager | undefined {
-  const { keep, run, front, startTimeoutMs = DEFAULT_START_TIMEOUT_MS } = flags;
-  if (keep === undefined || run === undefined || front === undefined) return undefined;
-  for (const path of keep) removeFence(resolveLinks(path));
-  const { databases, directory } = classifyKeepPaths(keep);
-  const patterns = flags.keepIgnore ?? [];
-  const is_shared =
-    flags.keepShared === true ||
-    (directory !== undefined && joinsLocalCluster(resolveLinks(directory), resolveLinks(data_dir)));
-  return new ProgramManager({
-    replica_dir: replicaDirectory(data_dir),
-    files: databases.map((file) => resolve(file)),
-    names: databases,
-    directory:
-      directory === undefined
-        ? undefined
-        : { path: resolve(directory), patterns, has_adopt_flag: flags.keepAdopt === true },
-    ignored: [...new Set([...patterns, ...patterns.map(unescapePattern), ...own_directories])].map((file) =>
-      resolve(file),
-    ),
-    run,
-    fronts: front,
-    is_renamed: flags.keepRenamed === true,
-    is_shared,
-    max_connections: maxConnections(flags),
-    proxy: proxySettings(flags),
-    start_timeout_ms: startTimeoutMs,
-    grace_ms: flags.failoverGraceMs,
-    is_last_resort: flags.lastResort === true,
-    supervision: programSupervision(flags),
-    data_dir,
-    log,
-  });
 }
 
 /** Returns the proxy addresses of one node of a single-machine cluster. */

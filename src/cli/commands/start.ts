@@ -21,12 +21,7 @@ import { configureHeap } from '../../common/heap.js';
 import { backupDirectories, backupOptions, type BackupFlags } from '../arguments/backup-flags.js';
 import { checkPaths } from '../arguments/literal-paths.js';
 import { addNodeFlags, agentOptionsFrom, type NodeFlags } from '../arguments/node-flags.js';
-import {
-  checkKeepFlags,
-  replicaOptions,
-  programManagerFrom,
-  type KeepFlags,
-} from '../arguments/keep-flags.js';
+import { checkKeepFlags, replicaOptions, type KeepFlags } from '../arguments/keep-flags.js';
 import { barOn, throttled, linesIn, ProgressWatch, type Display } from '../terminal/progress.js';
 import {
   exitOnUncaught,
@@ -49,6 +44,7 @@ import { sharedStartFlags } from './start-line.js';
 import type { MembershipFlags } from '../arguments/membership-flags.js';
 import { nodeOptions } from '../config/config-flag.js';
 import { consumeVariables } from '../config/environment.js';
+import { programManagerFrom } from './start-program.js';
 import { takeProgramCommand } from './start-command.js';
 
 export type StartFlags = FlagValues<typeof START_FLAGS & typeof OTHER_START_FLAGS> &

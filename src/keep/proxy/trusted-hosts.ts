@@ -31,21 +31,23 @@ export class TrustedHosts {
   }
 }
 
-const PRIVATE_NETWORKS = new TrustedHosts(
-  [
-    '127.0.0.0/8',
-    '10.0.0.0/8',
-    '172.16.0.0/12',
-    '192.168.0.0/16',
-    '100.64.0.0/10',
-    '::1',
-    'fc00::/7',
-  ].flatMap((network) => parseSubnet(network) ?? []),
-);
+const PRIVATE_NETWORKS = [
+  '127.0.0.0/8',
+  '10.0.0.0/8',
+  '172.16.0.0/12',
+  '192.168.0.0/16',
+  '100.64.0.0/10',
+  '::1',
+  'fc00::/7',
+];
+
+/** Built on first use, because compiling the pattern for IPv6 addresses would delay every start. */
+let private_hosts: TrustedHosts | undefined;
 
 /** Whether an address is on this machine or in a private network, as that of a container's host is. */
 export function isPrivateAddress(address: string): boolean {
-  return PRIVATE_NETWORKS.has(address);
+  private_hosts ??= new TrustedHosts(PRIVATE_NETWORKS.flatMap((network) => parseSubnet(network) ?? []));
+  return private_hosts.has(address);
 }
 
 function familyOf(address: string): 'ipv4' | 'ipv6' {
