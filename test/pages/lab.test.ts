@@ -46,7 +46,7 @@ const EARLIER_LESSONS = [
 const shared = (name: string): string => readFileSync(`${PROJECT}test/pages/lab-0.7.0/${name}`, 'utf8');
 
 describePages('pages: laboratory', function () {
-  this.timeout(60_000);
+  this.timeout(120_000);
   let browser: Browser;
   let served: ServedLaboratory;
   /** The served laboratory page, shared by the tests. */
@@ -116,7 +116,8 @@ describePages('pages: laboratory', function () {
       .getByRole('row', { name: 'two cups <b>tea</b> accepted accepted – ✓ chosen: 2 of 3' })
       .waitFor();
     await keyboard.press('ArrowRight');
-    await own.getByText('Not what you predicted: The leader acknowledges the write.').waitFor();
+    await own.getByText('You chose B: The leader waits for node 2.').waitFor();
+    await own.getByText('In fact: The leader acknowledges the write. It needs a majority').waitFor();
     expect(await logOf(own, 0)).to.match(/two cups <b>tea<\/b>.*known chosen/s);
     await keyboard.press('ArrowRight');
     await activate('Source: countVote()');
@@ -161,6 +162,8 @@ describePages('pages: laboratory', function () {
     readonly scrolls: boolean;
     /** Whether a message covers a card or another message. */
     readonly overlaps: boolean;
+    /** Whether a node or a choice of a prediction is outside the window, or behind the controls. */
+    readonly hides: boolean;
   }
 
   /**
@@ -176,7 +179,11 @@ describePages('pages: laboratory', function () {
         const boxes = [...document.querySelectorAll('.node, .client, .packet')].map((one) =>
           one.getBoundingClientRect(),
         );
+        const bottom = document.querySelector('.controls')?.getBoundingClientRect().top ?? 0;
         screens.push({
+          hides: [...document.querySelectorAll('.node, .prediction button')]
+            .map((one) => one.getBoundingClientRect())
+            .some((box) => box.top < 0 || box.bottom > bottom),
           text: document.querySelector('.story')?.textContent ?? '',
           scrolls: [...document.querySelectorAll('html, .story, .vote-table')].some(
             (one) => one.scrollHeight > one.clientHeight,
@@ -206,7 +213,9 @@ describePages('pages: laboratory', function () {
     for (const [i, name] of names.entries()) {
       const screens = await play(page);
       const text = screens.map((screen) => screen.text).join('\n');
-      expect(text, name).to.match(new RegExp(`^Lesson ${i + 1} of .*Predict:.*you predicted:`, 's'));
+      expect(text, name).to.match(
+        new RegExp(`^Lesson ${i + 1} of .*Predict:.*(you predicted|In fact):`, 's'),
+      );
       expect(screens.at(-1)?.text, name).to.match(/The rule:.*docs\/design\/paxos\.md.*Source:/);
       expect(text.includes('A value is lost'), name).to.equal(losing.includes(name));
       expect(
@@ -216,6 +225,24 @@ describePages('pages: laboratory', function () {
       // This opens the next lesson.
       await page.evaluate(() => document.querySelector('.controls .main')?.click());
     }
+  });
+
+  it('shows each prediction together with the nodes on a phone', async () => {
+    const phone = await open();
+    await phone.setViewportSize({ width: 390, height: 844 });
+    const names = await phone
+      .getByLabel('Lesson')
+      .locator('optgroup:not(:last-child) option')
+      .allInnerTexts();
+    for (const name of names) {
+      await phone.getByLabel('Lesson').selectOption(name);
+      const screens = await play(phone);
+      expect(screens.at(-1)?.text, name).to.include('The rule:');
+      const faulty = screens.filter(({ hides, overlaps }) => hides || overlaps);
+      expect(faulty, name).to.deep.equal([]);
+      expect(await overflowOf(phone), name).to.equal(0);
+    }
+    await phone.close();
   });
 
   it('opens the lesson links of release 0.7.0, at any position', async () => {

@@ -128,6 +128,10 @@ function nextClientAction(
   if (elsewhere !== undefined) {
     const leader = Number(elsewhere) - FIRST_PORT;
     if (awake.includes(leader)) return { after_ms: LINK_LATENCY_MS, command: connect(leader) };
+    // A node that is down refuses the connection, so the client need not wait for its timeout.
+    if (nodes[leader]?.up === false && other !== undefined) {
+      return { after_ms: RETRY_MS, command: connect(other) };
+    }
   }
   if (at === undefined) {
     return awake.length === 0 ? undefined : { after_ms: RETRY_MS, command: connect(other ?? last) };

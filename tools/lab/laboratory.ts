@@ -15,7 +15,7 @@ import {
   describeSent,
   type Violation,
 } from './describe.js';
-import { choicesOf, isLesson, outcomeOf, type Choice } from './lesson.js';
+import { choicesOf, isLesson, outcomeOf, type Prediction } from './lesson.js';
 import { parseScenarioFile, formatScenarioFile, type Step, type ScenarioFile } from './scenario-file.js';
 import { EventQueue } from './event-queue.js';
 import type { View } from './view.js';
@@ -26,7 +26,7 @@ export const MAX_TEXT_LENGTH = 1_000_000;
 /** Commands that select messages in transit. */
 const PACKET_COMMANDS: ReadonlySet<string> = new Set(['deliver', 'drop', 'duplicate', 'hold', 'copy']);
 
-/** Maximum number of timers without a visible effect that one step skips. */
+/** Maximum number of commands without a visible effect that one step includes. */
 const MAX_SILENT = 50;
 
 /** Commands that only print. The laboratory omits them because it displays all state. */
@@ -123,11 +123,13 @@ export class Laboratory implements View {
     return [...narrated, this.length];
   }
 
-  /** The choice of the most recent prediction that the core has since proved right. */
-  get outcome(): Choice | undefined {
+  /** The most recent prediction before this position. */
+  get prediction(): Prediction | undefined {
     const past = this.#script.steps.slice(0, this.#at);
-    const asked = past.findLastIndex(({ prose }) => choicesOf(prose).length > 0);
-    return outcomeOf(choicesOf(past[asked]?.prose ?? ''), this.#shown.slice(asked).flat());
+    const at = past.findLastIndex(({ prose }) => choicesOf(prose).length > 0);
+    if (at < 0) return undefined;
+    const choices = choicesOf(past[at]?.prose ?? '');
+    return { at, choices, outcome: outcomeOf(choices, this.#shown.slice(at).flat()) };
   }
 
   /** Whether the lesson is waiting for the reader to run this command. */
@@ -174,14 +176,14 @@ export class Laboratory implements View {
     return formatScenarioFile(this.#script);
   }
 
-  /** Whether the cluster is idle except for heartbeats. */
+  /** Whether the cluster is idle except for heartbeats. Messages to a node that is down do not count. */
   get isQuiet(): boolean {
     const { nodes, network, clients } = this.#scenario;
     const up = nodes.filter((node) => node.up);
     const [first] = up;
     return (
       this.ahead === undefined &&
-      network.transit.length === 0 &&
+      network.transit.every(({ to }) => nodes[to]?.up !== true) &&
       clients.all.every(({ requested: request }) => request.length === 0) &&
       up.filter(({ state }) => state.proposer.term !== undefined).length === 1 &&
       up.every(({ paused, state }) => !paused && state.learner.committed === first?.state.learner.committed)
@@ -266,9 +268,10 @@ export class Laboratory implements View {
     this.goTo(at);
   }
 
-  /** Most timers expire without any effect. */
+  /** Most timers expire without any effect, and a message to a node that is down has none. */
   #isSilent(at: number): boolean {
-    return this.#shown[at]?.length === 0 && this.#script.steps[at]?.command.startsWith('timer') === true;
+    const [verb] = tokenize(this.#script.steps[at]?.command ?? '');
+    return this.#shown[at]?.length === 0 && (verb === 'timer' || verb === 'deliver');
   }
 
   /** Moves to the state after `at` commands or, in a lesson, to the end of the step that includes them. */
@@ -279,7 +282,7 @@ export class Laboratory implements View {
 
   #runTo(at: number): void {
     if (at < this.#at) this.#reset();
-    const start = this.isLesson ? (this.stops.findLast((stop) => stop < at) ?? 0) : at - 1;
+    const start = this.isLesson ? (this.stops.findLast((stop) => stop < at) ?? 0) : at - MAX_SILENT;
     for (const step of this.#script.steps.slice(this.#at, at)) this.#run(step, this.#at >= start);
   }
 
@@ -316,9 +319,7 @@ export class Laboratory implements View {
       (due.command === step.command || this.#meaning(due.command) === this.#meaning(step.command));
     const before = is_seen ? this.agents : [];
     const transit = is_seen ? [...this.packets] : [];
-    if (!this.isLesson || this.stops.includes(this.#at)) {
-      this.#last = newRecord(before, this.#scenario.broken.length);
-    }
+    if (!this.isLesson || this.stops.includes(this.#at)) this.#beginRecord(before);
     let shown: string[];
     try {
       shown = this.#scenario.run(step.command);
@@ -332,6 +333,14 @@ export class Laboratory implements View {
     if (is_seen && this.#at >= (this.stops[0] ?? 0)) this.#record(step, before, transit);
     this.#shown.push(shown);
     this.#at++;
+  }
+
+  /** Outside a lesson, a silent command is no step of its own, so the next one reports its lost messages. */
+  #beginRecord(before: readonly NodeView[]): void {
+    const lost = !this.isLesson && this.#isSilent(this.#at - 1) ? this.#last.lost : [];
+    this.#last = newRecord(before, this.#scenario.broken.length);
+    this.#last.lost.push(...lost);
+    this.#last.messages.push(...new Set(describeLost(lost, before)));
   }
 
   /** Adds a command's effects to the current step, given the agents and the messages before it. */

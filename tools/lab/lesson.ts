@@ -1,11 +1,11 @@
 /**
  * A lesson is a scenario whose prose has labelled paragraphs (tools/README.md, "Writing a lesson"). It opens
- * with a question, asks for a prediction and ends with a rule. The lesson does not state which prediction is
+ * with a question, asks for predictions and ends with a rule. The lesson does not state which prediction is
  * right: `outcomeOf` finds that in the transcript of the core.
  */
 import type { ScenarioFile } from './scenario-file.js';
 
-const LABELS = ['Question', 'Your turn', 'Predict', 'Choice', 'Outcome', 'Rule', 'See'] as const;
+const LABELS = ['Question', 'Your turn', 'Predict', 'Choice', 'Wrong', 'Outcome', 'Rule', 'See'] as const;
 
 export type ParagraphLabel = (typeof LABELS)[number];
 
@@ -37,13 +37,27 @@ export interface Choice {
   readonly text: string;
   /** The part of a transcript line that proves the answer. An answer without it holds if no other does. */
   readonly evidence: string | undefined;
+  /** Why the answer is wrong, for a reader who has chosen it. */
+  readonly refutation: string | undefined;
 }
 
 export function choicesOf(prose: string): Choice[] {
-  return labelled(prose, 'Choice').map((choice) => {
+  const paragraphs = paragraphsOf(prose);
+  return paragraphs.flatMap(({ label, text: choice }, i) => {
+    if (label !== 'Choice') return [];
     const [, text = choice, evidence] = /^(.*) \[(.+)\]$/.exec(choice) ?? [];
-    return { text, evidence };
+    const next = paragraphs[i + 1];
+    return [{ text, evidence, refutation: next?.label === 'Wrong' ? next.text : undefined }];
   });
+}
+
+/** A prediction that a lesson has asked for. */
+export interface Prediction {
+  /** The position at which the lesson asks. */
+  readonly at: number;
+  readonly choices: readonly Choice[];
+  /** The choice that the core has proved right since. */
+  readonly outcome: Choice | undefined;
 }
 
 /** Returns the choice that the transcript proves. */

@@ -22,7 +22,11 @@ describeSystems('paxosd setup under systemd', () => {
   const site = useSite();
   let systems: [System, System, System];
   const create = (): string =>
-    guide('--app', 'sh', ['guides/app-deploy']).replace(' --all', '').replace('python3', 'sh').replace('.py', '.sh').trim();
+    guide('--app', 'sh', ['guides/app-deploy'])
+      .replace(' --all', '')
+      .replace('python3', 'sh')
+      .replace('.py', '.sh')
+      .trim();
   const join = (): string => `${guide('--import -').replaceAll('notes', 'jobs').trim()} --yes`;
   const installApplication = 'mkdir -p /srv/jobs; echo "exec kvapp" > /srv/jobs/jobs.sh';
 

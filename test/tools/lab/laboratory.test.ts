@@ -41,6 +41,33 @@ describe('laboratory', () => {
     expect(lab.scenario.broken).to.be.empty;
   });
 
+  it('merges the loss of messages to a dead node into the next step, in both directions', () => {
+    const lost = 'Messages to node 0 are lost, because it is down.';
+    const lab = opened(
+      `${FREE}> elect 0\n> client ann 0 connect\n> client ann request no=1 value=a\n> crash 0\n`,
+    );
+    const steps: (readonly string[])[] = [];
+    while (replies(lab).length === 0 && steps.length < 100) {
+      lab.forward();
+      steps.push(lab.messages);
+    }
+    expect(replies(lab)).to.deep.equal(['a']);
+    expect(steps.flat()).to.include(lost);
+    expect(steps.filter((messages) => messages.every((line) => line === lost))).to.deep.equal([]);
+    for (const messages of steps.toReversed()) {
+      expect(lab.messages).to.deep.equal(messages);
+      lab.back();
+    }
+  });
+
+  it('lets a client that is redirected to a dead node try the others before its timeout', () => {
+    const lab = opened(
+      `${FREE}> elect 0\n> client ann 0 connect\n> client ann request no=1 value=a\n> crash 0\n`,
+    );
+    until(lab, () => replies(lab).length === 1);
+    expect(lab.now_ms).to.be.below(1_500);
+  });
+
   it('restores the same states when stepping backwards and replaying', () => {
     const lab = opened(FREE);
     const moments = new Map<number, string>();

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { encodeMessage } from '../../../src/wire/codec/encode.js';
 import { excerptsFor } from '../../../tools/lab/excerpts.js';
 import { Laboratory } from '../../../tools/lab/laboratory.js';
-import { choicesOf, labelled } from '../../../tools/lab/lesson.js';
+import { labelled, type Prediction } from '../../../tools/lab/lesson.js';
 import { addressOf } from '../../../tools/lab/make.js';
 import { parseScenarioFile } from '../../../tools/lab/scenario-file.js';
 import { Scenario } from '../../../tools/lab/scenario.js';
@@ -20,32 +20,48 @@ function textsIn(directory: string): string[] {
   return files.map((file) => read(`${directory}/${file}`));
 }
 
-/** Plays a lesson up to its Outcome paragraph. */
-function atOutcome(text: string): Laboratory {
+/** Plays a lesson, and returns the prediction at each of its Outcome paragraphs. */
+function predictionsOf(text: string): Prediction[] {
   const lab = new Laboratory(text);
-  while (!lab.isOver && labelled(lab.prose, 'Outcome').length === 0) lab.forward();
-  return lab;
+  const predictions: Prediction[] = [];
+  while (!lab.isOver) {
+    lab.forward();
+    if (labelled(lab.prose, 'Outcome').length > 0) predictions.push(lab.prediction!);
+  }
+  return predictions;
 }
 
 describe('laboratory: lessons', () => {
-  itWithMutants('each has a question, and one prediction that the transcript decides', () => {
+  itWithMutants('each has a question, and predictions that the transcript decides', () => {
     for (const text of textsIn(LESSONS)) {
-      const lab = atOutcome(text);
-      const { steps } = lab.script;
+      const { steps } = parseScenarioFile(text);
       const questions = labelled(steps[0]?.prose ?? '', 'Question');
       expect(questions, text).to.have.length(1);
-      const choices = steps.flatMap(({ prose }) => choicesOf(prose));
-      const proven = choices.filter(({ evidence }) => evidence === lab.outcome?.evidence);
-      expect(choices.length, questions[0]).to.be.within(2, 3);
-      expect(proven, questions[0]).to.have.length(1);
-      expect(proven[0]?.evidence, questions[0]).to.be.a('string');
+      const asked = steps.flatMap(({ prose }) => labelled(prose, 'Predict'));
+      const predictions = predictionsOf(text);
+      expect(asked, questions[0]).to.not.be.empty;
+      expect(predictions, questions[0]).to.have.length(asked.length);
+      for (const { choices, outcome } of predictions) {
+        const proven = choices.filter(({ evidence }) => evidence === outcome?.evidence);
+        expect(choices.length, questions[0]).to.be.within(2, 3);
+        expect(proven, questions[0]).to.have.length(1);
+        expect(outcome?.evidence, questions[0]).to.be.a('string');
+      }
+    }
+  });
+
+  itWithMutants('refutes every choice except the one that the core proves', () => {
+    for (const { choices, outcome } of textsIn(LESSONS).flatMap(predictionsOf)) {
+      expect(choices.filter(({ refutation }) => refutation === undefined)).to.deep.equal([outcome]);
     }
   });
 
   itWithMutants('takes the outcome of a prediction from the core', () => {
+    const outcomeIn = (text: string): string | undefined => predictionsOf(text)[0]?.outcome?.text;
     const text = read(`${LESSONS}/most-votes.txt`);
-    expect(atOutcome(text).outcome?.text).to.include('adopts "a"');
-    expect(atOutcome(text.replace(/^> mistake .*$/m, '')).outcome?.text).to.include('adopts "b"');
+    expect(outcomeIn(text)).to.include('adopts "a"');
+    const up_to_outcome = text.slice(0, text.indexOf('\n> ', text.indexOf('# Outcome:')));
+    expect(outcomeIn(up_to_outcome.replace(/^> mistake .*$/m, ''))).to.include('adopts "b"');
   });
 
   it('steps from one text to the next, with the same captions in both directions', () => {

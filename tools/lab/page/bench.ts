@@ -22,8 +22,8 @@ export interface Bench {
   readonly nextLesson: Lesson | undefined;
   /** The earliest position to which the reader can step back. */
   readonly first: number;
-  /** The choice that the reader has predicted in this lesson, if any. */
-  readonly prediction: string | undefined;
+  /** The index of each choice that the reader has made in this lesson, by the position of its prediction. */
+  readonly answers: ReadonlyMap<number, number>;
   /** The error from the last action, or ''. */
   readonly error_text: string;
   /** Abbreviates a value for display. */
@@ -34,8 +34,8 @@ export interface Bench {
   act(...commands: readonly string[]): void;
   /** Takes the next step, or opens the next lesson at the end of one. */
   forward(): void;
-  /** Records a prediction and takes the next step. */
-  predict(choice: string): void;
+  /** Records the index of the reader's choice, and takes the next step. */
+  predict(choice: number): void;
   back(): void;
   goTo(at: number): void;
   returnToScript(): void;
@@ -90,7 +90,7 @@ export function useBench(): Bench {
   const [, redraw] = useState(0);
   const [isPlaying, play] = useState(false);
   const [pace, setPace] = useState<Pace>('steady');
-  const [prediction, setPrediction] = useState<string>();
+  const [answers, setAnswers] = useState<ReadonlyMap<number, number>>(new Map());
   const { view, lab, lesson } = state;
 
   const attempt = useCallback((what: () => void) => {
@@ -124,7 +124,7 @@ export function useBench(): Bench {
   const open = useCallback(
     (place: LinkTarget) => {
       play(false);
-      setPrediction(undefined);
+      setAnswers(new Map());
       attempt(() => setState(opened(place)));
     },
     [attempt],
@@ -136,13 +136,13 @@ export function useBench(): Bench {
     if (nextLesson === undefined || lab?.hasBranched === true) actions.forward();
     else open({ lesson: nextLesson.id, at: Infinity });
   };
-  const predict = (choice: string): void => {
-    setPrediction(choice);
+  const predict = (choice: number): void => {
+    setAnswers(new Map(answers).set(view.at, choice));
     actions.forward();
   };
   const first = lab === undefined ? 0 : (lab.stops[0] ?? 1);
   const label = labelsFor(valuesOf(view));
-  const seen = { view, lab, lesson, nextLesson, first, prediction, error_text, label, isPlaying, pace };
+  const seen = { view, lab, lesson, nextLesson, first, answers, error_text, label, isPlaying, pace };
   return { ...seen, ...actions, forward, predict, open, play, setPace };
 }
 

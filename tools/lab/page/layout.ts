@@ -25,33 +25,54 @@ export interface Stage extends Size {
 
 const CARD_HEIGHT = 122;
 
-/** A smaller stage is magnified more, so each has only the room that its nodes need. */
-function sizesFor(agents: number, is_narrow: boolean): Size & { readonly card_width: number } {
-  if (is_narrow) return { width: 440, height: 740, card_width: 170 };
-  return agents > 3
-    ? { width: 960, height: 560, card_width: 168 }
-    : { width: 790, height: 460, card_width: 196 };
+const CLIENTS: Box = { x: 107, y: 56, width: 206, height: 104 };
+
+/** The space between a card and the edge of the stage. */
+const MARGIN = 4;
+
+export function stageFor(agents: number, is_narrow: boolean): Stage {
+  return is_narrow ? narrowStage(agents) : wideStage(agents);
 }
 
-/** The client and the legend are beside the first node or, on a narrow screen, above it. */
-export function stageFor(agents: number, is_narrow: boolean): Stage {
-  const { width, height, card_width } = sizesFor(agents, is_narrow);
-  const card = { width: card_width, height: CARD_HEIGHT };
-  const corner = { y: 56, width: 206, height: 104 };
-  const top = is_narrow ? 124 : 4;
+/** The nodes form a ring, with the client and the legend beside the first. */
+function wideStage(agents: number): Stage {
+  // A smaller stage is magnified more, so each has only the room that its nodes need.
+  const { width, height } = agents > 3 ? { width: 960, height: 560 } : { width: 790, height: 460 };
+  const card = { width: agents > 3 ? 168 : 196, height: CARD_HEIGHT };
   const ring = {
     x: width / 2,
-    y: (height + top - 8) / 2,
-    width: width - card.width - 8,
-    height: height - card.height - top - 8,
+    y: (height - MARGIN) / 2,
+    width: width - card.width - 2 * MARGIN,
+    height: height - card.height - 3 * MARGIN,
   };
   return {
     width,
     height,
-    clients: { ...corner, x: corner.width / 2 + 4 },
-    legend: { ...corner, x: width - corner.width / 2 - 4 },
+    clients: CLIENTS,
+    legend: { ...CLIENTS, x: width - CLIENTS.x },
     nodes: ringOf(agents, ring).map((centre) => ({ ...centre, ...card })),
   };
+}
+
+/**
+ * On a phone, the diagram shares the screen with the text, so it must be low. The client and the nodes go
+ * clockwise around two columns. The messages are between the rows, and the legend is below them.
+ */
+function narrowStage(agents: number): Stage {
+  const width = 448;
+  const card = { width: 170, height: CARD_HEIGHT };
+  const legend = { x: width / 2, width, height: 22 };
+  const rows = Math.ceil((agents + 1) / 2);
+  const gap = rows > 2 ? 96 : 170;
+  const height = rows * card.height + (rows - 1) * gap + legend.height + 3 * MARGIN;
+  const left = MARGIN + card.width / 2;
+  const nodes = Array.from({ length: agents }, (_unused, i) => {
+    const is_right = i < rows;
+    const row = is_right ? i : 2 * rows - 1 - i;
+    const y = MARGIN + card.height / 2 + row * (card.height + gap);
+    return { ...card, x: is_right ? width - left : left, y };
+  });
+  return { width, height, clients: CLIENTS, legend: { ...legend, y: height - legend.height / 2 }, nodes };
 }
 
 /** Returns the corners of a regular polygon, with the first at the top, stretched to fill a box. */
@@ -88,6 +109,7 @@ const ARROWHEAD_MARGIN = 22;
 /** Bends each arrow and places its label so that the labels cover as little as possible. */
 export function place<Kind extends Route>(stage: Stage, routes: readonly Kind[]): (Kind & Placed)[] {
   const cards = [stage.clients, stage.legend, ...stage.nodes];
+  const opaque = [...cards];
   const taken = [...cards, ...stage.nodes.map((card) => grown(card, ARROWHEAD_MARGIN))];
   const whole = { ...stage, x: stage.width / 2, y: stage.height / 2 };
   const costOf = (box: Box): number =>
@@ -103,16 +125,43 @@ export function place<Kind extends Route>(stage: Stage, routes: readonly Kind[])
       const is_two_way = routes.some((other) => other.from === to && other.to === from);
       const candidates = BENDS.filter((bend) => bend > 0 || !is_two_way).flatMap((bend) =>
         FRACTIONS.map((fraction) => {
-          const box = { ...pointOn(from, to, bend, fraction), ...label };
+          const box = movedInto(stage, { ...pointOn(from, to, bend, fraction), ...label });
           return { bend, box, cost: Math.round(costOf(box)) };
         }),
       );
       const best = candidates.reduce((a, b) => (b.cost < a.cost ? b : a));
       const arrow = arrowBetween(from, to, best.bend);
       const head = arrow.at(-1) ?? to;
-      taken.push(best.box, grown(best.box, 6), grown({ ...head, width: 0, height: 0 }, ARROWHEAD_MARGIN));
-      return { ...route, label: best.box, arrow };
+      const box = nearestFree(stage, best.box, opaque);
+      opaque.push(box);
+      taken.push(box, grown(box, 6), grown({ ...head, width: 0, height: 0 }, ARROWHEAD_MARGIN));
+      return { ...route, label: box, arrow };
     });
+}
+
+/** The vertical distance between the places that `nearestFree` tries. */
+const SEARCH_STEP = 4;
+
+/** Moves a label that would cover something off its arrow, if there is room. It names its route itself. */
+function nearestFree(stage: Stage, label: Box, opaque: readonly Box[]): Box {
+  const isFree = (box: Box): boolean => opaque.every((other) => overlap(grown(box, 1), other) === 0);
+  if (isFree(label)) return label;
+  const distanceOf = ({ x, y }: Point): number => Math.hypot(x - label.x, y - label.y);
+  const free: Box[] = [];
+  for (let y = label.height / 2; y <= stage.height - label.height / 2; y += SEARCH_STEP) {
+    // Places in columns leave the most room for further labels.
+    for (let x = label.width / 2 + MARGIN; x < stage.width; x += label.width + MARGIN) {
+      const box = movedInto(stage, { ...label, x, y });
+      if (isFree(box)) free.push(box);
+    }
+  }
+  return free.toSorted((a, b) => distanceOf(a) - distanceOf(b))[0] ?? label;
+}
+
+/** Moves a label sideways until it is on the stage. Two then fit beside each other on a narrow one. */
+function movedInto({ width }: Stage, box: Box): Box {
+  const least = box.width / 2 + MARGIN;
+  return { ...box, x: Math.min(Math.max(box.x, least), width - least) };
 }
 
 /** Number of straight segments that approximate an arrow. */

@@ -79,9 +79,10 @@ function Text({ label, text, bench }: TextProps): JSX.Element | null {
           <References links={linksOf(bench.lab.prose)} />
         </div>
       );
-    // These are shown as part of the heading, the prediction and the rule.
+    // These are shown as part of the heading, the prediction, the outcome and the rule.
     case 'Question':
     case 'Choice':
+    case 'Wrong':
     case 'See':
       return null;
   }
@@ -100,12 +101,7 @@ function Prediction({
         <b>Predict:</b> {children}
       </p>
       {choicesOf(bench.lab.prose).map(({ text }, i) => (
-        <button
-          key={text}
-          type="button"
-          aria-keyshortcuts={CHOICE_KEYS[i]}
-          onClick={() => bench.predict(text)}
-        >
+        <button key={text} type="button" aria-keyshortcuts={CHOICE_KEYS[i]} onClick={() => bench.predict(i)}>
           <kbd aria-hidden="true">{CHOICE_KEYS[i]}</kbd>
           <span>
             <RichText text={text} />
@@ -116,16 +112,28 @@ function Prediction({
   );
 }
 
-/** Compares the reader's prediction, if any, with what the core did. */
-function Outcome({ bench: { lab, prediction } }: { readonly bench: Workbench }): JSX.Element {
-  const outcome = lab.outcome?.text ?? '';
-  const is_right = prediction === outcome;
-  const is_wrong = prediction !== undefined && !is_right;
+/** Compares the reader's choice, if any, with what the core did. */
+function Outcome({ bench: { lab, answers } }: { readonly bench: Workbench }): JSX.Element {
+  const { at = 0, choices = [], outcome } = lab.prediction ?? {};
+  const index = answers.get(at) ?? -1;
+  const chosen = choices[index];
+  const fact = <RichText text={outcome?.text ?? ''} />;
+  if (chosen === undefined || chosen === outcome) {
+    return (
+      <p class={`callout outcome ${chosen === undefined ? '' : 'right'}`}>
+        <b>{chosen === undefined ? 'Outcome:' : '✓ As you predicted:'}</b> {fact}
+      </p>
+    );
+  }
   return (
-    <p class={`callout outcome ${is_right ? 'right' : ''}`}>
-      <b>{is_right ? '✓ As you predicted:' : is_wrong ? '✗ Not what you predicted:' : 'Outcome:'}</b>{' '}
-      <RichText text={outcome} />
-    </p>
+    <div class="callout outcome wrong">
+      <p>
+        <b>✗ You chose {CHOICE_KEYS[index]}:</b> <RichText text={chosen.text} />
+      </p>
+      <p>
+        <b>In fact:</b> {fact} <RichText text={chosen.refutation ?? ''} />
+      </p>
+    </div>
   );
 }
 

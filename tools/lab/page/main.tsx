@@ -18,9 +18,12 @@ import { VoteTable } from './vote-table.js';
 function Page(): JSX.Element {
   const bench = useBench();
   useKeys(bench);
-  // In a low window the text scrolls, and each step must start at its top.
+  // The text scrolls in a low window, and the whole page in a narrow one. Each step must start at its top.
   const story = useRef<HTMLDivElement>(null);
-  useLayoutEffect(() => story.current?.scrollTo({ top: 0 }), [bench.view, bench.view.at]);
+  useLayoutEffect(() => {
+    story.current?.scrollTo({ top: 0 });
+    if (bench.lab?.isLesson === true) scrollTo({ top: 0 });
+  }, [bench.view, bench.view.at, bench.lab]);
   return (
     <>
       <Tools bench={bench} />
@@ -90,11 +93,9 @@ function useKeys(bench: Bench): void {
         target instanceof Element && target.closest('input, select, textarea, dialog, [role=dialog]');
       if (is_busy !== null && is_busy !== false) return;
       if (event.altKey || event.ctrlKey || event.metaKey) return;
-      const choice =
-        bench.lab?.isLesson === true
-          ? choicesOf(bench.lab.prose)[CHOICE_KEYS.indexOf(key.toUpperCase())]
-          : undefined;
-      if (choice !== undefined) bench.predict(choice.text);
+      const choices = bench.lab?.isLesson === true ? choicesOf(bench.lab.prose) : [];
+      const choice = CHOICE_KEYS.indexOf(key.toUpperCase());
+      if (choices[choice] !== undefined) bench.predict(choice);
       else if (event.shiftKey) return;
       else if (key === 'ArrowLeft' && bench.view.at > bench.first) bench.back();
       else if (key === 'ArrowRight') bench.forward();
