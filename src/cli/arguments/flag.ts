@@ -85,7 +85,8 @@ export function optionOf(key: string, flag: Flag): Option {
   if (flag.preset !== undefined) option.default(flag.preset);
   if (flag.choices !== undefined) option.choices(flag.choices);
   if (flag.is_repeated) {
-    option.argParser((text, before: readonly unknown[] = []) => {
+    option.argParser((text, previous: readonly unknown[] | undefined) => {
+      const before = previous ?? [];
       flag.check?.(text, before.map(String));
       return [...before, parse(text)];
     });

@@ -52,8 +52,8 @@ function allFlags(command: NodeCommand): FlagTable {
 export function addNodeFlags(command: Command, name: NodeCommand): Command {
   for (const [heading, table] of Object.entries(tablesOf(name))) {
     for (const [key, flag] of Object.entries(table)) {
-      if (name === 'start' || !flag.is_start_only)
-        command.addOption(optionOf(key, flag).helpGroup(`${heading}:`));
+      if (flag.is_start_only && name !== 'start') continue;
+      command.addOption(optionOf(key, flag).helpGroup(`${heading}:`));
     }
   }
   return command;
