@@ -41,6 +41,7 @@ import type {
   SnapshotPart,
   ReplyGate,
 } from './ports.js';
+import { ProposalDeferral } from './proposal-deferral.js';
 import { Timers } from './timers.js';
 import { traceEffect, traceEvent } from './trace.js';
 import { FlushAllowance } from './flush-allowance.js';
@@ -143,6 +144,7 @@ export interface DriverOptions {
 export class Driver {
   readonly #options: DriverOptions;
   readonly #gate: DurabilityGate;
+  readonly #deferral: ProposalDeferral;
   readonly #attachments: AttachmentGate | undefined;
   readonly #timers: Timers;
   readonly #staleness: Staleness;
@@ -173,7 +175,11 @@ export class Driver {
     const { after } = ports;
     const { now_ms } = ports.clock;
     this.#step = step;
-    this.#gate = new DurabilityGate(({ to, message, alone }) => ports.send(to, message, alone), now_ms);
+    this.#deferral = new ProposalDeferral(state, ports);
+    this.#gate = new DurabilityGate(
+      ({ to, message, alone }) => this.#deferral.send(to, message, alone),
+      now_ms,
+    );
     this.#attachments =
       options.attachments &&
       new AttachmentGate({
@@ -364,6 +370,7 @@ export class Driver {
   receive(from: AgentIndex, message: PeerMessage): void {
     if (wantsWriting(message) && this.disk_is_behind) return this.#options.callbacks.onNote('disk-behind');
     if (this.#attachments?.admits(from, message) === false) return;
+    if (message.type === MessageType.Accepted) this.#deferral.onVote(from, message.entry);
     this.dispatchSoon({ type: 'message', from, message });
   }
 
@@ -441,8 +448,10 @@ export class Driver {
   writing(): void {
     if (this.#stopped) return;
     this.#batch_timers.clear();
-    const { ports } = this.#options;
+    const { ports, consumer } = this.#options;
     ports.clock.during(() => {
+      // The primary of a program may be on any voter, and must not wait for a deferred proposal.
+      if (this.#gate.batched > 0 && consumer?.serves_clients !== false) this.#deferral.beginGroup();
       this.#gate.sendBatch();
       ports.flush();
     });
@@ -479,6 +488,7 @@ export class Driver {
     this.#stopped = true;
     this.#timers.stop();
     this.#probe.stop();
+    this.#deferral.stop();
     this.#batch_timers.clear();
     this.#fetch?.cancel();
     this.#events.length = 0;

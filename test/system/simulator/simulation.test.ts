@@ -62,6 +62,14 @@ function holesPlan(seed: number): Plan {
   return { ...plan, nodes: 3, duration_ms: LONGEST_MS, network, clients, actions };
 }
 
+/** One client writes without a pause on fast links and disks, so the leader defers proposals. */
+function oneWriterPlan(seed: number, nodes: number): Plan {
+  const { clients } = JSON.parse(readFileSync(LIGHT_LOAD, 'utf8')) as Plan;
+  const network = { ...CALM_NETWORK, least_ms: 0.2, most_ms: 0.2 };
+  const one = { ...clients, count: 1, think_ms: 0.5 };
+  return { ...calmPlan(seed), nodes, has_app: true, duration_ms: 2_500, network, clients: one };
+}
+
 /** The disk of a busy leader stalls. */
 function stalledDiskPlan(seed: number): Plan {
   const action = { kind: 'disk-hang', node: 'leader', for_ms: 4_000, at_ms: 2_500 } as const;
@@ -207,6 +215,32 @@ describe('simulated clusters', function () {
     await expectClean(result);
     expect(result.counters.get('terms')).to.be.at.most(2); // The second term follows the shutdown of a minority.
     expect(result.counters.get('operations completed')).to.be.greaterThan(10);
+  });
+
+  for (const nodes of [3, 5]) {
+    it(`defer most proposals of one writer among ${nodes} voters, and no follower misses an entry`, async () => {
+      const result = await simulate(oneWriterPlan(1, nodes));
+      await expectClean(result);
+      const { counters } = result;
+      expect(counters.get('operations completed')).to.be.greaterThan(200);
+      expect(counters.get('proposals sent after they were chosen')).to.be.greaterThan(
+        counters.get('operations completed') / 2,
+      );
+      expect(counters.get('steps with missing entries')).to.equal(0);
+    });
+  }
+
+  it('lose no write if machines fail while proposals are deferred', async () => {
+    for (let seed = 1; seed <= (EVERY ? 60 : 3); seed++) {
+      const actions: TimedAction[] = [
+        { kind: 'disk-hang', node: seed % 3, for_ms: 100, at_ms: 1_200 },
+        { kind: 'crash', node: (seed + 1) % 3, power: true, effects: seed, down_ms: 100, at_ms: 1_500 },
+        { kind: 'crash', node: 'leader', power: true, effects: seed, down_ms: 100, at_ms: 2_400 },
+      ];
+      const result = await simulate({ ...oneWriterPlan(seed, 3), actions });
+      await expectClean(result);
+      expect(result.counters.get('proposals sent after they were chosen')).to.be.greaterThan(50);
+    }
   });
 
   it('serve a light load', async () => {

@@ -6,6 +6,7 @@ import { indexOf, type Member } from '../../../../src/core/types/membership.js';
 import type { Effect } from '../../../../src/core/types/effect.js';
 import type { Event } from '../../../../src/core/types/event.js';
 import type { AgentIndex, Position } from '../../../../src/core/types/ids.js';
+import { isBehind } from '../../../../src/core/liveness/catchup.js';
 import { InvariantError } from '../../../../src/core/state/invariants.js';
 import { MESSAGE_NAMES } from '../../../../src/core/types/message.js';
 import type { JournalRecord } from '../../../../src/core/types/record.js';
@@ -408,6 +409,7 @@ export class Incarnation implements Core {
     this.#wanted?.push(...effects);
     this.#world.checker.afterStep(this.machine.index, this.state);
     this.#world.onStep(this.machine.index, this.state);
+    if (isBehind(this.state)) counters.add('steps with missing entries');
     this.#records.forgetBelow(this.state.learner.first);
     for (const effect of effects) {
       if (effect.type === 'cancel-fetch') counters.add('catch-up finished');

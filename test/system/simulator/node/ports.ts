@@ -75,6 +75,13 @@ export class SimulatedPorts implements Ports {
     // Counted separately: an idle cluster may still check for the read of a departed client, but holds no
     // election.
     world.counters.add(`sent: ${is_check ? 'probe' : (MESSAGE_NAMES[message.type] ?? '')}`);
+    if (
+      message.type === MessageType.AcceptRequest &&
+      !alone &&
+      world.checker.votes.chosen.has(message.entry)
+    ) {
+      world.counters.add('proposals sent after they were chosen');
+    }
     const raw = this.#writer.writeRaw(message);
     if (raw !== undefined) world.counters.add('AcceptRequests written on the fast path');
     const encoded = raw ?? encodeMessage(message, machine.address);

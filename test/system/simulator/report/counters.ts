@@ -34,6 +34,7 @@ export const SOMETIMES = [
   'AcceptRequests written on the fast path',
   'ClientRequests read on the fast path',
   'entries accepted in one vote',
+  'proposals sent after they were chosen',
   'votes for long values',
   'catch-up finished',
   'commit at a round above 0',
