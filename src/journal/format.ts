@@ -74,6 +74,13 @@ export function lineOf(text: string): Buffer {
   return Buffer.from(`${checksum(text)} ${text}\n`);
 }
 
+/** Like `lineOf`, for a text in pieces, some of which are already encoded. */
+export function lineOfPieces(pieces: readonly Uint8Array[]): Buffer {
+  const line = Buffer.concat([Buffer.alloc(CHECKSUM_BYTES), ...pieces, Buffer.of(NEWLINE)]);
+  writeChecksum(line, 0, line.length - 1);
+  return line;
+}
+
 const SPACE = 0x20;
 const HEX_DIGITS = Buffer.from('0123456789abcdef');
 

@@ -71,7 +71,7 @@ function* inParts<Name extends LargeName>(
 /** The responses to the entries below `end`, each in its cached representation. */
 export function* answersIn(cache: ResponseCache, end: Entry): Generator<Large['answers'], void> {
   for (const [entry, value] of cache.below(end)) {
-    yield { entry, value: value !== undefined && cache.isRaw(entry) ? rawValue(value) : value };
+    yield { entry, value: typeof value === 'string' && cache.isRaw(entry) ? rawValue(value) : value };
   }
 }
 

@@ -138,7 +138,8 @@ class Packer {
   #responses(answers: ResponseCache): [number, Packed][] {
     return Array.from(answers, ([entry, value]) => {
       if (value === undefined) return [entry, null];
-      return [entry, answers.isRaw(entry) ? { $late: this.redact(value) } : this.redact(value)];
+      const text = this.redact(textOf(value));
+      return [entry, answers.isRaw(entry) ? { $late: text } : text];
     });
   }
 }

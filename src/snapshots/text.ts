@@ -3,7 +3,8 @@ import type { Entry } from '../core/types/ids.js';
 import { readMembership, writeMembership } from '../core/types/membership.js';
 import type { PendingAction } from '../core/types/pending-action.js';
 import type { CachedResponse, SavedSession, Snapshot } from '../core/types/snapshot.js';
-import { lineOf, textOfLine } from '../journal/format.js';
+import type { RawValue } from '../core/types/value.js';
+import { lineOf, lineOfPieces, textOfLine } from '../journal/format.js';
 
 /**
  * The node file of a snapshot consists of checksummed lines like the journal's (spec.md, "Snapshots"):
@@ -74,7 +75,10 @@ export function* linesOf({ snapshot, app_bytes, parts, objects }: Contents): Gen
   });
   for (const session of sessions) yield line('session', session);
   for (const [at, value, actions_digest] of answers) {
-    yield line('answer', { entry: at, value, wishes: actions_digest });
+    if (typeof value === 'object') {
+      lines++;
+      yield rawAnswerLine(at, value, actions_digest);
+    } else yield line('answer', { entry: at, value, wishes: actions_digest });
   }
   for (const action of open) yield line('open', action);
   if (objects !== undefined) yield line('objects', objects);
@@ -82,6 +86,13 @@ export function* linesOf({ snapshot, app_bytes, parts, objects }: Contents): Gen
     yield line('parts', parts.slice(i, i + PARTS_PER_LINE));
   }
   yield line('end', { lines });
+}
+
+/** The same bytes as for the decoded response, because a raw value is what JSON.stringify writes. */
+function rawAnswerLine(entry: Entry, { bytes, start, end }: RawValue, actions_digest?: number): Buffer {
+  const before = `answer {"entry":${entry},"value":`;
+  const after = actions_digest === undefined ? '}' : `,"wishes":${actions_digest}}`;
+  return lineOfPieces([Buffer.from(before), bytes.subarray(start, end), Buffer.from(after)]);
 }
 
 interface Head {

@@ -29,6 +29,27 @@ describe('core, response cache (spec.md, "Responses")', () => {
     );
   });
 
+  it('computes the digest of a long response once, and again if the response is replaced', () => {
+    for (const represent of [raw, (text: string): Value => text]) {
+      const cache = new ResponseCache([[entry(0), represent('x'.repeat(5_000))]]);
+      let computed = 0;
+      const digest = (): number => cache.digestOf(entry(0), () => ++computed);
+      expect([digest(), digest()]).to.deep.equal([1, 1]);
+      cache.cut(entry(0));
+      cache.keep(entry(0), represent('y'.repeat(5_000)));
+      expect([digest(), digest()]).to.deep.equal([2, 2]);
+    }
+  });
+
+  it('lists long responses as bytes that outlast their eviction', () => {
+    const long = (letter: string): string => letter.repeat(60_000);
+    const cache = new ResponseCache([[entry(0), raw(long('a'))]]);
+    const [[, listed] = []] = cache.below(entry(1));
+    for (let e = 1; e < (2 * RETAINED_ANSWER_LENGTH) / 60_000; e++) cache.keep(entry(e), raw(long('b')));
+    expect(listed).to.be.instanceOf(RawValue);
+    expect(textOf(listed!) === long('a')).to.equal(true);
+  });
+
   it('evicts the oldest responses and stays within its memory limit', () => {
     const cache = new ResponseCache();
     const length = 10_000;

@@ -44,6 +44,15 @@ describe('net, write buffer', () => {
     expect(socket.taken).to.deep.equal(['first\n', 'again\n', 'slow!\n']);
   });
 
+  it('reuses its memory for pairs of long responses', () => {
+    const buffer = new WriteBuffer();
+    const [a, b] = ['a'.repeat(62_000), 'b'.repeat(62_000)];
+    const first = buffer.lines([a, a]);
+    const second = buffer.lines([b, a]);
+    expect(second.buffer).to.equal(first.buffer);
+    expect(second.toString()).to.equal(`${b}\n${a}\n`);
+  });
+
   it('allocates separate memory for a long line', () => {
     const buffer = new WriteBuffer();
     const short = buffer.lines(['short']);

@@ -2,7 +2,10 @@ import { EntryMap } from './entry-map.js';
 import { entry as entryOf, type Entry } from '../types/ids.js';
 import { ANSWER_OVERHEAD_LENGTH, RETAINED_ANSWER_LENGTH } from '../types/limits.js';
 import type { CachedResponse } from '../types/snapshot.js';
-import type { RawValue, Value } from '../types/value.js';
+import { RawValue, type Value } from '../types/value.js';
+
+/** From this length on, decoding or checksumming a response costs more than the bookkeeping that avoids it. */
+const LONG_RESPONSE_LENGTH = 1024;
 
 /**
  * The application's latest responses, for clients that retry, up to RETAINED_ANSWER_LENGTH (spec.md,
@@ -18,6 +21,8 @@ export class ResponseCache {
    * detect divergence.
    */
   #actions_digest = new EntryMap<number>();
+  /** The digests of long responses, once they are computed. The others are cheaper to compute again. */
+  readonly #digests = new EntryMap<number>();
   #length = 0;
   #from = entryOf(0);
   #to = entryOf(0);
@@ -58,6 +63,16 @@ export class ResponseCache {
   /** Digest of the actions that the response scheduled; 0 if there are none. */
   actionsDigestOf(entry: Entry): number {
     return this.#actions_digest.get(entry) ?? 0;
+  }
+
+  /** The digest of a response, which `compute` derives from the cache. It does so once for a long response. */
+  digestOf(entry: Entry, compute: (cache: ResponseCache, entry: Entry) => number): number {
+    const kept = this.#answers.get(entry);
+    const length = typeof kept === 'number' ? this.#texts.lengthOf(kept) : (kept?.length ?? 0);
+    if (length < LONG_RESPONSE_LENGTH) return compute(this, entry);
+    const digest = this.#digests.get(entry) ?? compute(this, entry);
+    this.#digests.set(entry, digest);
+    return digest;
   }
 
   /** The JSON text of a response that is cached as raw bytes; undefined for any other. */
@@ -115,7 +130,7 @@ export class ResponseCache {
 
   /**
    * Lazily iterates over the responses in [`first`, `entry`). Responses evicted before they are reached are
-   * left out.
+   * left out. Long responses that are cached as raw bytes are not decoded.
    */
   below(entry: Entry, first = entryOf(0)): Iterable<CachedResponse> {
     return { [Symbol.iterator]: () => this.#between(first, entry) };
@@ -127,13 +142,19 @@ export class ResponseCache {
       entry < Math.min(end, this.#to);
       entry = entryOf(entry + 1)
     ) {
-      if (this.has(entry)) yield this.#at(entry);
+      if (this.has(entry)) yield this.#at(entry, this.#longRawCopy(entry));
     }
   }
 
-  #at(entry: Entry): CachedResponse {
+  /** A copy, because the page is reused after an eviction. */
+  #longRawCopy(entry: Entry): RawValue | undefined {
+    const text = this.textOf(entry);
+    return text !== undefined && text.length >= LONG_RESPONSE_LENGTH ? new RawValue(text.slice()) : undefined;
+  }
+
+  #at(entry: Entry, answer: Value | undefined = this.get(entry)): CachedResponse {
     const actions_digest = this.#actions_digest.get(entry);
-    return actions_digest === undefined ? [entry, this.get(entry)] : [entry, this.get(entry), actions_digest];
+    return actions_digest === undefined ? [entry, answer] : [entry, answer, actions_digest];
   }
 
   /** Used when an entire state is serialized. */
@@ -148,6 +169,7 @@ export class ResponseCache {
     this.#length -= ANSWER_OVERHEAD_LENGTH + length;
     this.#answers.delete(entry);
     this.#actions_digest.delete(entry);
+    if (length >= LONG_RESPONSE_LENGTH) this.#digests.delete(entry);
   }
 }
 
@@ -198,6 +220,11 @@ class TextPages {
     const [bytes, at] = this.#find(place);
     const start = at + LENGTH_BYTES;
     return bytes.subarray(start, start + lengthAt(bytes, at));
+  }
+
+  lengthOf(place: number): number {
+    const [bytes, at] = this.#find(place);
+    return lengthAt(bytes, at);
   }
 
   /** Frees the text at an offset and returns its length. */

@@ -4,6 +4,7 @@ import type { ClientId, Entry } from './ids.js';
 import type { HashWindow } from './log-hashes.js';
 import type { Membership } from './membership.js';
 import type { PendingAction } from './pending-action.js';
+import type { Value } from './value.js';
 
 /**
  * The result of applying all entries below `entry`, apart from the application's state (spec.md,
@@ -35,7 +36,7 @@ export interface Snapshot {
  * A response; undefined if it was too large to send. `actions_digest` is a digest of the actions that it
  * scheduled, if any.
  */
-export type CachedResponse = readonly [entry: Entry, answer: string | undefined, actions_digest?: number];
+export type CachedResponse = readonly [entry: Entry, answer: Value | undefined, actions_digest?: number];
 
 export interface SavedSession {
   readonly id: ClientId;

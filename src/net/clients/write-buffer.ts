@@ -1,8 +1,14 @@
 import type { Socket } from 'node:net';
 import { linesOf, type Encoded } from '../../wire/bytes/message-writer.js';
 
-/** Size of the shared buffer, which a slow reader may keep alive. Larger output gets its own allocation. */
+/** Size of the shared buffer, which a slow reader may keep alive. */
 const BUFFER_BYTES = 64 * 1024;
+
+/**
+ * A connection writes once its output exceeds 64 KiB, so long responses arrive here in pairs. They get a shared
+ * buffer of this size. Larger output gets its own allocation.
+ */
+const LARGE_BUFFER_BYTES = 2 * BUFFER_BYTES;
 
 /**
  * Reusable memory for outgoing lines. The kernel nearly always accepts a write immediately, so the next write
@@ -16,9 +22,9 @@ export class WriteBuffer {
   /** Encodes messages as lines. The result is valid until the next call. */
   lines(pieces: readonly Encoded[]): Buffer {
     return linesOf(pieces, (size) => {
-      if (size > BUFFER_BYTES) return Buffer.allocUnsafe(size);
+      if (size > LARGE_BUFFER_BYTES) return Buffer.allocUnsafe(size);
       if (this.#used + size > this.#bytes.length) {
-        this.#bytes = Buffer.allocUnsafeSlow(BUFFER_BYTES);
+        this.#bytes = Buffer.allocUnsafeSlow(size > BUFFER_BYTES ? LARGE_BUFFER_BYTES : BUFFER_BYTES);
         this.#used = 0;
       }
       return this.#bytes.subarray(this.#used, this.#used + size);

@@ -110,8 +110,15 @@ const SHORT_BYTES = 256;
 const QUOTE = 0x22;
 const SLASH = 0x2f;
 
-/** Returns the digest of the cached response to an entry; 0 if there is none. */
+/**
+ * Returns the digest of the cached response to an entry; 0 if there is none. The leader needs each digest for
+ * its own record, and again for every follower.
+ */
 export function digestAt(cache: ResponseCache, entry: Entry): number {
+  return cache.digestOf(entry, computeDigest);
+}
+
+function computeDigest(cache: ResponseCache, entry: Entry): number {
   const actions_digest = cache.actionsDigestOf(entry);
   const sum = actions_digest === 0 ? rawSum(cache.textOf(entry)) : undefined;
   if (sum !== undefined) return sum || EMPTY;
