@@ -33,13 +33,8 @@ function isRare(text: string, character: string): boolean {
   return at < 0;
 }
 
-/** From V8 14 on (Node.js 25), JSON.stringify copies the runs between escapes faster than a search finds them. */
-const HAS_FAST_STRINGIFY = Number.parseInt(process.versions.v8) >= 14;
-
 /** Equivalent to JSON.stringify. */
 export function quote(text: string): string {
-  // The search also flattens a concatenated string, which the fast path of JSON.stringify requires.
-  if (HAS_FAST_STRINGIFY && text.includes('"')) return JSON.stringify(text);
   const isPlain = isLong(text) && isRare(text, '"') && isRare(text, '\\') && isPrintable(text);
   if (!isPlain) return JSON.stringify(text);
   return `"${text.replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;

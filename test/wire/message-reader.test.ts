@@ -108,6 +108,25 @@ const stream = fc
     return cutAt(Buffer.concat([Buffer.from(first), ...pieces]), cuts);
   });
 
+/** The number of bytes that a reader passes to its scanner. */
+function scannedBytes(chunks: readonly Buffer[]): number {
+  const reader = new MessageReader({ max_line_bytes: 1024 * 1024 });
+  const { prototype } = TextScanner;
+  const { scan } = prototype as { scan: (this: TextScanner, chunk: Buffer) => Found[] };
+  let scanned_bytes = 0;
+  prototype.scan = function (chunk) {
+    scanned_bytes += chunk.length;
+    return scan.call(this, chunk);
+  };
+  try {
+    for (const chunk of chunks) reader.put(chunk);
+  } finally {
+    prototype.scan = scan;
+  }
+  expect(reader.waiting).to.be.above(0);
+  return scanned_bytes;
+}
+
 describe('wire, MessageReader', () => {
   it('returns the same messages as LineReader and the codec, for any chunk boundaries', () => {
     let raw = 0;
@@ -150,20 +169,49 @@ describe('wire, MessageReader', () => {
   it('passes each byte of buffered lines to the scanner once', () => {
     // Scanning the remaining input for each line would take quadratic time.
     const input = Buffer.from('{}\n'.repeat(1000));
-    const reader = new MessageReader({ max_line_bytes: 1024 * 1024 });
-    const { prototype } = TextScanner;
-    const { scan } = prototype as { scan: (this: TextScanner, chunk: Buffer) => Found[] };
-    let scanned_bytes = 0;
-    prototype.scan = function (chunk) {
-      scanned_bytes += chunk.length;
-      return scan.call(this, chunk);
-    };
-    try {
-      reader.put(input);
-    } finally {
-      prototype.scan = scan;
-    }
-    expect(scanned_bytes).to.equal(input.length);
+    expect(scannedBytes([input])).to.equal(input.length);
+  });
+
+  it('does not scan a long line in canonical form that spans two chunks', () => {
+    const line = Buffer.from(
+      `${JSON.stringify({ type: 7, request: { no: 1, value: 'x'.repeat(60_000) } })}\n`,
+    );
+    expect(scannedBytes(cutAt(line, [30_000]))).to.equal(0);
+  });
+
+  it('returns each result of long lines as soon as the scanner would, whether they are valid or not', () => {
+    const long = 'x'.repeat(5_000);
+    const part = fc.constantFrom(
+      ...[
+        `{"type":7,"request":{"no":1,"value":"${long}"}}\n`,
+        `{"type":7,"request":{"no":1,"value":"${long}`,
+      ],
+      ...[`{"type":11,"x":"${long}"}`, `{"x":"${long}"]`, long, '"}}', '\n', ' ', '{'],
+    );
+    const cuts = fc.array(fc.nat(), { maxLength: 6 });
+    fc.assert(
+      fc.property(
+        fc.array(part),
+        cuts,
+        fc.constantFrom(4_500, 8_000, 100_000),
+        (parts, at, max_line_bytes) => {
+          const chunks = cutAt(Buffer.from(`{}${parts.join('')}`), at);
+          expect(plain(read(chunks, max_line_bytes, () => 0))).to.deep.equal(
+            plain(referenceRead(chunks, max_line_bytes)),
+          );
+          const reader = new MessageReader({ max_line_bytes });
+          const scanner = new TextScanner(max_line_bytes);
+          let found = 0;
+          for (const chunk of chunks) {
+            reader.put(chunk);
+            found += scanner.scan(chunk).length;
+            const state = [reader.waiting, reader.unfinished_bytes, reader.is_between];
+            expect(state).to.deep.equal([found, scanner.kept_bytes, scanner.is_between]);
+          }
+        },
+      ),
+      { numRuns: 500 },
+    );
   });
 
   it('returns every message of a long backlog', async () => {

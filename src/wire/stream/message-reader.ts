@@ -4,9 +4,12 @@ import { InputReader, type RawMessage } from '../bytes/raw-reader.js';
 import type { Slab } from '../bytes/slab.js';
 import { decodeMessage, type Decoded } from '../codec/codec.js';
 import { Opening } from './opening.js';
-import { TextScanner, type Fault, type Found } from './scanner.js';
+import { isOpenObject, TextScanner, type Fault, type Found } from './scanner.js';
 
 const NEWLINE = 0x0a;
+
+/** The start of a line is worth setting aside from this length on. */
+const MIN_UNSCANNED_BYTES = 4 * 1024;
 
 export interface MessageReaderOptions {
   /**
@@ -34,6 +37,11 @@ export class MessageReader {
   /** Set until the first significant byte has arrived. */
   #opening: Opening | undefined = new Opening();
   #foreign = false;
+  /**
+   * The start of a long line, at the end of the last chunk. If the next chunk completes it in canonical form,
+   * only the fast parser has to read it.
+   */
+  #unscanned: Buffer | undefined;
   /** The queue starts at index `#next`. */
   #waiting: (RawMessage<TypeToNode> | string | Fault)[] = [];
   #next = 0;
@@ -57,19 +65,20 @@ export class MessageReader {
 
   /** Whether the reader is between messages. */
   get is_between(): boolean {
-    return this.#scanner.is_between;
+    return this.#unscanned === undefined && this.#scanner.is_between;
   }
 
   /** The buffered bytes of an incomplete message. */
   get unfinished_bytes(): number {
-    return this.#scanner.kept_bytes;
+    return this.#unscanned?.length ?? this.#scanner.kept_bytes;
   }
 
   /** Adds received bytes. The caller must not modify `chunk` afterwards. */
   put(chunk: Buffer): void {
     if (this.#foreign || (this.#opening !== undefined && !this.#opens(this.#opening, chunk))) return;
-    for (let start = 0; start < chunk.length;) {
+    for (let start = this.#completeLine(chunk); start < chunk.length;) {
       const newline = chunk.indexOf(NEWLINE, start);
+      if (newline < 0 && this.#setsAside(chunk, start)) return;
       const is_line = newline >= 0 && this.is_between && newline - start <= this.#max_line_bytes;
       const usual = is_line ? this.#usual.read(chunk, start, newline) : undefined;
       const end = newline < 0 ? chunk.length : newline + 1;
@@ -77,6 +86,33 @@ export class MessageReader {
       else this.#putTexts(this.#scanner.scan(chunk.subarray(start, end)));
       start = end;
     }
+  }
+
+  /** Postpones the scan of the chunk's unfinished line, if that scan could not yield a message or an error. */
+  #setsAside(chunk: Buffer, start: number): boolean {
+    const length = chunk.length - start;
+    if (length < MIN_UNSCANNED_BYTES || length > this.#max_line_bytes || !this.is_between) return false;
+    const rest = chunk.subarray(start);
+    if (isOpenObject(rest)) this.#unscanned = rest;
+    return this.#unscanned !== undefined;
+  }
+
+  /** Continues a line that was set aside. Returns the number of bytes of `chunk` that were consumed. */
+  #completeLine(chunk: Buffer): number {
+    const begun = this.#unscanned;
+    if (begun === undefined) return 0;
+    this.#unscanned = undefined;
+    const newline = chunk.indexOf(NEWLINE);
+    if (newline >= 0 && begun.length + newline <= this.#max_line_bytes) {
+      const line = Buffer.concat([begun, chunk.subarray(0, newline)]);
+      const usual = this.#usual.read(line, 0, line.length);
+      if (usual !== undefined) {
+        this.#waiting.push(usual);
+        return newline + 1;
+      }
+    }
+    this.#putTexts(this.#scanner.scan(begun));
+    return 0;
   }
 
   /** Checks the start of the stream. Returns false if it uses another protocol. */
@@ -100,6 +136,7 @@ export class MessageReader {
 
   /** Signals the end of the stream. */
   end(): void {
+    this.#completeLine(Buffer.alloc(0));
     if (!this.#foreign) this.#putTexts(this.#scanner.end());
   }
 

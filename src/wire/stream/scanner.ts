@@ -258,6 +258,11 @@ export class TextScanner {
   }
 }
 
+/** Whether the start of a line begins an object that cannot end within it. The line has no newline yet. */
+export function isOpenObject(start: Buffer): boolean {
+  return start[0] === OPENING_BRACE && !start.includes(CLOSING_BRACE) && !start.includes(CLOSING_BRACKET);
+}
+
 /** Whether an open string continues past this chunk, as it does for most chunks of a long value. */
 function isWithinString(chunk: Buffer): boolean {
   return !chunk.includes(QUOTE) && !chunk.includes(BACKSLASH) && !chunk.includes(NEWLINE);
