@@ -25,6 +25,7 @@ type PathName =
   | 'run_environment'
   | 'override'
   | 'store_override'
+  | 'update'
   | 'removal'
   | 'data';
 
@@ -41,6 +42,7 @@ export function pathsFor(name: string): Record<PathName, string> {
     override: `/etc/systemd/system/paxosd@${name}.service.d/derived.conf`,
     // Its name sorts after derived.conf, which resets `ExecStartPre`.
     store_override: `/etc/systemd/system/paxosd@${name}.service.d/store.conf`,
+    update: `/etc/paxosd/${name}.update`,
     removal: `/etc/paxosd/${name}.removal`,
     data: `/var/lib/paxosd-${name}`,
   };

@@ -183,7 +183,7 @@ describeSystems(
         ).to.have.members([0, 1]);
         expect(results.map(({ stderr }) => stderr).join('')).to.include('another command is changing notes');
       });
-      await everywhere(systems, `! grep ^failover-grace-ms ${CONFIG} && test ! -e ${CONFIG}.previous`);
+      await everywhere(systems, `! grep ^failover-grace-ms ${CONFIG} && test ! -e /etc/paxosd/notes.update`);
     });
 
     it('restart with sudo, and survive a killed primary meanwhile', async () => {

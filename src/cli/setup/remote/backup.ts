@@ -13,11 +13,13 @@ import { CommandFailure } from '../../terminal/failure.js';
 import { print } from '../../terminal/print.js';
 import { commandLine } from '../../terminal/shell.js';
 import type { Machines } from './machines.js';
-import type { NewFile, NodeUpdate } from './node-update.js';
-import { rollOut, waitWhile, type RunOptions } from './rolling-restart.js';
+import type { NodeUpdate } from './restart-executor.js';
+import { rollOut, type RunOptions } from './rolling-restart.js';
 import { editedConfig } from './settings.js';
 import { errorIn } from './shell.js';
 import { readReport, readUnit, refuseIfAny, survey, type RemoteNode } from './survey.js';
+import type { FileChange } from './update-record.js';
+import { waitWhile } from './waiting.js';
 
 const ACCESS_KEY = ['PAXOSD_S3_ACCESS_KEY_ID', 'PAXOSD_S3_SECRET_ACCESS_KEY'];
 const CREDENTIAL_LINE = /^PAXOSD_S3_\w+=.*\n?/gm;
@@ -144,10 +146,10 @@ async function filesFor(
   node: RemoteNode,
   { url, credentials }: BackupRequest,
   encryption: Encryption,
-): Promise<NewFile[]> {
+): Promise<FileChange[]> {
   const { name, shell } = node;
   const { environment, store_override } = pathsFor(name);
-  const variables = (await shell.read(environment)) ?? '';
+  const variables = await shell.read(environment);
   const user = (await readUnit(shell, `paxosd@${name}`))['User'] || 'root';
   const chown = encryption && setting('ExecStartPre', `+chown ${quoted(user)} ${quoted(encryption.path)}`);
   const override = [
@@ -158,18 +160,21 @@ async function filesFor(
       ...(chown ? [chown] : []),
     ),
   ].join('');
-  const wanted: NewFile[] = [
-    ...(encryption === undefined ? [] : [{ ...encryption, mode: 0o600 }]),
+  const wanted: FileChange[] = [
     {
       path: environment,
-      text: credentials === undefined ? variables : withCredentials(variables, credentials),
+      before: variables,
+      after: credentials === undefined ? variables : withCredentials(variables ?? '', credentials),
       mode: 0o600,
       is_secret: true,
     },
-    { path: store_override, text: override, mode: 0o644 },
+    { path: store_override, before: await shell.read(store_override), after: override, mode: 0o644 },
   ];
-  const files: NewFile[] = [];
-  for (const file of wanted) if ((await shell.read(file.path)) !== file.text) files.push(file);
+  if (encryption !== undefined) {
+    const { path, text } = encryption;
+    wanted.unshift({ path, before: await shell.read(path), after: text, mode: 0o600, is_permanent: true });
+  }
+  const files = wanted.filter(({ before, after }) => before !== after);
   const edits = new Map([['backup-key', encryption === undefined ? [] : [encryption.path]]]);
   if (!backsUpTo(node, url)) edits.set('backup-to', [url]);
   return [...files, ...(await editedConfig(node, edits))];

@@ -29,9 +29,10 @@ import { undoDirectory } from '../undo.js';
 import type { Machines } from './machines.js';
 import { writeFiles } from './node-update.js';
 import { whyNotCurrent } from './removal-proof.js';
-import { confirmPlan, waitWhile, type RunOptions } from './rolling-restart.js';
+import { confirmPlan, type RunOptions } from './rolling-restart.js';
 import type { MachineShell } from './shell.js';
 import { readReport, readUnit, refuseIfAny, survey, type RemoteNode } from './survey.js';
+import { waitWhile } from './waiting.js';
 
 /** The contents of /etc/paxosd/NAME.removal. */
 interface Removal {
@@ -69,7 +70,7 @@ export async function removeCluster(machines: Machines, options: RunOptions): Pr
 
   const { data, removal: path } = pathsFor(name);
   if (!(await isCommitted(name, removal, source))) {
-    for (const shell of all) await writeFiles(shell, [{ path, text: JSON.stringify(removal), mode: 0o600 }]);
+    for (const shell of all) await writeFiles(shell, [{ path, after: JSON.stringify(removal), mode: 0o600 }]);
     for (const shell of all) await shell.run(`systemctl disable paxosd@${name}; sync -f /etc`);
     for (const shell of all) await shell.run(`systemctl stop paxosd@${name}`);
     await requireCurrent(name, removal, all, source);
@@ -84,11 +85,10 @@ export async function removeCluster(machines: Machines, options: RunOptions): Pr
       ? ''
       : `systemctl unmask ${commandLine([service])}; systemctl enable --now ${commandLine([service])}`;
   await source.run(`${moveScript([data, ...possibleStatePaths(directory)], destination)}\n${start}`);
-  const { config, key, backup_key, environment, variables, override } = pathsFor(name);
-  const files = [data, key, backup_key, environment, variables, dirname(override), config];
-  const earlier = [config, environment].map((file) => `${file}.previous`);
+  const { config, key, backup_key, environment, variables, override, update } = pathsFor(name);
+  const files = [data, key, backup_key, environment, variables, dirname(override), update, config];
   for (const shell of all) {
-    await shell.run(`${moveScript([...files, ...earlier], destination)}\nsystemctl daemon-reload`);
+    await shell.run(`${moveScript(files, destination)}\nsystemctl daemon-reload`);
   }
   for (const shell of all) await shell.run(`rm -f ${path}`);
   await conclude(removal, source, options.timeout_ms);

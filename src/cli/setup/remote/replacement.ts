@@ -16,10 +16,11 @@ import { importCommand, releaseObstacles } from './create.js';
 import type { Machines } from './machines.js';
 import { writeFiles } from './node-update.js';
 import { isVoter } from './observation.js';
-import { confirmPlan, waitWhile, type RunOptions } from './rolling-restart.js';
+import { confirmPlan, type RunOptions } from './rolling-restart.js';
 import { editedConfig } from './settings.js';
 import { errorIn } from './shell.js';
 import { hostOf, joinOf, readMembers, refuseIfAny, survey, type RemoteNode, type Values } from './survey.js';
+import { waitWhile } from './waiting.js';
 
 export interface Replacement {
   readonly old_host: string;
@@ -145,6 +146,10 @@ export async function replaceMachine(
     options,
   );
 
+  for (const { node } of changes) {
+    if ((await node.shell.read(config)) === node.config) continue;
+    refuseIfAny(operation, [`${node.shell.host}: ${config} was edited meanwhile. Repeat this command.`]);
+  }
   for (const { node, files } of changes) await writeFiles(node.shell, files);
   if (request !== undefined) await source.shell.run(request);
   print(`${new_host}: joining the cluster\n`);

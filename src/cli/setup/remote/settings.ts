@@ -7,9 +7,10 @@ import { pathsFor } from '../../derive/files.js';
 import { print } from '../../terminal/print.js';
 import { editSettings, type Edits } from './config-edit.js';
 import type { Machines } from './machines.js';
-import type { NewFile, NodeUpdate } from './node-update.js';
+import type { NodeUpdate } from './restart-executor.js';
 import { rollOut, type RunOptions } from './rolling-restart.js';
 import { refuseIfAny, survey, type RemoteNode, type Values } from './survey.js';
+import type { FileChange } from './update-record.js';
 
 /** Settings that a restart alone would not change safely, each with the remedy. */
 const FIXED_SETTINGS: Readonly<Record<string, string>> = {
@@ -72,9 +73,9 @@ export function patternObstacles(values: Values, edits: Edits): string[] {
 }
 
 /** Returns the node's configuration with the edits, unless it already has them. */
-export async function editedConfig({ name, config }: RemoteNode, edits: Edits): Promise<NewFile[]> {
+export async function editedConfig({ name, config }: RemoteNode, edits: Edits): Promise<FileChange[]> {
   const text = await editSettings(config, edits);
-  return text === config ? [] : [{ path: pathsFor(name).config, text, mode: 0o640 }];
+  return text === config ? [] : [{ path: pathsFor(name).config, before: config, after: text, mode: 0o640 }];
 }
 
 export async function changeSettings(machines: Machines, edits: Edits, options: RunOptions): Promise<void> {

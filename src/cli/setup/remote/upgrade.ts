@@ -5,7 +5,7 @@ import { readWholeFile } from '../../../common/file-io.js';
 import { OptionError } from '../../../index.js';
 import { print } from '../../terminal/print.js';
 import type { Machines } from './machines.js';
-import type { NodeUpdate } from './node-update.js';
+import type { NodeUpdate } from './restart-executor.js';
 import { rollOut, type RunOptions } from './rolling-restart.js';
 import { errorIn, type MachineShell } from './shell.js';
 import { refuseIfAny, survey, type RemoteNode } from './survey.js';
