@@ -7,6 +7,7 @@ import type { StartFlags } from '../commands/start.js';
 import { paragraph } from '../terminal/columns.js';
 import { commandLine } from '../terminal/shell.js';
 import type { ShownView } from '../terminal/status-details.js';
+import { hookAdvice } from './hooks.js';
 import type { Installation } from './installation.js';
 
 /** `is_local`: the user has run the command on this machine. */
@@ -46,8 +47,8 @@ function advice(text: string, ...commands: readonly string[]): string {
   return `${paragraph(text)}\n${commands.map((command) => `  ${command}\n`).join('')}`;
 }
 
-function programAdvice(done: string, { name, files }: Installation): string {
-  const can_reload = files.some(({ text }) => /^ExecReload=/m.test(text));
+function programAdvice(done: string, installation: Installation): string {
+  const { name, replaces } = installation;
   return [
     advice(
       `${done} Reboot each machine once, and then test that the data survives a crash:`,
@@ -56,10 +57,10 @@ function programAdvice(done: string, { name, files }: Installation): string {
     advice(
       "Run the program's own tools only with the first command below, because changes on a replica are undone.",
       `paxosd exec --config ${name} -- COMMAND`,
-      ...(can_reload ? [`systemctl reload paxosd@${name}`] : []),
       `paxosd restart ${name}`,
       `paxosd setup ${name} --backup-to s3://BUCKET/PREFIX`,
     ),
+    ...(replaces === undefined ? [] : [hookAdvice(installation, replaces)]),
   ].join('\n');
 }
 

@@ -17,6 +17,7 @@ import { summaryText } from '../terminal/status-summary.js';
 import { conclusionOf } from './conclusion.js';
 import { parseConfiguration } from './configuration.js';
 import { confirm, execute, planText, warn } from './execution.js';
+import { findHooks, hookList } from './hooks.js';
 import type { Installation } from './installation.js';
 import { inspectMachine, type Machine } from './machine.js';
 import { planOf, type Purpose, type Step } from './plan.js';
@@ -36,6 +37,8 @@ export interface InstallFlags {
 export interface Preview {
   readonly plan: string;
   readonly warning: string | undefined;
+  /** The result of `findHooks`. */
+  readonly hooks: readonly string[];
   /** The input for the preview of an import. */
   readonly installation: string;
 }
@@ -59,10 +62,12 @@ export async function install(
     is_early ? { ...machine, running_peers: machine.peers } : machine,
   );
   const plan = planText(paragraph(summaryOf(purpose, machine)), steps);
+  const hooks = installation.replaces === undefined ? [] : await findHooks(installation.replaces);
   if (stage === 'preview') {
     const preview: Preview = {
       plan,
       warning,
+      hooks,
       installation: encodeInstallation(previewInstallation(installation, flags)),
     };
     print(JSON.stringify(preview));
@@ -87,6 +92,7 @@ export async function install(
   suggestConfig(config);
   const conclusion = conclusionOf(installation, flags, view, stage === undefined);
   print(`\n${summaryText(view, [], (line) => asTyped(line, undefined))}\n${conclusion}`);
+  if (stage === undefined) print(hookList(hooks));
   // Nothing has stopped at the first warning.
   if (yes) warn(warning);
 }

@@ -8,6 +8,7 @@ import { CommandFailure } from '../../terminal/failure.js';
 import { print } from '../../terminal/print.js';
 import { commandLine } from '../../terminal/shell.js';
 import { confirm, warn } from '../execution.js';
+import { hookList } from '../hooks.js';
 import type { Preview } from '../install.js';
 import type { Machines } from './machines.js';
 import type { RunOptions } from './rolling-restart.js';
@@ -43,15 +44,18 @@ export async function createCluster(
   const [first, ...others] = shells as [MachineShell, ...MachineShell[]];
 
   const command = commandLine(['paxosd', 'setup', ...words]);
-  const { plan, warning, installation } = JSON.parse(
+  const { plan, warning, hooks, installation } = JSON.parse(
     await first.run(`${command} --stage preview`),
   ) as Preview;
   const plans = [`==> ${first.host} <==\n\n${plan}`];
+  const all_hooks = hooks.map((place) => `${first.host}:${place}`);
   const obstacles: string[] = [];
   for (const shell of others) {
     const result = await shell.attempt(importCommand(name, 'preview'), installation);
     if (result.code === 0) {
-      plans.push(`==> ${shell.host} <==\n\n${(JSON.parse(result.stdout) as Preview).plan}`);
+      const preview = JSON.parse(result.stdout) as Preview;
+      plans.push(`==> ${shell.host} <==\n\n${preview.plan}`);
+      all_hooks.push(...preview.hooks.map((place) => `${shell.host}:${place}`));
     } else obstacles.push(`${shell.host}: ${errorIn(result)}`);
   }
   refuseIfAny(operation, obstacles);
@@ -73,6 +77,6 @@ export async function createCluster(
     }
     conclusion = result.stdout;
   }
-  print(conclusion);
+  print(conclusion + hookList(all_hooks));
   if (yes) warn(warning);
 }

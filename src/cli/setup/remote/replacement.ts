@@ -10,6 +10,7 @@ import { pathsFor } from '../../derive/files.js';
 import { CommandFailure } from '../../terminal/failure.js';
 import { print } from '../../terminal/print.js';
 import { commandLine } from '../../terminal/shell.js';
+import { hookList } from '../hooks.js';
 import type { Preview } from '../install.js';
 import { editSettings, type Edits } from './config-edit.js';
 import { importCommand, releaseObstacles } from './create.js';
@@ -162,6 +163,7 @@ export async function replaceMachine(
     throw new CommandFailure(`the replacement is not complete: ${obstacle}. Repeat this command`);
   }
   print(await source.shell.run(`paxosd members --config ${config}`));
+  print(hookList(preview.hooks.map((place) => `${new_host}:${place}`)));
 }
 
 /** Edits the file `config` in the output of `--export`. */
