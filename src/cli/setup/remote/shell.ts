@@ -97,11 +97,13 @@ export class MachineShell {
   async lock(name: string): Promise<void> {
     if (this.#has_lock) return;
     const path = `/run/paxosd-${name}.lock`;
-    this.#child.stdin.write(`umask 077; exec 9>${path}; umask 022\n`);
-    if ((await this.#request('flock --nonblock 9')).code !== 0) {
+    this.#child.stdin.write(`umask 077; exec 9>>${path}; umask 022\n`);
+    if ((await this.#request(`{ flock --nonblock 9 && echo $$ > ${path}; }`)).code !== 0) {
+      // sshd can take hours to notice that a client has vanished. An idle `sh` defers every other signal.
+      const pid = (await this.read(path))?.trim() || 'PID';
       throw new CommandFailure(
         `${this.host}: another command is changing ${name}, or completing its last step, and holds ${path}. ` +
-          'Repeat this command when that has ended',
+          `Repeat this command when that has ended. If it has lost its machine or its connection, run "kill -KILL ${pid}" on ${this.host}`,
       );
     }
     this.#has_lock = true;
