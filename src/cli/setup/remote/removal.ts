@@ -27,7 +27,7 @@ import { print } from '../../terminal/print.js';
 import { commandLine } from '../../terminal/shell.js';
 import { undoDirectory } from '../undo.js';
 import type { Machines } from './machines.js';
-import { writeFiles } from './node-update.js';
+import { dependentsScript, writeFiles } from './node-update.js';
 import { whyNotCurrent } from './removal-proof.js';
 import { confirmPlan, type RunOptions } from './rolling-restart.js';
 import type { MachineShell } from './shell.js';
@@ -46,6 +46,8 @@ interface Removal {
   /** The unit that the node has replaced, and the program's ports. */
   readonly service: string | undefined;
   readonly ports: readonly number[];
+  /** The running units that stop with the node, by host. */
+  readonly dependents: Readonly<Record<string, readonly string[]>>;
   /** The directory that receives the node's files on each machine. */
   readonly destination: string;
 }
@@ -84,7 +86,7 @@ export async function removeCluster(machines: Machines, options: RunOptions): Pr
     service === undefined
       ? ''
       : `systemctl unmask ${commandLine([service])}; systemctl enable --now ${commandLine([service])}`;
-  await source.run(`${moveScript([data, ...possibleStatePaths(directory)], destination)}\n${start}`);
+  await source.run([moveScript([data], destination), retireStateScript(removal), start].join('\n'));
   const { config, key, backup_key, environment, variables, override, update } = pathsFor(name);
   const files = [data, key, backup_key, environment, variables, dirname(override), update, config];
   for (const shell of all) {
@@ -162,6 +164,10 @@ async function newRemoval(machines: Machines): Promise<Removal> {
     ]);
   }
   refuseIfAny(`undo ${name}`, (await Promise.all(nodes.map(mountObstacles))).flat());
+  const dependents: Record<string, string[]> = {};
+  for (const node of nodes) {
+    dependents[node.shell.host] = (await node.shell.run(dependentsScript(name))).match(/.+/g) ?? [];
+  }
   return {
     replicas: others.map((node) => node.shell.host),
     witnesses: others.filter(({ member }) => member.witness).map((node) => node.shell.host),
@@ -170,6 +176,7 @@ async function newRemoval(machines: Machines): Promise<Removal> {
     directory: (await shell.run(commandLine(['realpath', '-e', kept.directory.path]))).replace(/\n$/, ''),
     service,
     ports: (values.get('front') ?? []).flatMap((front) => /=(\d+)$/.exec(front)?.[1] ?? []).map(Number),
+    dependents,
     destination: undoDirectory(name),
   };
 }
@@ -216,7 +223,10 @@ async function requireCurrent(
   const marker = await source.read(markerPath(rolePath(has_inner ? inner : outer)));
   const doubt = whyNotCurrent(removal.epoch, marker, nodes);
   if (doubt === undefined) return;
-  for (const shell of all) await shell.run(`systemctl enable --now --no-block paxosd@${name}`);
+  for (const shell of all) {
+    const units = commandLine([`paxosd@${name}`, ...(removal.dependents[shell.host] ?? [])]);
+    await shell.run(`systemctl enable paxosd@${name}; systemctl start --no-block -- ${units}`);
+  }
   for (const shell of all) await shell.run(`rm -f ${path}`);
   throw new CommandFailure(
     `cannot prove that ${source.host} has the current files: ${doubt}. The cluster was started again. ` +
@@ -232,23 +242,61 @@ function moveScript(paths: readonly string[], destination: string): string {
     sync -f /etc /var/lib`;
 }
 
+/**
+ * Moves the state directories of the replicated directory to the destination. They can be larger than the data,
+ * and `mv` would copy one from another volume while the service is down. The contents of such a directory therefore
+ * move into a subdirectory, where no later node takes them for its own records or replicates them.
+ */
+function retireStateScript({ directory, destination }: Removal): string {
+  const retired = basename(destination);
+  return `volume() { stat --format %d "$1"; findmnt --noheadings --first-only --output TARGET --target "$1"; }
+    for state in ${commandLine(possibleStatePaths(directory))}; do
+      [ -e "$state" ] || continue
+      if [ "$(volume "$state")" = "$(volume ${destination})" ]; then
+        mv --backup=numbered --target-directory ${destination} "$state"
+      else
+        mkdir -p "$state/${retired}"
+        find "$state/" -mindepth 1 -maxdepth 1 ! -name '*.undone-*' -exec mv --target-directory "$state/${retired}" {} +
+      fi
+    done
+    sync -f ${commandLine([directory])}`;
+}
+
+/** Resolves to sentences on what remains of the cluster. */
+async function remainsOf(removal: Removal, source: MachineShell): Promise<string> {
+  const { primary, replicas, directory, destination, dependents } = removal;
+  const places = [destination];
+  for (const state of possibleStatePaths(directory)) {
+    const retired = join(state, basename(destination));
+    if ((await source.attempt(commandLine(['test', '-e', retired]))).code === 0) places.push(retired);
+  }
+  const stopped = [...new Set(Object.values(dependents).flat())].join(', ');
+  return [
+    ...(replicas.length === 0
+      ? []
+      : [`Do not use the files on ${replicas.join(', ')}, which may be outdated.`]),
+    `The nodes' files, including any that they had set aside on ${primary}, are in ${places.join(' and ')}.`,
+    ...(stopped === ''
+      ? []
+      : [`These units depend on a node, and have stopped. Edit and start them: ${stopped}.`]),
+  ].join(' ');
+}
+
 async function conclude(removal: Removal, source: MachineShell, timeout_ms: number): Promise<void> {
-  const { service, ports, primary, replicas, directory, destination } = removal;
-  const outdated =
-    replicas.length === 0 ? '' : ` Do not use the files on ${replicas.join(', ')}, which may be outdated.`;
-  const rest = `${outdated} The nodes' files, including any that they had set aside on ${primary}, are in ${destination}.`;
+  const { service, ports, primary, directory } = removal;
+  const rest = await remainsOf(removal, source);
   if (service === undefined) {
-    print(paragraph(`Start the program on ${primary}, with its data in ${directory}.${rest}`));
+    print(paragraph(`Start the program on ${primary}, with its data in ${directory}. ${rest}`));
     return;
   }
   if (!(await awaitService(source, service, ports, timeout_ms))) {
     throw new CommandFailure(
-      `the cluster was removed, but ${service} does not serve on ${primary}. See "journalctl -u ${service}" there.${rest}`,
+      `the cluster was removed, but ${service} does not serve on ${primary}. See "journalctl -u ${service}" there. ${rest}`,
     );
   }
   print(
     paragraph(
-      `${service} runs on ${primary}, and listens on port ${ports.join(', ')}. Point its clients there.${rest}`,
+      `${service} runs on ${primary}, and listens on port ${ports.join(', ')}. Point its clients there. ${rest}`,
     ),
   );
 }
