@@ -24,7 +24,15 @@ import { describeSystems, prepare, useSite, type System } from './systems/system
 const NEEDS_STORE = lacks('minio', MINIO !== undefined);
 const SETUP = 'paxosd setup notes --yes';
 const BACKUP = `${CREDENTIALS} ${SETUP} --backup-to ${STORE}`;
+const REPLACE = `${SETUP} --replace 10.0.0.2=10.0.0.4`;
 const WAY_BACK = 'systemctl disable --now paxosd@notes';
+
+/** `rename` does not cross a mount point, even that of a bind mount. */
+const DATA_VOLUME = `systemctl stop notes; mv /var/lib/notes /srv/volume; mkdir /var/lib/notes
+  mount --bind /srv/volume /var/lib/notes; systemctl start notes; until curl --fail --silent 127.0.0.1:8000; do sleep 0.2; done`;
+
+const START_DEPENDENT = `printf '[Unit]\\nRequires=paxosd@notes.service\\n[Service]\\nExecStart=sleep infinity\\n' > /run/systemd/system/dependent.service
+  systemctl start dependent`;
 
 /** Checks that the service runs on exactly one machine, and has every acknowledged write. */
 async function expectOriginalService(
@@ -49,6 +57,7 @@ describeSystems(
     const site = useSite();
     let systems: System[];
     let first: System;
+    let lost: System;
     let notes: Notes;
     const replicas = async (): Promise<System[]> => {
       const primary = await primaryOf(systems);
@@ -77,10 +86,13 @@ describeSystems(
       await first.run('curl --fail --data text=note-0-0 127.0.0.1:8000');
       notes.acknowledged.push('note-0-0');
       const create = `${createCommand(systems)} --all`;
+      await first.run(`mkdir -p /etc/logrotate.d; echo 'service notes reload' > /etc/logrotate.d/notes`);
       await interrupt(systems, create, 'grep -q "10.0.0.2: joining" output');
       expect(await first.run(create))
         .to.include('The cluster notes is set up')
-        .and.include('paxosd exec');
+        .and.include('paxosd exec')
+        .and.include('systemctl reload paxosd@notes')
+        .and.include('10.0.0.1:/etc/logrotate.d/notes:1');
       await healthy();
       await notes.writeDuring();
     });
@@ -110,9 +122,7 @@ describeSystems(
       await systems[2]!.run(`printf '# A weak machine.\\nlast-resort: true\\n' >> ${CONFIG}`);
       const primary = await primaryOf(systems);
       const command = `${SETUP} --set failover-grace-ms=6000`;
-      await first.run(
-        `printf '[Unit]\\nRequires=paxosd@notes.service\\n[Service]\\nExecStart=sleep infinity\\n' > /run/systemd/system/dependent.service; systemctl start dependent`,
-      );
+      await first.run(START_DEPENDENT);
       await notes.writeDuring(async () => {
         const restarts = (await first.run(command)).match(/^\S+(?=: restarting)/gm);
         expect(restarts).to.have.length(3);
@@ -186,6 +196,22 @@ describeSystems(
       await everywhere(systems, `! grep ^failover-grace-ms ${CONFIG} && test ! -e /etc/paxosd/notes.update`);
     });
 
+    it('name the shell that holds their lock for a command that has vanished', async () => {
+      await systems[1]!.run(`setsid ${SETUP} --set idle-ms=800000 > output 2>&1 & pid=$!
+        until grep -q restarting output; do kill -0 $pid; sleep 0.05; done
+        kill -STOP $pid; echo $pid > stopped`);
+      const command = `${SETUP} --set idle-ms=800000`;
+      for (const system of systems) {
+        const error = await errorOf(first, command);
+        const [, remedy, host] = /"(kill -KILL \d+)" on (\S+)/.exec(error)!;
+        expect(host).to.equal(system.address);
+        await system.run(`${remedy}; flock /run/paxosd-notes.lock true`);
+      }
+      await first.run(command);
+      await systems[1]!.run('kill -KILL $(cat stopped)');
+      await everywhere(systems, `grep -x 'idle-ms: 800000' ${CONFIG}`);
+    });
+
     it('restart with sudo, and survive a killed primary meanwhile', async () => {
       await healthy();
       const primary = await primaryOf(systems);
@@ -206,6 +232,7 @@ describeSystems(
       const wrong = BACKUP.replace(S3_ENV.PAXOSD_S3_SECRET_ACCESS_KEY, 'wrong');
       await notes.writeDuring(async () => {
         expect(await errorOf(first, wrong)).to.include('has its earlier configuration again');
+        await everywhere(systems, 'test ! -e /etc/paxosd/notes.env; test ! -e /etc/paxosd/notes.update');
         const output = await first.run(BACKUP);
         expect(output).to.include('The backup is restorable').and.include('/etc/paxosd/notes.backup.key');
         expect(output).not.to.include(S3_ENV.PAXOSD_S3_SECRET_ACCESS_KEY);
@@ -233,24 +260,53 @@ describeSystems(
       await everywhere(systems, 'test -e /usr/share/doc/paxosd/rebuilt; test -z "$(dpkg --audit)"');
     });
 
-    it('replace a lost machine with one that has the backup key', async () => {
-      const lost = systems[1]!;
+    it('replace no machine while another is unreachable', async () => {
+      lost = systems[1]!;
       const replacement = await bootMachine(site(), 4);
-      const command = `${SETUP} --replace 10.0.0.2=10.0.0.4`;
-      expect(await errorOf(first, command)).to.include('The node at 10.0.0.2 is running');
+      expect(await errorOf(first, REPLACE)).to.include('The node at 10.0.0.2 is running');
       await lost.cutPower();
       systems[1] = replacement;
       notes.client = clientOf([first, systems[2]!]);
       await first.until('paxosd members', '2 of 3 voters');
+      for (const system of systems.slice(1)) {
+        await system.run('systemctl stop ssh');
+        expect(await errorOf(first, REPLACE)).to.include(`cannot run commands on ${system.address}`);
+        await system.run('systemctl start ssh');
+      }
+      expect(await first.run(`paxosd members; cat ${CONFIG}`)).not.to.include('10.0.0.4');
+    });
+
+    it('replace a lost machine with one that has the backup key', async () => {
+      const replacement = systems[1]!;
       await notes.writeDuring(async () => {
-        await interrupt(systems, command, 'grep -q "joining the cluster" output');
-        await first.run(command);
+        await interrupt(systems, REPLACE, 'grep -q "joining the cluster" output');
+        await (await primaryOf(systems)).run('systemctl kill --signal KILL paxosd@notes');
+        await first.until(REPLACE);
         await healthy();
         await first.until('paxosd move-program 4');
       });
       await everywhere(systems, `grep '^join:.*10.0.0.4' ${CONFIG}; paxosd status --timeout-ms 20000`);
       await replacement.run(`set -a; . /etc/paxosd/notes.env; paxosd backup --check ${STORE} --config notes`);
-      expect(await first.run(command)).to.include('3 of 3 voters');
+      expect(await first.run(REPLACE)).to.include('3 of 3 voters');
+    });
+
+    it('ignore the replaced machine if it returns with its outdated disk', async () => {
+      await notes.writeDuring(async () => {
+        await lost.boot();
+        await lost.until('journalctl --boot --unit paxosd@notes | grep -E "removed|replaced"');
+        await errorOf(lost, `${SETUP} --undo`);
+        await healthy();
+      });
+      await lost.cutPower();
+    });
+
+    it('do not leave while a machine is unreachable', async () => {
+      const before = await fingerprints(systems);
+      await systems[2]!.run('systemctl stop ssh');
+      expect(await errorOf(first, `${SETUP} --undo`)).to.include('cannot run commands on 10.0.0.3');
+      await systems[2]!.run('systemctl start ssh');
+      expect(await fingerprints(systems)).to.eql(before);
+      await everywhere(systems, 'systemctl is-enabled paxosd@notes');
     });
 
     it('refuse to leave with the files of a primary that has lost its role meanwhile', async () => {
@@ -261,11 +317,12 @@ describeSystems(
         `#!/bin/sh
         if [ "$1" = stop ]; then rm "$0"; paxosd move-program >&2; fi; exec /usr/bin/systemctl "$@"`,
       );
-      await replica!.run('chmod +x /usr/local/bin/systemctl');
+      await replica!.run(`chmod +x /usr/local/bin/systemctl; ${START_DEPENDENT}`);
       await notes.writeDuring(async () => {
         expect(await errorOf(first, `${SETUP} --undo`)).to.include('the program has moved meanwhile');
         await healthy();
       });
+      await replica!.until('systemctl is-active dependent');
     });
 
     it('return to the service on the primary, after an interruption and a reboot', async () => {
@@ -283,11 +340,32 @@ describeSystems(
       await expectOriginalService(systems, primary, notes);
     });
 
-    it('are set up again from that service', async () => {
+    it('are set up again from that service, while clients write and the first node is killed', async () => {
       const states = await everywhere(systems, 'systemctl is-active notes || true');
       const source = systems[states.indexOf('active\n')]!;
-      await first.run(`${createCommand([source, ...systems.filter((system) => system !== source)])} --all`);
+      const others = systems.filter((system) => system !== source);
+      const create = `${createCommand([source, ...others])} --all`;
+      // The service listens on loopback. The other machines lack all of these writes.
+      await source.run(`for i in $(seq 1000); do
+          systemctl is-active --quiet notes || break
+          if curl --fail --silent --output /dev/null --data text=note-0-$i 127.0.0.1:8000; then echo note-0-$i; fi
+          sleep 0.2
+        done > acknowledged 2>&1 &`);
+      await interrupt(systems, create, `grep -q "${others[1]!.address}: joining" output`);
+      await source.run('systemctl kill --signal KILL paxosd@notes');
+      await first.until(create);
+      notes.acknowledged.push(...(await source.run('cat acknowledged')).match(/note-0-\d+/g)!);
+      await healthy();
       await notes.writeDuring();
+    });
+
+    it('leave a second time, from a machine whose node lags', async () => {
+      const primary = await primaryOf(systems);
+      const [lagging] = await replicas();
+      await lagging!.run('systemctl stop paxosd@notes');
+      notes.client = clientOf([primary]);
+      await notes.writeUntil(() => lagging!.run(`${SETUP} --undo`));
+      await expectOriginalService(systems, primary, notes);
     });
   },
   NEEDS_STORE,
@@ -307,6 +385,7 @@ describeSystems(
       first = systems[0]!;
       notes = new Notes(site(), clientOf(systems));
       await startStore(site(), first);
+      await everywhere(systems, DATA_VOLUME);
     });
 
     it('is set up, and gets a backup and a tiebreaker with an announced outage', async () => {
@@ -330,6 +409,7 @@ describeSystems(
       await systems[1]!.cutPower();
       notes.client = clientOf([first]);
       systems[1] = await bootMachine(site(), 2);
+      await systems[1].run(DATA_VOLUME);
       await notes.writeDuring(async () => {
         await first.run(`${SETUP} --replace 10.0.0.2`);
         await isProtected();
@@ -338,8 +418,21 @@ describeSystems(
 
     it('returns to the service while clients write', async () => {
       const primary = await primaryOf(systems);
-      await notes.writeUntil(() => first.run(`${SETUP} --undo`));
+      const inode = await primary.run('stat --format %d:%i /var/lib/notes/.paxosd/node.lock');
+      await notes.writeUntil(async () => {
+        expect(await first.run(`${SETUP} --undo`)).to.include('/var/lib/notes/.paxosd/paxosd-notes.undone-');
+      });
       await expectOriginalService(systems, primary, notes);
+      expect(await primary.run('stat --format %d:%i /var/lib/notes/.paxosd/*.undone-*/node.lock')).to.equal(
+        inode,
+      );
+    });
+
+    it('is set up again beside the records that have stayed on its volume', async () => {
+      const states = await everywhere(systems, 'systemctl is-active notes || true');
+      await first.run(`${createCommand(states[0] === 'active\n' ? systems : systems.toReversed())} --all`);
+      await notes.writeDuring();
+      await systems[states.indexOf('active\n')]!.run('ls /var/lib/notes/.paxosd/*.undone-*/node.lock');
     });
   },
   NEEDS_STORE,

@@ -115,18 +115,20 @@ async function tryFault(
 ): Promise<boolean> {
   const cluster = new ModelCluster(voters);
   const where = `after request ${position}`;
-  let is_injected = false;
+  const pending = new Set([fault]);
   cluster.afterRequest = (_, kind) => {
     // No command can foresee a crash between its last observation and the stop of a node.
     const is_crash = condition === 'lagging' || condition === 'election';
-    if (is_injected || cluster.requests < position || (is_crash && kind === 'read')) return;
-    is_injected = true;
-    fault(cluster);
+    if (cluster.requests < position || (is_crash && kind === 'read')) return;
+    if (pending.delete(fault)) fault(cluster);
   };
   const error = await cluster.run(command(1));
-  if (!is_injected) return false;
+  if (pending.size > 0) return false;
   if (error !== undefined) {
-    expect(error, where).to.match(/^killed$|^cannot run commands on/);
+    // A crash during the switchover looks like a change that breaks the program, so the command reverts that.
+    const expected =
+      condition === 'election' ? /^cannot move the program/ : /^killed$|^cannot run commands on/;
+    expect(error, where).to.match(expected);
     cluster.unreachable = undefined;
     expect(await cluster.run(command(1)), where).to.equal(undefined);
   }

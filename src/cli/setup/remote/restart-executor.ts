@@ -144,7 +144,9 @@ export class RollingRestart {
     const outcome = await this.#revertAll(cause);
     throw new CommandFailure(
       `cannot move the program from ${node.host} to a restarted node: ${cause}\n` +
-        paragraph(`${node.host} was not changed. ${outcome}`).trimEnd(),
+        paragraph(
+          `${node.host} was not changed. ${outcome} Fix the cause, and repeat this command.`,
+        ).trimEnd(),
     );
   }
 
@@ -237,7 +239,8 @@ export class RollingRestart {
     await node.restart({ files: reversalOf(record, texts) }, record);
     const remaining = await this.#awaitNode(node);
     await node.deleteRecord();
-    const state = remaining === undefined ? 'and its node is ready.' : `but that has not helped. ${remaining}`;
+    const state =
+      remaining === undefined ? 'and its node is ready.' : `but that has not helped. ${remaining}`;
     return `${node.host} has its earlier configuration again, ${state}`;
   }
 }

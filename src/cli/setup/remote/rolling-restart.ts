@@ -63,7 +63,8 @@ export async function rollOut(
     return;
   }
   const configOf = (node: RemoteNode): string =>
-    change.updates.get(node)?.files.find(({ path }) => path === pathsFor(node.name).config)?.after ?? node.config;
+    change.updates.get(node)?.files.find(({ path }) => path === pathsFor(node.name).config)?.after ??
+    node.config;
   const errors = await Promise.all(nodes.map((node) => whyInvalid(node, configOf(node))));
   refuseIfAny(
     change.operation,

@@ -197,7 +197,10 @@ export class ModelCluster implements ManagedCluster {
     }
     const runtime = {
       now_ms: () => this.now_ms,
-      pause: (ms: number) => Promise.resolve(this.pass(ms)),
+      pause: (ms: number) => {
+        this.pass(ms);
+        return Promise.resolve();
+      },
       print: () => undefined,
     };
     try {

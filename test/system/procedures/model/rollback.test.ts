@@ -102,7 +102,7 @@ describe('the rollback of a change to all machines', () => {
     ]);
   });
 
-  it('is not needed for credentials that were edited after the plan, because they are not replaced', async () => {
+  it('does not replace credentials that were edited after the plan', async () => {
     const last = cluster.nodes[0]!;
     afterRestart(() => edit(last, ENVIRONMENT));
     expect(await cluster.run(writing({ [ENVIRONMENT]: 'new credentials' }))).to.include(
