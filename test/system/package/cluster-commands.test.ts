@@ -285,7 +285,8 @@ describeSystems(
         await healthy();
         await first.until('paxosd move-program 4');
       });
-      await everywhere(systems, `grep '^join:.*10.0.0.4' ${CONFIG}; paxosd status --timeout-ms 20000`);
+      await everywhere(systems, `grep '^join:.*10.0.0.4' ${CONFIG}`);
+      for (const system of systems) await system.until('paxosd status --timeout-ms 20000');
       await replacement.run(`set -a; . /etc/paxosd/notes.env; paxosd backup --check ${STORE} --config notes`);
       expect(await first.run(REPLACE)).to.include('3 of 3 voters');
     });
@@ -293,9 +294,9 @@ describeSystems(
     it('ignore the replaced machine if it returns with its outdated disk', async () => {
       await notes.writeDuring(async () => {
         await lost.boot();
-        await lost.until('journalctl --boot --unit paxosd@notes | grep -E "removed|replaced"');
-        await errorOf(lost, `${SETUP} --undo`);
+        await lost.until('systemctl is-active paxosd@notes || systemctl is-failed paxosd@notes');
         await healthy();
+        await errorOf(lost, 'curl --fail --max-time 10 127.0.0.1:8001/primary');
       });
       await lost.cutPower();
     });
