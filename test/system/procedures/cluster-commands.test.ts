@@ -1,6 +1,6 @@
 /**
  * Every command for the whole cluster, under the conditions of procedures.test.ts and with an unreachable machine
- * (docs/design/testing.md, "Procedures that choose a source").
+ * (test/testing.md, "Procedures that choose a source").
  *
  * The commands need systemd and sshd. A cell therefore names a test on real machines, or runs on the model, which
  * injects its fault after every request of the command in turn.
