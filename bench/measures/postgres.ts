@@ -10,6 +10,7 @@ import { PostgresCluster, postgresPrograms } from '../kept/postgres.js';
 import { ProgramClient } from '../kept/program-client.js';
 import { LOADS, type System } from '../kept/wrk.js';
 import { freePorts } from '../ports.js';
+import { postgresSettings } from './postgres-settings.js';
 
 /** The system's Python has Debian's psycopg2. Both systems run the program with the same interpreter. */
 const PYTHONS = ['python3', '/usr/bin/python3'];
@@ -53,6 +54,7 @@ export const POSTGRES_MEASURES: readonly Measure[] = [
   postgresMeasure('postgres', '--keep FILE', {}),
   postgresMeasure('postgres-http', '--keep FILE in HTTP mode', { flags: ['--front-mode', 'http'] }),
   postgresMeasure('postgres-directory', '--keep DIR', { kept: 'directory' }),
+  postgresSettings,
 ];
 
 async function withPostgres<T>(
