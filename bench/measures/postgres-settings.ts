@@ -75,8 +75,9 @@ export const postgresSettings: Measure = {
   async run(context) {
     const { title } = this;
     const programs = postgresPrograms();
-    if (programs === undefined)
-      {return { title, text: ["Skipped: this needs Debian's postgresql."], tables: [] };}
+    if (programs === undefined) {
+      return { title, text: ["Skipped: this needs Debian's postgresql."], tables: [] };
+    }
     if (context.scale.name === 'tiny' || context.scale.name === 'quick') {
       return { title, text: ['Skipped: this run is too short for a checkpoint.'], tables: [] };
     }
