@@ -14,6 +14,16 @@ describe('the first election of a cluster', () => {
     expect(mayStartFirstElection(new OneAgent(0, 3).state, (peer) => peer !== 2)).to.equal(false);
   });
 
+  it('is left to the timers while the application is not ready', () => {
+    expect(mayStart(new OneAgent(0, 3, { has_app: true, app_follows: true }))).to.equal(false);
+  });
+
+  it('is not repeated after a campaign that a live leader has blocked', () => {
+    const agent = new OneAgent(0, 3).campaign();
+    agent.state.proposer.candidate = undefined;
+    expect(mayStart(agent)).to.equal(false);
+  });
+
   it('is not started once the node has campaigned, promised or heard a leader', () => {
     expect(mayStart(new OneAgent(0, 3).campaign()), 'campaigning').to.equal(false);
     expect(mayStart(new OneAgent(0, 3).lead()), 'leading').to.equal(false);
