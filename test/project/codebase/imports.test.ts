@@ -251,11 +251,14 @@ describe('code base, imports (docs/design/architecture.md)', () => {
     ).to.deep.equal(SUBDIRECTORIES);
   });
 
-  it('are illustrated by a write path whose files exist', () => {
+  it('are illustrated by a write path whose files and functions exist', () => {
     const path = firstGroup(/## The write path\n([^]*?)\n## /, read('docs/design/architecture.md'));
     const files = [...path.matchAll(/`([\w/-]+\.ts)`/g)].map(([, file]) => `src/${file}`);
     expect(files).to.have.length.above(10);
     expect(sources).to.include.members(files);
+    for (const [, file, names] of path.matchAll(/`([\w/-]+\.ts)` \((`[^)]+`)\)/g)) {
+      for (const name of names!.match(/[#\w]+/g)!) expect(read(`src/${file}`), file).to.include(name);
+    }
   });
 
   it('follow the order of subdirectories within a module', () => {

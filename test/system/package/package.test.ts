@@ -107,7 +107,7 @@ describe('the package', () => {
     const built = readdirSync('dist', { recursive: true, encoding: 'utf8' });
     // The bundles and the instrumented copy have no source of their own.
     const modules = built.filter(
-      (path) => path.endsWith('.js') && !/^(main\.js$|replica\.js$|instrumented\/)/.test(path),
+      (path) => path.endsWith('.js') && !/^(main(-\w+)?\.js$|replica\.js$|instrumented\/)/.test(path),
     );
     const orphans = modules.filter((path) => !existsSync(path.replace(/\.js$/, '.ts')));
     expect(orphans, 'modules without a source file').to.deep.equal([]);
