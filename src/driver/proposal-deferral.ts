@@ -17,6 +17,7 @@ import type { AgentState } from '../core/state/state.js';
 import type { AgentIndex, Entry } from '../core/types/ids.js';
 import { MessageType, type AcceptRequest, type PeerMessage } from '../core/types/message.js';
 import { quorumSize } from '../core/types/quorum.js';
+import { costOf } from '../core/types/value.js';
 import type { Ports } from './ports.js';
 
 /** A healthy quorum in one data centre chooses a value in less. */
@@ -49,8 +50,9 @@ const DATAGRAM_BYTES = 1_200;
 /** The usual size of an AcceptRequest without its value. */
 const ENVELOPE_BYTES = 180;
 
+/** The encoded size. A value that is too long in any case is not scanned. */
 function sizeOf({ value }: AcceptRequest): number {
-  return ENVELOPE_BYTES + value.length;
+  return ENVELOPE_BYTES + (value.length > DATAGRAM_BYTES ? value.length : costOf(value));
 }
 
 /**

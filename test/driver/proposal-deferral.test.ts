@@ -149,6 +149,7 @@ describe('driver, deferred proposals (spec.md, "Deferred proposals")', () => {
     'a retransmission': (leader) => leader.broadcast(acceptRequest(3, 0, decree('x')), true),
     'a large group': (leader) => leader.propose(MAX_GROUP_ENTRIES + 1),
     'a long value': (leader) => leader.propose(1, 'x'.repeat(FRAME_BYTES)),
+    'a value that is long only when encoded': (leader) => leader.propose(1, '€'.repeat(700)),
     'a group that follows a pause': (leader) => {
       leader.pass(12);
       leader.propose();
