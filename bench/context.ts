@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { LoadPlan, LoadResult } from '../tools/load/plan.js';
 import {
   clusterCpu,
@@ -9,6 +11,7 @@ import {
 import type { Baseline } from './baseline.js';
 import type { Generator } from './generator.js';
 import { PAXOSD } from './paths.js';
+import type { PeerName } from './peer/peers.js';
 import { cpu_us } from './proc.js';
 import type { Section } from './report.js';
 import type { Scale } from './scale.js';
@@ -22,6 +25,8 @@ export interface Context {
   readonly profile_dir: string | undefined;
   /** The `paxosd.js` of the checkout that `--against` names. */
   readonly against: string | undefined;
+  /** The other systems that `--peer` names. */
+  readonly peers: readonly PeerName[];
   readonly baseline: Baseline;
   readonly generator: Generator;
   /** Reports progress. Must be called `Measure.steps` times. */
@@ -54,6 +59,12 @@ export interface Checkout {
 export function checkoutsOf({ against }: Context): Checkout[] {
   const own = { name: 'this', script: PAXOSD };
   return against === undefined ? [own] : [{ name: 'other', script: against }, own];
+}
+
+/** The version in the checkout's package.json. */
+export function releaseOf({ script }: Checkout): string {
+  const text = readFileSync(join(script, '..', '..', '..', '..', 'package.json'), 'utf8');
+  return (JSON.parse(text) as { readonly version: string }).version;
 }
 
 /** Measures all checkouts at once. A failure is thrown only after all have ended and removed their clusters. */

@@ -41,7 +41,7 @@ function fileSystem(directory: string): string {
 }
 
 /** The measured commit, with a note if relevant files are modified. */
-function commit(): string {
+export function commit(): string {
   const name = output('git', ['rev-parse', '--short=12', 'HEAD'])?.trim();
   if (name === undefined) return 'unknown';
   const changed = output('git', [

@@ -8,6 +8,7 @@ import { bundledRuntime } from '../test/runner/bundled-runtime.js';
 import { paxosdIn, PROJECT } from './paths.js';
 import { isPeerName, PEER_NAMES, type PeerName } from './peer/peers.js';
 import { startProgress } from './progress.js';
+import { PERFORMANCE_PAGE } from './publish.js';
 import { measureNames, runBench } from './run.js';
 import { FULL, QUICK, USUAL } from './scale.js';
 
@@ -22,6 +23,7 @@ interface Flags {
   readonly against?: string;
   readonly peer: readonly PeerName[];
   readonly profile?: true;
+  readonly publish?: true;
   readonly dataDir: string;
   readonly out: string;
 }
@@ -31,7 +33,7 @@ Measurements: ${measureNames().join(', ')}.
 
 Examples:
   npm run bench                                                    everything
-  npm run bench -- --only peers --peer dragonboat,hashicorp,etcd   writes and reads, compared with other systems
+  npm run bench -- --only peers --peer etcd,nats,zookeeper         writes and reads, compared with other systems
   npm run bench -- --quick                                         everything, a few seconds each
   npm run bench -- --quick --only kept --profile                   with a CPU profile`;
 
@@ -84,6 +86,12 @@ const program = new Command('bench')
     [],
   )
   .option('--profile', 'profile the nodes and report the hottest functions')
+  .addOption(
+    new Option('--publish', 'write the tables into docs/design/performance.md').conflicts([
+      'quick',
+      'profile',
+    ]),
+  )
   .option('--data-dir <dir>', 'directory for temporary cluster data', join(PROJECT, 'data', 'bench-run'))
   .option('--out <dir>', 'directory for results.md', join(PROJECT, 'data', 'bench'))
   .addHelpText('after', EXAMPLES);
@@ -132,6 +140,7 @@ try {
     peers: flags.peer,
     against: flags.against,
     profile: flags.profile === true,
+    page: flags.publish === true ? PERFORMANCE_PAGE : undefined,
     data_dir: flags.dataDir,
     out_dir: flags.out,
     command: ['npm run bench --', ...process.argv.slice(2)].join(' '),

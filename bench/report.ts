@@ -2,6 +2,10 @@ import { writeFile, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 
 export interface Table {
+  /** Identifies it within its measurement, for the markers of the performance page (`publish.ts`). */
+  readonly name?: string;
+  /** Whether all columns are text. Otherwise those after the first are aligned as numbers. */
+  readonly is_text?: boolean;
   readonly headings: readonly string[];
   readonly rows: readonly (readonly string[])[];
 }
@@ -14,11 +18,10 @@ export interface Section {
   readonly tables: readonly Table[];
 }
 
-export function tableText({ headings, rows }: Table): string {
+export function tableText({ headings, rows, is_text = false }: Table): string {
   const line = (cells: readonly string[]): string => `| ${cells.map(escapeCell).join(' | ')} |`;
-  return [line(headings), line(headings.map((_, i) => (i === 0 ? '---' : '--:'))), ...rows.map(line)].join(
-    '\n',
-  );
+  const rule = headings.map((_, i) => (i === 0 || is_text ? '---' : '--:'));
+  return [headings, rule, ...rows].map(line).join('\n');
 }
 
 function escapeCell(text: string): string {

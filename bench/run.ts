@@ -1,4 +1,4 @@
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { sharedNow_ms } from '../tools/load/load.js';
@@ -7,11 +7,12 @@ import type { Context, Measure } from './context.js';
 import { EchoProcess } from './echo-process.js';
 import { baselineOfOneRequest_us, measureBaseline, middleBaseline, type Baseline } from './baseline.js';
 import { Generator } from './generator.js';
-import { machineTable } from './machine.js';
+import { commit, machineTable } from './machine.js';
 import { bulk } from './measures/bulk.js';
 import { catchUp } from './measures/catch-up.js';
 import { core } from './measures/core.js';
 import { failover } from './measures/failover.js';
+import { firstWrite } from './measures/first-write.js';
 import { freedSpace, leaderMemory, pausedDownloads } from './measures/footprint.js';
 import { IDLE_MEASURES } from './measures/idle.js';
 import { backupMemory } from './measures/backup-memory.js';
@@ -22,19 +23,21 @@ import { kept, keptDistance, keptHttp } from './measures/kept.js';
 import { largeDirectory } from './measures/large-directory.js';
 import { overload } from './measures/overload.js';
 import { checkouts, proxyModes } from './measures/paired.js';
-import { peersMeasure } from './measures/peers.js';
+import { peers } from './measures/peers.js';
 import { POSTGRES_MEASURES } from './measures/postgres.js';
 import { programs } from './measures/programs.js';
 import { witness } from './measures/witness.js';
-import type { Peer, PeerStarter } from './peer/peer.js';
-import { PEER_NAMES, startPeer, type PeerName } from './peer/peers.js';
+import { PEER_NAMES, type PeerName } from './peer/peers.js';
 import { profileSection } from './profile.js';
 import type { Progress } from './progress.js';
+import { withTables } from './publish.js';
 import { tableText, writeReport, type Section } from './report.js';
 import type { Scale } from './scale.js';
 import { figure } from './stats.js';
 
-const OTHERS: readonly Measure[] = [
+const MEASURES: readonly Measure[] = [
+  peers,
+  firstWrite,
   failover,
   catchUp,
   overload,
@@ -71,6 +74,8 @@ export interface BenchOptions {
   readonly data_dir: string;
   /** Directory for results.md. */
   readonly out_dir: string;
+  /** The page whose marked tables are replaced. */
+  readonly page?: string | undefined;
   /** Whether nodes run with the CPU profiler. */
   readonly profile: boolean;
   /** The command line, for the report. */
@@ -84,7 +89,7 @@ export class UnknownMeasure extends Error {
 }
 
 export function measureNames(): string[] {
-  return ['peers', ...OTHERS.map(({ name }) => name)];
+  return MEASURES.map(({ name }) => name);
 }
 
 /** Runs the measurements and writes the report. Resolves with the path of results.md. */
@@ -95,35 +100,20 @@ export async function runBench(options: BenchOptions): Promise<string> {
   const directory = await mkdtemp(join(resolve(options.data_dir), 'run-'));
   const removeAtOnce = (): void => rmSync(directory, { recursive: true, force: true });
   process.once('exit', removeAtOnce);
-  const unavailable: string[] = [];
-  const startPeers = async (context: Context): Promise<readonly Peer[]> => {
-    const peers: Peer[] = [];
-    for (const name of options.peers) {
-      const peer = await startPeer(name, await mkdtemp(join(directory, `${name}-`)), context);
-      if (typeof peer !== 'string') peers.push(peer);
-      else if (!unavailable.includes(peer)) {
-        unavailable.push(peer);
-        progress.print(peer);
-      }
-    }
-    return peers;
-  };
-  const measures = chosenMeasures(options, { count: options.peers.length, start: startPeers });
+  const measures = MEASURES.filter(({ name }) => options.only.length === 0 || options.only.includes(name));
   const steps = measures.reduce((sum, measure) => sum + measure.steps(scale), 0);
   const progress = options.startProgress(steps + scale.rounds);
   const shared = await open(options, directory, progress);
   try {
     const sections: Section[] = [];
     const report = (): Promise<string> =>
-      writeReport(
-        options.out_dir,
-        headText(options, shared.context.baseline, directory, unavailable),
-        sections,
-      );
+      writeReport(options.out_dir, headText(options, shared.context.baseline, directory), sections);
     for (const measure of measures) {
-      sections.push(await measure.run(shared.context));
+      const section = await measure.run(shared.context);
+      sections.push(section);
       // A later measurement may fail after an hour.
       await report();
+      if (options.page !== undefined) publish(options.page, measure, section, options);
     }
     await shared.close();
     if (shared.context.profile_dir !== undefined) {
@@ -138,10 +128,11 @@ export async function runBench(options: BenchOptions): Promise<string> {
   }
 }
 
-function requireKnown({ only, peers }: BenchOptions): void {
-  if (only.includes('peers') && peers.length === 0) {
+function requireKnown(options: BenchOptions): void {
+  const { only, against } = options;
+  if (only.includes('peers') && options.peers.length === 0 && against === undefined) {
     throw new UnknownMeasure(
-      `--only peers: requires --peer with some of ${PEER_NAMES.join(', ')}, separated by commas`,
+      `--only peers: requires --peer with some of ${PEER_NAMES.join(', ')}, separated by commas, or --against`,
     );
   }
   const names = measureNames();
@@ -150,9 +141,9 @@ function requireKnown({ only, peers }: BenchOptions): void {
   throw new UnknownMeasure(`--only: unknown measurement "${unknown}"; valid names are ${names.join(', ')}`);
 }
 
-function chosenMeasures({ only }: BenchOptions, peers: PeerStarter): Measure[] {
-  const all = peers.count === 0 ? OTHERS : [peersMeasure(peers), ...OTHERS];
-  return all.filter(({ name }) => only.length === 0 || only.includes(name));
+function publish(page: string, { name }: Measure, section: Section, { command }: BenchOptions): void {
+  const source = `Measured at commit ${commit()} by \`${command}\`.`;
+  writeFileSync(page, withTables(readFileSync(page, 'utf8'), name, section, source));
 }
 
 interface Shared {
@@ -189,6 +180,7 @@ async function open(options: BenchOptions, directory: string, progress: Progress
     directory,
     profile_dir,
     against: options.against,
+    peers: options.peers,
     baseline,
     generator,
     step,
@@ -212,12 +204,7 @@ async function baselineInRounds(
   return middleBaseline(rounds);
 }
 
-function headText(
-  { scale, command }: BenchOptions,
-  baseline: Baseline,
-  directory: string,
-  unavailable: readonly string[],
-): string {
+function headText({ scale, command }: BenchOptions, baseline: Baseline, directory: string): string {
   const rounds = `${scale.rounds} ${scale.rounds === 1 ? 'round' : 'rounds'} of ${scale.measure_ms / 1000} s after ${scale.warm_up_ms / 1000} s of warm-up`;
   const row = (what: string, { p50_us, p99_us }: { p50_us: number; p99_us: number }): string[] => [
     what,
@@ -235,9 +222,8 @@ function headText(
   };
   return [
     '# Benchmark results',
-    `Measured ${new Date().toISOString().slice(0, 16)}Z by \`${command}\`: ${rounds}. Method: docs/design/performance.md. ` +
+    `Measured ${new Date().toISOString().slice(0, 16)}Z by \`${command}\`: ${rounds}. Method: bench/README.md. ` +
       'Compare figures only within one run.',
-    ...unavailable,
     tableText(machineTable(directory)),
     tableText(table),
     `Sequential write: ${figure(baseline.write_bytes_per_s / 1e6)} MB/s.`,

@@ -75,3 +75,9 @@ export function estimateText({ value, margin }: Estimate): string {
 export function mean<T>(rounds: readonly T[], pick: (round: T) => number): number {
   return rounds.reduce((sum, round) => sum + pick(round), 0) / rounds.length;
 }
+
+/** Returns the items in random order. */
+export function shuffled<T>(items: readonly T[]): T[] {
+  const keyed = items.map((item) => ({ item, key: Math.random() }));
+  return keyed.sort((a, b) => a.key - b.key).map(({ item }) => item);
+}

@@ -56,6 +56,7 @@ export async function compare(
     rows.push(rowOf(load, rounds));
   }
   return {
+    name: 'rates',
     headings: [
       'request',
       'clients',

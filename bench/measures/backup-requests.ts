@@ -28,7 +28,11 @@ export async function requestsPerDay(periods_s: readonly number[]): Promise<Tabl
     const counts = await simulateDay(directory, period_s).finally(() => rm(directory, { recursive: true }));
     rows.push([period_s === Infinity ? 'none' : `every ${period_s} s`, ...counts.map((one) => figure(one))]);
   }
-  return { headings: ['writes', 'PUT a day', 'GET', 'LIST', 'DELETE', 'requests of a restore'], rows };
+  return {
+    name: 'requests',
+    headings: ['writes', 'PUT a day', 'GET', 'LIST', 'DELETE', 'requests of a restore'],
+    rows,
+  };
 }
 
 async function simulateDay(directory: string, period_s: number): Promise<number[]> {

@@ -90,7 +90,11 @@ async function throughput(context: Context): Promise<Table> {
       await Promise.all([without, with_backup].map(({ cluster }) => cluster.remove()));
     }
   }
-  return { headings: ['load', 'writes/s without a backup', 'writes/s with a backup', 'cost, %'], rows };
+  return {
+    name: 'cost',
+    headings: ['load', 'writes/s without a backup', 'writes/s with a backup', 'cost, %'],
+    rows,
+  };
 }
 
 async function compare(

@@ -58,7 +58,7 @@ export const bulk: Measure = {
         'CPU time and writes are those of all processes, including the background work that follows. The cost of starting ' +
           'with an empty directory is subtracted from the adoption, and that of starting the command from the restore.',
       ],
-      tables: [{ headings: [...headings, 'longest wait of another client, ms'], rows }],
+      tables: [{ name: 'paths', headings: [...headings, 'longest wait of another client, ms'], rows }],
     };
   },
 };

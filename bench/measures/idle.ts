@@ -45,7 +45,7 @@ function idleMeasure(name: string, kind: IdleKind, title: string): Measure {
         `Figures are per machine, with the program or application, and extrapolated from ${context.scale.footprint.idle_ms / 1000} s. ` +
         'Traffic counts both directions, with Ethernet headers.';
       const rows = await sideBySide(context, (checkout) => rowsOf(context, kind, checkout));
-      return { title, text: [text], tables: [{ headings: HEADINGS, rows: rows.flat() }] };
+      return { title, text: [text], tables: [{ name: 'costs', headings: HEADINGS, rows: rows.flat() }] };
     },
   };
 }

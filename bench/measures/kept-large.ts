@@ -39,6 +39,7 @@ export const keptLarge: Measure = {
       ],
       tables: [
         {
+          name: 'transaction',
           headings: [
             'transaction, MB',
             'completed',

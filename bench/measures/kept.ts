@@ -110,7 +110,7 @@ export const keptDistance: Measure = {
       text: [
         "One client uses the primary's proxy. Each node delays its datagrams by half of the round trip.",
       ],
-      tables: [{ headings: ['round trip, ms', 'write, p50 ms', 'read, p50 ms'], rows }],
+      tables: [{ name: 'latency', headings: ['round trip, ms', 'write, p50 ms', 'read, p50 ms'], rows }],
     };
   },
 };

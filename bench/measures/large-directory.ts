@@ -74,7 +74,9 @@ export const largeDirectory: Measure = {
           'database of 200 MB. The primary is then killed and deleted, a new replica joins, and a backup is taken and ' +
           'restored. The new replica and the restored directory are compared with the original.',
       ],
-      tables: [{ headings: [...headings, 'disk GB in use', 'ms per write: p50, p99, max'], rows }],
+      tables: [
+        { name: 'stages', headings: [...headings, 'disk GB in use', 'ms per write: p50, p99, max'], rows },
+      ],
     };
   },
 };

@@ -34,6 +34,7 @@ export const overload: Measure = {
       ],
       tables: [
         {
+          name: 'burst',
           headings: [
             'load ÷ capacity',
             'checkout',

@@ -25,6 +25,14 @@ export const proxyModes: Measure = {
   },
 };
 
+const SUMMARY_HEADINGS = [
+  'mode',
+  'write rate ÷ other, 1 and 16 clients',
+  'CPU time per write ÷ other',
+  'MiB per machine: other, this',
+  'idle, % of a core: other, this',
+];
+
 /** Shows whether small writes, memory or idle time cost more than in the checkout that `--against` names. */
 export const checkouts: Measure = {
   name: 'checkouts',
@@ -36,17 +44,34 @@ export const checkouts: Measure = {
       return { title, text: ['Skipped: this needs wrk and `--against`.'], tables: [] };
     }
     const tables: Table[] = [];
+    const rows: string[][] = [];
     for (const kept of ['database', 'directory'] as const) {
       const other = { name: 'other', kept, script: context.against };
-      tables.push(...(await compareVariants(context, other, { name: 'this', kept }, WRITES)));
+      const [rates, costs] = await compareVariants(context, other, { name: 'this', kept }, WRITES);
+      tables.push(rates, costs);
+      const mode = kept === 'database' ? '`--keep FILE`' : '`--keep DIR`';
+      rows.push([
+        mode,
+        joinedColumn(rates, 4),
+        joinedColumn(rates, 6),
+        joinedColumn(costs, 1),
+        joinedColumn(costs, 2),
+      ]);
     }
     return {
       title,
-      text: [METHOD, 'The first two tables are for `--keep FILE`, and the others for `--keep DIR`.'],
-      tables,
+      text: [
+        METHOD,
+        'The first two tables are for `--keep FILE`, the next two for `--keep DIR`, and the last summarizes them.',
+      ],
+      tables: [...tables, { name: 'modes', headings: SUMMARY_HEADINGS, rows }],
     };
   },
 };
+
+function joinedColumn({ rows }: Table, index: number): string {
+  return rows.map((row) => row[index]).join(', ');
+}
 
 function hasWrk(): boolean {
   return spawnSync('wrk').error === undefined;
@@ -57,7 +82,7 @@ async function compareVariants(
   reference: Variant,
   subject: Variant,
   loads: readonly HttpLoad[],
-): Promise<Table[]> {
+): Promise<[rates: Table, costs: Table]> {
   const clusters: KeptCluster[] = [];
   const start = async (variant: Variant): Promise<System> => {
     const cluster = await KeptCluster.start(context, variant);

@@ -1,178 +1,183 @@
-import type { BenchCluster } from '../cluster.js';
-import { closedLoop, measureLoad, PIPELINED, VALUE_BYTES, warmCluster } from '../context.js';
-import type { Context, Measure } from '../context.js';
-import type { Peer, PeerLoad, PeerResult, PeerStarter } from '../peer/peer.js';
-import type { Section, Table } from '../report.js';
-import type { Scale } from '../scale.js';
-import { figure, median, over } from '../stats.js';
+/**
+ * Compares the key-value application with other systems, and with the checkout that `--against` names. All
+ * clusters run throughout. In each round, every system gets a short turn of each load, in random order, so
+ * that the machine's changing speed affects all alike.
+ */
+import { mkdtemp } from 'node:fs/promises';
+import { join } from 'node:path';
+import { checkoutsOf, PIPELINED, releaseOf, VALUE_BYTES } from '../context.js';
+import type { Checkout, Context, Measure } from '../context.js';
+import { startPeer, type System } from '../peer/peer.js';
+import { LINEARIZABLE, preparePeer } from '../peer/peers.js';
+import { TurnGenerator, type Load, type Turn } from '../peer/turns.js';
+import type { Table } from '../report.js';
+import { estimate, estimateText, figure, mean, median, shuffled } from '../stats.js';
 
+const LONG_BYTES = 60 * 1024;
 const ONE = { clients: 1, in_flight: 1 };
-const SHAPES = [
-  ONE,
-  { clients: 10, in_flight: 1 },
-  { clients: 100, in_flight: 1 },
-  { clients: 1000, in_flight: 1 },
-];
-const KIB = 1024;
+const SHAPES = [ONE, { clients: 10, in_flight: 1 }, { clients: 100, in_flight: 1 }, PIPELINED];
 
-/** The largest values use fewer requests in flight, because 500 would outlast a turn. */
-const LARGE = 60 * KIB;
+/** Long values use fewer requests in flight, because 500 would outlast a turn. */
 const FEWER = { clients: 10, in_flight: 5 };
 
-type Sort = Pick<PeerLoad, 'clients' | 'in_flight' | 'value_bytes' | 'reads'>;
+export const LOADS: readonly Load[] = [
+  ...SHAPES.map((shape) => ({ ...shape, value_bytes: VALUE_BYTES, reads: false })),
+  ...SHAPES.map((shape) => ({ ...shape, value_bytes: VALUE_BYTES, reads: true })),
+  { ...ONE, value_bytes: LONG_BYTES, reads: false },
+  { ...FEWER, value_bytes: LONG_BYTES, reads: false },
+  { ...FEWER, value_bytes: LONG_BYTES, reads: true },
+];
 
-/** Each read load follows the write load that creates its keys. */
-const LOADS: readonly Sort[] = [
-  ...[...SHAPES, PIPELINED].map((shape) => ({ ...shape, value_bytes: VALUE_BYTES })),
-  ...[ONE, PIPELINED].map((shape) => ({ ...shape, value_bytes: KIB })),
-  ...[ONE, FEWER].map((shape) => ({ ...shape, value_bytes: LARGE })),
-].flatMap((load) => [load, { ...load, reads: true }]);
+/** The machine's speed varies from second to second, so a turn is shorter than that. */
+const TURN_MS = 300;
 
-/** Turns are shorter by this factor than in other measurements, so that noise affects all systems alike. */
-const SHORTER = 2;
+/** A round with all systems takes half a minute, so there are fewer rounds than with two. */
+const ROUNDS_DIVISOR = 3;
 
 /** The loads share most code, so the JIT warm-up of each is shorter by this factor. */
-const COMPILED_WITHIN = 4;
+const WARM_UP_DIVISOR = 8;
 
-interface System {
-  readonly name: string;
-  run(load: PeerLoad): Promise<PeerResult>;
-}
+/** One turn of each system. */
+type Round = ReadonlyMap<System, Turn>;
 
-/** The results of one load by round and system. paxosd is first. */
 interface Row {
-  readonly load: Sort;
-  readonly rounds: PeerResult[][];
+  readonly load: Load;
+  readonly rounds: Round[];
 }
 
-/** Compares writes and linearizable reads of several value sizes with other systems. */
-export function peersMeasure(peers: PeerStarter): Measure {
-  return {
-    name: 'peers',
-    title: 'Comparison with other systems',
-    steps: ({ rounds }) => LOADS.length * (1 + rounds * (1 + peers.count)),
-    run: async (context) => {
-      const others = await peers.start(context);
-      try {
-        const cluster = await warmCluster(context);
-        try {
-          return report(await runRounds(context, [ours(context, cluster), ...others]), others);
-        } finally {
-          await cluster.remove();
-        }
-      } finally {
-        await Promise.all(others.map((other) => other.stop()));
+function roundsOf({ paired_rounds }: Context['scale']): number {
+  return Math.ceil(paired_rounds / ROUNDS_DIVISOR);
+}
+
+export const peers: Measure = {
+  name: 'peers',
+  title: 'Comparison with other systems',
+  steps: (scale) => LOADS.length * (1 + roundsOf(scale)),
+  async run(context) {
+    const { title } = this;
+    if (context.peers.length === 0 && context.against === undefined) {
+      return { title, text: ['Skipped: this needs `--peer` or `--against`.'], tables: [] };
+    }
+    const directory = await mkdtemp(join(context.directory, 'peers-'));
+    const generator = await TurnGenerator.start(directory);
+    const systems: System[] = [];
+    try {
+      for (const checkout of checkoutsOf(context).reverse()) systems.push(await startOwn(context, checkout));
+      for (const name of context.peers) {
+        systems.push(await startPeer(await preparePeer(name, directory), join(directory, `${name}-data`)));
       }
-    },
-  };
-}
+      const rows = await runRounds(context, generator, systems);
+      const failures = generator.failures.map(
+        ({ system, error }) => `A turn of ${system} was repeated: ${error}.`,
+      );
+      const method =
+        `${roundsOf(context.scale)} rounds with turns of ${TURN_MS} ms. Above 1, paxosd is faster. ` +
+        `The load generator uses ${generator.versions}.`;
+      return { title, text: [method, ...failures], tables: tablesOf(rows, systems) };
+    } finally {
+      generator.stop();
+      await Promise.all(systems.map((system) => system.stop()));
+    }
+  },
+};
 
-function ours(context: Context, cluster: BenchCluster): System {
+/** The other systems execute each write on every node, so paxosd does too. */
+async function startOwn(context: Context, checkout: Checkout): Promise<System> {
+  const cluster = await context.freshCluster(3, { script: checkout.script, app_on: 'all' });
   return {
-    name: 'paxosd',
-    run: async (load) => {
-      const { result, cost } = await measureLoad(context, cluster, {
-        ...closedLoop(context, cluster, load),
-        ...load,
-      });
-      const { per_second, latency, totals } = result;
-      return { per_second, latency, errors: totals.sent - totals.answered, cost };
-    },
+    name: checkout.name === 'this' ? 'paxosd' : releaseOf(checkout),
+    description: `paxosd ${releaseOf(checkout)} (Node.js ${process.versions.node}), \`--app kvapp --app-on all\``,
+    reads: LINEARIZABLE,
+    protocol: 'paxosd',
+    addresses: cluster.nodes.map(({ name }) => name),
+    pids: cluster.nodes.map(({ pid }) => pid),
+    stop: () => cluster.remove(context.profile_dir === undefined ? 'SIGKILL' : 'SIGTERM'),
   };
 }
 
-async function runRounds(context: Context, systems: readonly System[]): Promise<Row[]> {
+async function runRounds(
+  context: Context,
+  generator: TurnGenerator,
+  systems: readonly System[],
+): Promise<Row[]> {
   const { step, scale } = context;
-  const title = ({ clients, in_flight, value_bytes, reads }: Sort): string =>
-    `${reads ? 'reads' : 'writes'} of ${figure(value_bytes)} bytes, ${clients} × ${in_flight}`;
-  // JIT warm-up, which depends on the load.
   for (const load of LOADS) {
-    step(`paxosd, ${title(load)}, unmeasured`);
-    await systems[0]?.run({ ...load, warm_up_ms: 0, measure_ms: scale.compile_ms / COMPILED_WITHIN });
+    step(`${loadCells(load).join(', ')}, warm-up`);
+    for (const system of systems) await generator.turn(system, load, scale.compile_ms / WARM_UP_DIVISOR);
   }
+  context.onLoad();
   const rows: Row[] = LOADS.map((load) => ({ load, rounds: [] }));
-  for (let round = 1; round <= scale.rounds; round++) {
+  for (let round = 1; round <= roundsOf(scale); round++) {
     for (const { load, rounds } of rows) {
-      const results: PeerResult[] = [];
-      for (const system of systems) {
-        step(`${system.name}, ${title(load)}, round ${round}`);
-        results.push(await system.run({ ...load, ...timesOf(scale) }));
-      }
-      rounds.push(results);
+      step(`${loadCells(load).join(', ')}, round ${round}`);
+      const turns = new Map<System, Turn>();
+      for (const system of shuffled(systems)) turns.set(system, await generator.turn(system, load, TURN_MS));
+      rounds.push(turns);
     }
   }
   return rows;
 }
 
-function timesOf({ warm_up_ms, measure_ms }: Scale): Pick<PeerLoad, 'warm_up_ms' | 'measure_ms'> {
-  return { warm_up_ms: warm_up_ms / SHORTER, measure_ms: measure_ms / SHORTER };
+function loadCells({ clients, in_flight, value_bytes, reads }: Load): string[] {
+  const size = value_bytes === LONG_BYTES ? '60 KiB' : `${value_bytes} bytes`;
+  return [`${reads ? 'read' : 'write'}, ${size}`, `${clients} × ${in_flight}`];
 }
 
-function report(rows: readonly Row[], others: readonly Peer[]): Section {
+/** The quotient of two totals over the turns of one system. */
+function per(rounds: readonly Round[], system: System, dividend: TurnTotal, divisor: TurnTotal): number {
+  const average = (field: TurnTotal): number => mean(rounds, (round) => round.get(system)?.[field] ?? 0);
+  return average(dividend) / average(divisor);
+}
+
+type TurnTotal = 'responses' | 'seconds' | 'servers_us' | 'generator_us';
+
+const LOAD_HEADINGS = ['load', 'clients × in flight'];
+
+function tablesOf(rows: readonly Row[], systems: readonly System[]): Table[] {
+  const bySystem = (
+    name: string,
+    unit: string,
+    pick: (rounds: Round[], system: System) => number,
+  ): Table => ({
+    name,
+    headings: [`load (${unit})`, ...LOAD_HEADINGS.slice(1), ...systems.map((system) => system.name)],
+    rows: rows.map(({ load, rounds }) => [
+      ...loadCells(load),
+      ...systems.map((system) => figure(pick(rounds, system))),
+    ]),
+  });
+  const latency_ms = (field: 'p50_us' | 'p99_us') => (rounds: Round[], system: System) =>
+    median(rounds, (round) => round.get(system)?.[field] ?? 0) / 1000;
+  return [
+    {
+      name: 'systems',
+      headings: ['system', 'version and settings', 'reads'],
+      is_text: true,
+      rows: systems.map(({ name, description, reads }) => [name, description, reads]),
+    },
+    rateTable(rows, systems),
+    bySystem('servers', "servers' CPU µs per response", (rounds, system) =>
+      per(rounds, system, 'servers_us', 'responses'),
+    ),
+    bySystem('generator', "generator's CPU µs per response", (rounds, system) =>
+      per(rounds, system, 'generator_us', 'responses'),
+    ),
+    bySystem('p50', 'p50 ms', latency_ms('p50_us')),
+    bySystem('p99', 'p99 ms', latency_ms('p99_us')),
+  ];
+}
+
+function rateTable(rows: readonly Row[], [own, ...others]: readonly System[]): Table {
+  if (own === undefined) throw new RangeError('a comparison needs a system');
+  const rate = (rounds: readonly Round[], system: System): number =>
+    per(rounds, system, 'responses', 'seconds');
   return {
-    title: 'Comparison with other systems',
-    text: [
-      'Three nodes each, every write on a majority of disks before it is acknowledged, reads linearizable. All systems get ' +
-        'each load in turn, in each round. A ratio is that of two turns of one round: the median over the rounds, with ' +
-        'the least and the greatest; above 1, paxosd is faster.',
-      ...others.map(({ name, description }) => `${name}: ${description}.`),
-    ],
-    tables: [ratioTable(rows, others), detailTable(rows, others)],
-  };
-}
-
-function loadCells({ clients, in_flight, value_bytes, reads }: Sort): string[] {
-  return [`${reads ? 'read' : 'write'}, ${figure(value_bytes)} bytes`, `${clients} × ${in_flight}`];
-}
-
-/** Formats the median of a figure for each system, paxosd first. */
-function ofEach({ rounds }: Row, pick: (result: PeerResult) => number): string {
-  const systems = rounds[0]?.length ?? 0;
-  const results = Array.from({ length: systems }, (_, i) => rounds.flatMap((all) => all[i] ?? []));
-  return results.map((each) => figure(median(each, pick))).join(', ');
-}
-
-function ratioTable(rows: readonly Row[], others: readonly Peer[]): Table {
-  const nodes_us = ({ cost }: PeerResult): number => cost.leader + cost.followers + (cost.app ?? 0);
-  return {
-    headings: [
-      'load',
-      'clients × in flight',
-      'responses/s',
-      ...others.map(({ name }) => `÷ ${name}`),
-      `CPU µs per response, all nodes: ${namesOf(others)}`,
-    ],
-    rows: rows.map((row) => [
-      ...loadCells(row.load),
-      figure(median(row.rounds, ([own]) => own?.per_second ?? 0)),
-      ...others.map((_, i) =>
-        over(row.rounds, (all) => (all[0]?.per_second ?? 0) / (all[i + 1]?.per_second ?? 0)),
-      ),
-      ofEach(row, nodes_us),
+    name: 'rates',
+    headings: [...LOAD_HEADINGS, 'responses/s', ...others.map(({ name }) => `÷ ${name}`)],
+    rows: rows.map(({ load, rounds }) => [
+      ...loadCells(load),
+      figure(Math.round(rate(rounds, own))),
+      ...others.map((other) => estimateText(estimate(rounds, (some) => rate(some, own) / rate(some, other)))),
     ]),
   };
-}
-
-function detailTable(rows: readonly Row[], others: readonly Peer[]): Table {
-  return {
-    headings: [
-      namesOf(others),
-      'clients × in flight',
-      'p50 ms',
-      'p99 ms',
-      'CPU µs of the load generator',
-      'errors',
-    ],
-    rows: rows.map((row) => [
-      ...loadCells(row.load),
-      ofEach(row, ({ latency }) => latency.p50_us / 1000),
-      ofEach(row, ({ latency }) => latency.p99_us / 1000),
-      ofEach(row, ({ cost }) => cost.generator),
-      ofEach(row, ({ errors }) => errors),
-    ]),
-  };
-}
-
-function namesOf(others: readonly Peer[]): string {
-  return ['paxosd', ...others.map(({ name }) => name)].join(', ');
 }

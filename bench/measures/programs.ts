@@ -109,6 +109,7 @@ async function measureRow(
 
 function tableOf(rows: readonly Row[], setups: readonly Setup[], field: keyof Cost): Table {
   return {
+    name: field,
     headings: [
       'program',
       'MB',

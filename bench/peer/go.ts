@@ -1,7 +1,9 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { hasCode } from '../../src/common/errors.js';
 import { PROJECT } from '../paths.js';
+import { BenchError } from '../wait.js';
 
 const run = promisify(execFile);
 
@@ -9,31 +11,31 @@ const run = promisify(execFile);
 export interface GoProgram {
   /** The module's directory below `bench/peer`. */
   readonly module: string;
-  /** The package path within the module. */
+  /** The package path within the module, or of one of its tools. */
   readonly package: string;
   /** The dependencies whose versions are reported. */
   readonly about: readonly string[];
 }
 
-export type Built =
-  | { readonly ok: true; readonly path: string; readonly versions: string }
-  | { readonly ok: false; readonly why: string };
-
-/** Builds a program to `path`. Go downloads the dependencies that go.mod pins. */
-export async function buildGo(program: GoProgram, path: string): Promise<Built> {
+/**
+ * Builds a program to `path`, and returns the versions in it. Go downloads the dependencies that go.mod pins.
+ */
+export async function buildGo(program: GoProgram, path: string): Promise<string> {
   const cwd = join(PROJECT, 'bench', 'peer', program.module);
   // Without cgo no C compiler is needed. Without VCS stamping the checkout's owner does not matter.
   const env = { ...process.env, CGO_ENABLED: '0' };
   try {
-    const { stdout: go } = await run('go', ['version']);
+    const { stdout: go } = await run('go', ['version'], { cwd });
     await run('go', ['build', '-buildvcs=false', '-o', path, program.package], { cwd, env });
     const { stdout: modules } = await run('go', ['list', '-m', ...program.about], { cwd });
-    const versions = `${modules.trim().split('\n').join(', ')} (${go.trim().split(' ')[2] ?? 'go'})`;
-    return { ok: true, path, versions };
+    return `${modules.trim().split('\n').join(', ')} (${go.trim().split(' ')[2] ?? 'go'})`;
   } catch (error) {
-    const is_missing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
-    if (is_missing) return { ok: false, why: 'no "go" is on the PATH; install Go' };
-    const text = error instanceof Error && 'stderr' in error ? String(error.stderr) : String(error);
-    return { ok: false, why: text.trim().split('\n').slice(-3).join(' / ') };
+    throw new BenchError(`cannot build ${program.package} in ${cwd}: ${causeOf(error)}`);
   }
+}
+
+function causeOf(error: unknown): string {
+  if (hasCode(error, 'ENOENT')) return 'no "go" is on the PATH; install Go';
+  const text = error instanceof Error && 'stderr' in error ? String(error.stderr) : String(error);
+  return text.trim().split('\n').slice(-3).join(' / ');
 }

@@ -1,43 +1,78 @@
-import type { LatencySummary } from '../../tools/load/histogram.js';
-import type { Context } from '../context.js';
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, mkdirSync, openSync } from 'node:fs';
+import { join } from 'node:path';
+import { endWithBench } from '../children.js';
+import { LOOPBACK } from '../paths.js';
+import { freePorts } from '../ports.js';
 
-/** A closed-loop load on another system. */
-export interface PeerLoad {
-  readonly clients: number;
-  /** Requests in flight per client. */
-  readonly in_flight: number;
-  readonly value_bytes: number;
-  /** Linearizable gets instead of puts. */
-  readonly reads?: boolean;
-  readonly warm_up_ms: number;
-  readonly measure_ms: number;
-}
-
-export interface PeerResult {
-  readonly per_second: number;
-  readonly latency: LatencySummary;
-  readonly errors: number;
-  /** CPU time per request, in microseconds. */
-  readonly cost: {
-    readonly leader: number;
-    /** The sum over all followers. */
-    readonly followers: number;
-    readonly app?: number;
-    readonly generator: number;
-  };
-}
-
-/** A local cluster of another system, with a suitable load generator. */
-export interface Peer {
+/** A running cluster that the load generator can load. */
+export interface System {
   readonly name: string;
-  /** Describes the system and its load generator, for the report. */
+  /** Its versions and settings, for the report. */
   readonly description: string;
-  run(load: PeerLoad): Promise<PeerResult>;
+  /** The guarantee of its reads. */
+  readonly reads: string;
+  readonly protocol: 'paxosd' | 'etcd' | 'nats' | 'zookeeper';
+  /** The client address of each node. */
+  readonly addresses: readonly string[];
+  /** The process of each node. Their descendants belong to the system too. */
+  readonly pids: readonly number[];
   stop(): Promise<void>;
 }
 
-/** Starts the systems that a measurement compares with. */
-export interface PeerStarter {
-  readonly count: number;
-  start(context: Context): Promise<readonly Peer[]>;
+/** Another system, whose programs are ready to run. */
+export interface Peer extends Pick<System, 'name' | 'description' | 'reads' | 'protocol'> {
+  /** Writes the configuration of a node, if it needs one, and returns its command. */
+  command(node: PeerNode, all: readonly PeerNode[]): [program: string, ...words: string[]];
+}
+
+export interface PeerNode {
+  readonly index: number;
+  /** An empty directory. */
+  readonly directory: string;
+  readonly client_port: number;
+  readonly peer_port: number;
+  /** Only ZooKeeper has a separate port for elections. */
+  readonly election_port: number;
+}
+
+const NODES = 3;
+
+export function addressOf(port: number): string {
+  return `${LOOPBACK}:${port}`;
+}
+
+/** Starts three nodes with their data and logs in `directory`. It does not wait until they are ready. */
+export async function startPeer(peer: Peer, directory: string): Promise<System> {
+  const [first_port = 0] = await freePorts(3 * NODES);
+  const nodes = Array.from({ length: NODES }, (_, index) => ({
+    index,
+    directory: join(directory, `node-${index}`),
+    client_port: first_port + index,
+    peer_port: first_port + NODES + index,
+    election_port: first_port + 2 * NODES + index,
+  }));
+  const children = nodes.map((node) => {
+    mkdirSync(node.directory, { recursive: true });
+    const [program, ...words] = peer.command(node, nodes);
+    const log = openSync(`${node.directory}.log`, 'a');
+    const env = { PATH: process.env['PATH'], HOME: directory };
+    // The servers in `raft` exit when their standard input closes.
+    const child = spawn(program, words, { stdio: ['pipe', log, log], env });
+    closeSync(log);
+    return endWithBench(child);
+  });
+  return {
+    ...peer,
+    addresses: nodes.map(({ client_port }) => addressOf(client_port)),
+    pids: children.map(({ pid = 0 }) => pid),
+    stop: async () => {
+      await Promise.all(children.map(kill));
+    },
+  };
+}
+
+async function kill(child: ChildProcess): Promise<void> {
+  if (child.kill('SIGKILL')) await once(child, 'exit');
 }

@@ -9,7 +9,6 @@ import { expect } from 'chai';
 import { BenchCluster } from '../../../bench/cluster.js';
 import { Generator } from '../../../bench/generator.js';
 import { PAXOSD } from '../../../bench/paths.js';
-import { startEtcd } from '../../../bench/peer/etcd.js';
 import { SILENT } from '../../../bench/progress.js';
 import { runBench, type BenchOptions } from '../../../bench/run.js';
 import { TINY } from '../../../bench/scale.js';
@@ -257,16 +256,11 @@ describe('bench', function () {
     expect(error)
       .to.be.an('error')
       .with.property('message')
-      .that.matches(/"fast"; valid names are peers, failover, /);
+      .that.matches(/"fast"; valid names are peers, first-write, /);
   });
 
-  it('reports that etcd is not installed', async () => {
-    const { PATH } = process.env;
-    process.env['PATH'] = directory();
-    try {
-      expect(await startEtcd(directory())).to.match(/no etcd is on the PATH; install it/);
-    } finally {
-      process.env['PATH'] = PATH;
-    }
+  itSlow('reports the time to the first write of a new cluster', async () => {
+    const text = await report({ only: ['first-write'] });
+    expect(text).to.match(/^\| paxosd [\d.]+ (\| [\d.]*[1-9][^|]*){2}\|$/m);
   });
 });

@@ -1,25 +1,23 @@
 import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { Generator } from '../../../bench/generator.js';
-import type { PeerName } from '../../../bench/peer/peers.js';
-import { DRAGONBOAT, HASHICORP, RaftPeer, type RaftLibrary } from '../../../bench/peer/raft.js';
+import { LOADS } from '../../../bench/measures/peers.js';
+import { PEER_NAMES, preparePeer, ZOOKEEPER_JAR, type PeerName } from '../../../bench/peer/peers.js';
 import { SILENT } from '../../../bench/progress.js';
 import { runBench } from '../../../bench/run.js';
 import { TINY } from '../../../bench/scale.js';
 import { EVERY, itSlow } from '../../support/depth.js';
 import { isOnPath, PROJECT } from '../../support/process.js';
-import { describeUnless, lacks } from '../../support/skipping.js';
+import { describeUnless, lacks, skipIf } from '../../support/skipping.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
+import { tables } from '../docs/markdown.js';
 
-/** Checks that the Go servers with which the benchmark compares paxosd build and respond. */
+/** Checks that the systems with which the benchmark compares paxosd build and respond. */
 
 /** A first build compiles the libraries, too. */
 const BUILD_TIMEOUT_MS = 400_000;
-
-/** Five loads of small values, two each of larger ones, and as many reads. */
-const LOADS = 18;
 
 /** Without Go, the tests that need it are skipped. */
 const HAS_GO = isOnPath('go');
@@ -39,33 +37,13 @@ describe('benchmark peers', function () {
   this.timeout(BUILD_TIMEOUT_MS);
   const directory = useTempDirectory();
 
-  /** Runs `use` with the servers of a library, and stops them afterwards. */
-  async function withPeer(
-    library: RaftLibrary,
-    use: (peer: RaftPeer | string) => void | Promise<void>,
-  ): Promise<void> {
-    const generator = new Generator();
-    try {
-      const peer = await RaftPeer.start(library, directory(), { scale: TINY, generator });
-      try {
-        await use(peer);
-      } finally {
-        if (typeof peer !== 'string') await peer.stop();
-      }
-    } finally {
-      await generator.end();
-    }
-  }
-
-  it('report that Go is not installed', async () => {
+  it('report a missing program with its remedy', async () => {
     const { PATH } = process.env;
     process.env['PATH'] = directory();
     try {
-      await withPeer(DRAGONBOAT, (missing) => {
-        expect(missing).to.match(
-          /^--peer dragonboat: .* no "go" is on the PATH; install Go\. Skipping it\.$/,
-        );
-      });
+      const failureOf = (name: PeerName): Promise<unknown> => preparePeer(name, directory()).catch(String);
+      expect(await failureOf('etcd')).to.match(/cannot build .*etcd.*: no "go" is on the PATH; install Go$/);
+      expect(await failureOf('zookeeper')).to.match(/ZooKeeper needs java .* libzookeeper-java$/);
     } finally {
       process.env['PATH'] = PATH;
     }
@@ -86,12 +64,12 @@ describe('benchmark peers', function () {
 
   it('are required for --only peers', async () => {
     const error = await bench(['peers']).catch((reason: unknown) => reason);
-    expect(String(error)).to.match(/--only peers: requires --peer with some of dragonboat, /);
+    expect(String(error)).to.match(/--only peers: requires --peer with some of etcd, /);
   });
 
   describeUnless(lacks('go', HAS_GO))('in Go', () => {
     it('are formatted with gofmt', () => {
-      for (const module of ['raft', 'etcd']) expect(tool('gofmt', ['-l', '.'], module)).to.equal('');
+      for (const module of ['raft', 'load']) expect(tool('gofmt', ['-l', '.'], module)).to.equal('');
     });
 
     it('pass their unit tests', () => {
@@ -101,38 +79,21 @@ describe('benchmark peers', function () {
     // This compiles all dependencies of the libraries.
     if (EVERY) {
       it('pass go vet', () => {
-        for (const module of ['raft', 'etcd']) tool('go', ['vet', './...'], module);
+        for (const module of ['raft', 'load']) tool('go', ['vet', './...'], module);
       });
     }
 
-    itSlow('appear in the report with a ratio for every load', async () => {
-      const text = await readFile(await bench(['peers'], 'dragonboat'), 'utf8');
-      expect(text.match(/^dragonboat: github\.com\/lni\/dragonboat\/v4 v4\.\d/gm)).to.have.length(1);
-      const loads = [...text.matchAll(/^\| (?:write|read), [\d,]+ bytes \| \d+ × \d+ \| (.*) \|$/gm)].map(
-        ([, cells]) => (cells ?? '').split(' | '),
-      );
-      const [ratios, details] = [loads.slice(0, LOADS), loads.slice(LOADS)];
-      for (const cells of ratios) {
-        // On a busy machine a load may have no response within so short a time.
-        expect(cells.join(' | ')).to.match(/^[\d,.]+ \| (?:[\d,.]+|∞|NaN) \| [\d,.]+, [\d,.]+$/);
-      }
-      expect(details.map((cells) => cells.at(-1))).to.deep.equal(Array.from({ length: LOADS }, () => '0, 0'));
-    });
-
-    for (const library of [DRAGONBOAT, HASHICORP]) {
-      itSlow(`serve writes and reads: ${library.name}`, () =>
-        withPeer(library, async (peer) => {
-          if (typeof peer === 'string') throw new Error(peer);
-          expect(peer.description).to.match(/^github\.com\/\S+ v\d\S+.* \(go1\.\d+/);
-          for (const reads of [false, true]) {
-            const load = { clients: 4, in_flight: 8, value_bytes: 1024, warm_up_ms: 0, measure_ms: 300 };
-            const { errors, per_second, cost } = await peer.run({ ...load, reads });
-            expect(errors).to.equal(0);
-            expect(per_second).to.be.above(0);
-            expect(cost).to.have.all.keys('leader', 'followers', 'generator');
-          }
-        }),
-      );
+    for (const name of PEER_NAMES) {
+      itSlow(`serve every load, and appear in the report: ${name}`, async function () {
+        const is_missing = name === 'zookeeper' && !existsSync(ZOOKEEPER_JAR);
+        skipIf(this, is_missing ? 'this needs libzookeeper-java' : undefined);
+        const text = await readFile(await bench(['peers'], name), 'utf8');
+        const [, , systems = [], rates = [], servers = []] = tables(text).map((table) => table.slice(2));
+        expect(systems[0]?.[1]).to.include('--app-on all');
+        expect(systems[1]?.[1]).to.match(/\d\.\d+\.\d/);
+        expect([rates.length, servers.length]).to.deep.equal([LOADS.length, LOADS.length]);
+        for (const cells of [...rates, ...servers]) expect(cells.slice(2).join()).to.match(/^[\d,.]+$/);
+      });
     }
   });
 });

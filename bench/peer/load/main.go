@@ -1,0 +1,197 @@
+// A closed-loop load generator for every system in the comparison. Each line of input is a turn, and each
+// line of output its result. The clients stay connected between turns, so that turns can be short.
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// A turn loads one cluster for Ms milliseconds, and then waits for the open requests.
+type turn struct {
+	Protocol   string   `json:"protocol"`
+	Addresses  []string `json:"addresses"`
+	Clients    int      `json:"clients"`
+	InFlight   int      `json:"in_flight"`
+	Reads      bool     `json:"reads"`
+	ValueBytes int      `json:"value_bytes"`
+	Ms         int      `json:"ms"`
+}
+
+type result struct {
+	Responses int     `json:"responses"`
+	Seconds   float64 `json:"seconds"`
+	P50Us     int64   `json:"p50_us"`
+	P99Us     int64   `json:"p99_us"`
+	Error     string  `json:"error,omitempty"`
+}
+
+// A job is one client's share of a turn. It sends inFlight requests even if end has passed.
+type job struct {
+	key      string
+	value    string
+	reads    bool
+	inFlight int
+	end      time.Time
+}
+
+// A client has one connection, to the leader.
+type client interface {
+	// run returns the latency of every request. A read that returns another value than the job's fails.
+	run(job) ([]time.Duration, error)
+	close()
+}
+
+type protocol struct {
+	// leads reports whether the node with this index and address is the leader.
+	leads func(index int, address string) bool
+	open  func(address string) (client, error)
+}
+
+var protocols = map[string]protocol{
+	"paxosd":    {paxosdLeads, openPaxosd},
+	"etcd":      {etcdLeads, openEtcd},
+	"nats":      {natsLeads, openNats},
+	"zookeeper": {zooKeeperLeads, openZooKeeper},
+}
+
+const (
+	leaderTimeout  = 60 * time.Second
+	probeTimeout   = 2 * time.Second
+	requestTimeout = 15 * time.Second
+)
+
+var errWrongValue = errors.New("a response has another value than was written")
+
+// A pool holds the connections to one cluster, and the keys that they have created.
+type pool struct {
+	leader  string
+	clients []client
+	created map[string]bool
+}
+
+func newPool(t turn) (*pool, error) {
+	for end := time.Now().Add(leaderTimeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		for index, address := range t.Addresses {
+			if protocols[t.Protocol].leads(index, address) {
+				return &pool{leader: address, created: map[string]bool{}}, nil
+			}
+		}
+	}
+	return nil, fmt.Errorf("none of %v became the leader within %v", t.Addresses, leaderTimeout)
+}
+
+// prepare connects the clients and creates their keys, outside the measured time.
+func (p *pool) prepare(t turn) ([]job, error) {
+	value := strings.Repeat("v", t.ValueBytes)
+	jobs := make([]job, t.Clients)
+	for i := range jobs {
+		if i == len(p.clients) {
+			opened, err := protocols[t.Protocol].open(p.leader)
+			if err != nil {
+				return nil, err
+			}
+			p.clients = append(p.clients, opened)
+		}
+		key := fmt.Sprintf("k%d-%d", t.ValueBytes, i)
+		if !p.created[key] {
+			if _, err := p.clients[i].run(job{key: key, value: value, inFlight: 1}); err != nil {
+				return nil, err
+			}
+			p.created[key] = true
+		}
+		jobs[i] = job{key: key, value: value, reads: t.Reads, inFlight: t.InFlight}
+	}
+	return jobs, nil
+}
+
+func (p *pool) run(t turn) (result, error) {
+	jobs, err := p.prepare(t)
+	if err != nil {
+		return result{}, err
+	}
+	start := time.Now()
+	latencies, err := concurrently(t.Clients, func(i int) ([]time.Duration, error) {
+		jobs[i].end = start.Add(time.Duration(t.Ms) * time.Millisecond)
+		return p.clients[i].run(jobs[i])
+	})
+	seconds := time.Since(start).Seconds()
+	if err != nil {
+		return result{}, err
+	}
+	slices.Sort(latencies)
+	percentile := func(p int) int64 { return latencies[p*len(latencies)/100].Microseconds() }
+	return result{Responses: len(latencies), Seconds: seconds, P50Us: percentile(50), P99Us: percentile(99)}, nil
+}
+
+// concurrently joins the latencies of count calls of run, and returns the first error.
+func concurrently(count int, run func(int) ([]time.Duration, error)) (all []time.Duration, first error) {
+	var running sync.WaitGroup
+	var lock sync.Mutex
+	for i := range count {
+		running.Add(1)
+		go func() {
+			defer running.Done()
+			latencies, err := run(i)
+			lock.Lock()
+			defer lock.Unlock()
+			all = append(all, latencies...)
+			if first == nil {
+				first = err
+			}
+		}()
+	}
+	running.Wait()
+	return all, first
+}
+
+// pools is indexed by the first address of each cluster.
+var pools = map[string]*pool{}
+
+// take runs a turn. After an error it disconnects, so that the next turn looks for the leader again.
+func take(t turn) (result, error) {
+	if _, ok := protocols[t.Protocol]; !ok || len(t.Addresses) == 0 || t.Clients < 1 || t.InFlight < 1 {
+		return result{}, fmt.Errorf("a turn needs a known protocol, addresses, clients and in_flight: %+v", t)
+	}
+	name := t.Addresses[0]
+	if pools[name] == nil {
+		created, err := newPool(t)
+		if err != nil {
+			return result{}, err
+		}
+		pools[name] = created
+	}
+	measured, err := pools[name].run(t)
+	if err != nil {
+		for _, c := range pools[name].clients {
+			c.close()
+		}
+		delete(pools, name)
+	}
+	return measured, err
+}
+
+func main() {
+	output := json.NewEncoder(os.Stdout)
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		var t turn
+		var measured result
+		err := json.Unmarshal(lines.Bytes(), &t)
+		if err == nil {
+			measured, err = take(t)
+		}
+		if err != nil {
+			measured.Error = err.Error()
+		}
+		if output.Encode(measured) != nil {
+			return
+		}
+	}
+}

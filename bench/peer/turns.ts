@@ -1,0 +1,95 @@
+import { spawn, type ChildProcessByStdio } from 'node:child_process';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import type { Readable, Writable } from 'node:stream';
+import { endWithBench } from '../children.js';
+import { cpu_us, descendants } from '../proc.js';
+import { BenchError, pause } from '../wait.js';
+import { buildGo } from './go.js';
+import type { System } from './peer.js';
+
+/** A closed-loop load. Each client has one connection and one key. */
+export interface Load {
+  readonly clients: number;
+  /** Requests in flight per client. */
+  readonly in_flight: number;
+  readonly value_bytes: number;
+  readonly reads: boolean;
+}
+
+/** A line of the generator's output. */
+interface Output {
+  readonly responses: number;
+  readonly seconds: number;
+  readonly p50_us: number;
+  readonly p99_us: number;
+  readonly error?: string;
+}
+
+export interface Turn extends Output {
+  /** The CPU time of all nodes and their applications. */
+  readonly servers_us: number;
+  readonly generator_us: number;
+}
+
+const CLIENTS = ['go.etcd.io/etcd/client/v3', 'github.com/nats-io/nats.go', 'github.com/go-zookeeper/zk'];
+
+/** Followers apply the last writes after the responses. That work counts, and must not slow the next system. */
+const SETTLE_MS = 50;
+
+/** A run is abandoned after this many failed turns of one system. */
+const MAX_FAILURES = 5;
+
+/** Controls the load generator in `bench/peer/load`, which serves all systems of a comparison. */
+export class TurnGenerator {
+  /** Failed turns are repeated, and reported. */
+  readonly failures: { readonly system: string; readonly error: string }[] = [];
+  readonly #lines: AsyncIterator<string, undefined>;
+
+  private constructor(
+    private readonly child: ChildProcessByStdio<Writable, Readable, null>,
+    /** The versions of its client libraries. */
+    readonly versions: string,
+  ) {
+    this.#lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  }
+
+  static async start(directory: string): Promise<TurnGenerator> {
+    const program = join(directory, 'load');
+    const versions = await buildGo({ module: 'load', package: '.', about: CLIENTS }, program);
+    return new TurnGenerator(endWithBench(spawn(program, { stdio: ['pipe', 'pipe', 'inherit'] })), versions);
+  }
+
+  /** Loads a system for `ms`. The first turn of a load also connects, so its CPU time is too high. */
+  async turn(system: System, load: Load, ms: number): Promise<Turn> {
+    const { name, protocol, addresses } = system;
+    const servers = descendants(system.pids);
+    const serversCpu_us = (): number => servers.reduce((sum, pid) => sum + cpu_us(pid), 0);
+    const generatorCpu_us = (): number => cpu_us(this.child.pid ?? 0);
+    const before = { servers_us: serversCpu_us(), generator_us: generatorCpu_us() };
+    this.child.stdin.write(`${JSON.stringify({ protocol, addresses, ...load, ms: Math.round(ms) })}\n`);
+    const { value: line } = await this.#lines.next();
+    if (line === undefined) throw new BenchError('the load generator has exited');
+    const output = JSON.parse(line) as Output;
+    if (output.error !== undefined) {
+      this.#recordFailure(name, output.error);
+      return this.turn(system, load, ms);
+    }
+    await pause(SETTLE_MS);
+    return {
+      ...output,
+      servers_us: serversCpu_us() - before.servers_us,
+      generator_us: generatorCpu_us() - before.generator_us,
+    };
+  }
+
+  #recordFailure(system: string, error: string): void {
+    this.failures.push({ system, error });
+    if (this.failures.filter((failure) => failure.system === system).length < MAX_FAILURES) return;
+    throw new BenchError(`${MAX_FAILURES} turns of ${system} have failed, the last with: ${error}`);
+  }
+
+  stop(): void {
+    this.child.kill('SIGKILL');
+  }
+}
