@@ -35,7 +35,7 @@ const TURN_MS = 300;
 const ROUNDS_DIVISOR = 3;
 
 /** The loads share most code, so the JIT warm-up of each is shorter by this factor. */
-const WARM_UP_DIVISOR = 8;
+const WARM_UP_DIVISOR = 4;
 
 /** One turn of each system. */
 type Round = ReadonlyMap<System, Turn>;
@@ -89,6 +89,7 @@ async function startOwn(context: Context, checkout: Checkout): Promise<System> {
     description: `paxosd ${releaseOf(checkout)} (Node.js ${process.versions.node}), \`--app kvapp --app-on all\``,
     reads: LINEARIZABLE,
     protocol: 'paxosd',
+    has_jit: true,
     addresses: cluster.nodes.map(({ name }) => name),
     pids: cluster.nodes.map(({ pid }) => pid),
     stop: () => cluster.remove(context.profile_dir === undefined ? 'SIGKILL' : 'SIGTERM'),
@@ -103,7 +104,13 @@ async function runRounds(
   const { step, scale } = context;
   for (const load of LOADS) {
     step(`${loadCells(load).join(', ')}, warm-up`);
-    for (const system of systems) await generator.turn(system, load, scale.compile_ms / WARM_UP_DIVISOR);
+    for (const system of systems) {
+      await generator.turn(
+        system,
+        load,
+        system.has_jit === true ? scale.compile_ms / WARM_UP_DIVISOR : TURN_MS,
+      );
+    }
   }
   context.onLoad();
   const rows: Row[] = LOADS.map((load) => ({ load, rounds: [] }));

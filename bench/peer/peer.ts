@@ -14,6 +14,8 @@ export interface System {
   /** The guarantee of its reads. */
   readonly reads: string;
   readonly protocol: 'paxosd' | 'etcd' | 'nats' | 'zookeeper';
+  /** Whether its runtime compiles while it runs, and needs a long warm-up. */
+  readonly has_jit?: boolean;
   /** The client address of each node. */
   readonly addresses: readonly string[];
   /** The process of each node. Their descendants belong to the system too. */
@@ -22,7 +24,7 @@ export interface System {
 }
 
 /** Another system, whose programs are ready to run. */
-export interface Peer extends Pick<System, 'name' | 'description' | 'reads' | 'protocol'> {
+export interface Peer extends Pick<System, 'name' | 'description' | 'reads' | 'protocol' | 'has_jit'> {
   /** Writes the configuration of a node, if it needs one, and returns its command. */
   command(node: PeerNode, all: readonly PeerNode[]): [program: string, ...words: string[]];
 }

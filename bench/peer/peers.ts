@@ -1,6 +1,6 @@
 /** The systems that `--peer` names. Each runs three nodes, and flushes a write before it acknowledges it. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, realpathSync, writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LOOPBACK } from '../paths.js';
 import { BenchError } from '../wait.js';
@@ -85,7 +85,7 @@ async function nats(directory: string): Promise<Peer> {
   };
 }
 
-/** Debian's link to the current version. Its manifest names the other libraries. */
+/** Debian's library. Its manifest names the other libraries. */
 export const ZOOKEEPER_JAR = '/usr/share/java/zookeeper.jar';
 
 function zookeeper(): Peer {
@@ -95,12 +95,18 @@ function zookeeper(): Peer {
       `ZooKeeper needs java and ${ZOOKEEPER_JAR}; install Debian's default-jre-headless and libzookeeper-java`,
     );
   }
-  const version = /\d[\d.]*\d/.exec(realpathSync(ZOOKEEPER_JAR))?.[0] ?? 'of an unknown version';
+  const { stdout } = spawnSync('java', [
+    '-cp',
+    ZOOKEEPER_JAR,
+    'org.apache.zookeeper.version.VersionInfoMain',
+  ]);
+  const version = /version (\S+)/.exec(String(stdout))?.[1] ?? 'of an unknown version';
   return {
     name: 'ZooKeeper',
     description: `ZooKeeper ${version} (${java.stdout.split(' ', 2).join(' ')})`,
     reads: '**weaker:** `sync` and `get` at the leader, without a quorum',
     protocol: 'zookeeper',
+    has_jit: true,
     command: (node, all) => {
       const settings = [
         'tickTime=2000',

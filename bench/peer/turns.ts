@@ -72,7 +72,7 @@ export class TurnGenerator {
     if (line === undefined) throw new BenchError('the load generator has exited');
     const output = JSON.parse(line) as Output;
     if (output.error !== undefined) {
-      this.#recordFailure(name, output.error);
+      this.#recordFailure(name, output.error.trim());
       return this.turn(system, load, ms);
     }
     await pause(SETTLE_MS);
