@@ -142,7 +142,7 @@ function requireKnown(options: BenchOptions): void {
 }
 
 function publish(page: string, { name }: Measure, section: Section, { command }: BenchOptions): void {
-  const source = `Measured at commit ${commit()} by \`${command}\`.`;
+  const source = `Measured by \`${command}\`, at commit ${commit()}.`;
   writeFileSync(page, withTables(readFileSync(page, 'utf8'), name, section, source));
 }
 

@@ -32,7 +32,7 @@ export const LOADS: readonly Load[] = [
 const TURN_MS = 300;
 
 /** A round with all systems takes half a minute, so there are fewer rounds than with two. */
-const ROUNDS_DIVISOR = 3;
+const ROUNDS_DIVISOR = 4;
 
 /** The loads share most code, so the JIT warm-up of each is shorter by this factor. */
 const WARM_UP_DIVISOR = 4;

@@ -1,17 +1,19 @@
 import { expect } from 'chai';
-import { readText, section, tableRows } from './markdown.js';
+import { readText, section, tables } from './markdown.js';
 
 const readme = readText('README.md');
 
 describe('README.md', () => {
   it('repeats figures of the performance page', () => {
     const page = readText('docs/design/performance.md');
-    // The README omits the ranges and the CPU column.
-    const measured = tableRows(section(page, '### Comparison with other systems')).map((row) =>
-      row.slice(0, -1).map((cell) => cell.replace(/ \(.*\)$/, '')),
+    const [[headings = [], , ...rows] = []] = tables(section(page, '### Comparison with other systems'));
+    const [[quoted_headings = [], , ...quoted] = []] = tables(section(readme, '## Performance'));
+    // The README omits the intervals, and some rows and columns.
+    const columns = quoted_headings.map((heading) =>
+      headings.findIndex((other) => other.toLowerCase() === heading.toLowerCase()),
     );
-    const quoted = tableRows(readme).filter(([load = '']) => /^(write|read), /.test(load));
-    expect(quoted).to.have.length(3);
+    const measured = rows.map((row) => columns.map((column) => row[column]?.replace(/ ± .*/, '')));
+    expect(quoted).to.have.length.above(2);
     expect(measured).to.include.deep.members(quoted);
   });
 });
