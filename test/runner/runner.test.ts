@@ -13,7 +13,14 @@ describe('the test runner', () => {
   });
 
   it('has no directory at the top of test except the mirrors of src, the groups and its own', () => {
-    const allowed = [...readdirSync(`${PROJECT}src`), ...GROUPS, 'runner', 'support', 'README.md'];
+    const allowed = [
+      ...readdirSync(`${PROJECT}src`),
+      ...GROUPS,
+      'runner',
+      'support',
+      'README.md',
+      'testing.md',
+    ];
     expect(readdirSync(`${PROJECT}test`).filter((name) => !allowed.includes(name))).to.deep.equal([]);
   });
 
