@@ -45,6 +45,10 @@ const TESTS: Readonly<Record<string, Entry>> = {
     summary: 'Run a real cluster with an application under faults and load.',
     load: () => import('../system/soak/seeded.js'),
   },
+  'soak-app': {
+    summary: 'Run a slow application under overload, faults and upgrades.',
+    load: () => import('../system/soak/app/seeded.js'),
+  },
   'soak-keep': {
     summary: 'Run a replicated program under faults and full write load.',
     load: () => import('../system/soak/keep/seeded.js'),

@@ -72,6 +72,8 @@ export class TestNode extends NodeHost implements Place {
   readonly within: readonly string[];
   /** The `paxosd` script that its next start runs; compatibility tests set that of an earlier release. */
   script: string = PAXOSD;
+  /** Flags of this node alone, for its next starts. */
+  own_flags: readonly string[] = [];
   readonly #flags: readonly string[];
   readonly #env: NodeJS.ProcessEnv;
   readonly #cwd: string;
@@ -111,6 +113,7 @@ export class TestNode extends NodeHost implements Place {
       this.directory,
       ...http,
       ...this.#flags,
+      ...this.own_flags,
       ...flags,
     ];
     return this.spawn([...prefix, ...start], { env: this.#env, cwd: this.#cwd });

@@ -1,0 +1,88 @@
+/**
+ * The application of the soak test: a slow key-value store that also takes orders, and counts units of work.
+ * Its first argument is its release. An order records the release, so a replay by another one changes the state.
+ */
+import { createHash } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { runApp, type TimedRequest } from '../../../../clients/typescript/index.js';
+import type { StoredOrder } from './ledger.js';
+
+/** The capacity is therefore below 100 writes per second. */
+const WRITE_MS = 10;
+const SAVE_MS = 300;
+const LOAD_MS = 500;
+
+export type Request =
+  | { readonly op: 'put'; readonly key: string; readonly value: string }
+  | { readonly op: 'get'; readonly key: string }
+  | { readonly op: 'order'; readonly id: string }
+  | { readonly op: 'forget'; readonly ids: readonly string[] }
+  | { readonly op: 'work'; readonly padding: string }
+  | { readonly op: 'orders' | 'work-done' | 'digest' };
+
+interface State {
+  readonly values: Record<string, string>;
+  readonly orders: Record<string, StoredOrder>;
+  work_done: number;
+}
+
+const release = process.argv[2]!;
+let state: State = { values: {}, orders: {}, work_done: 0 };
+
+/** Blocks the process, but leaves the CPU to the nodes. */
+function block(duration_ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, duration_ms);
+}
+
+function read(text: string): string {
+  const request = JSON.parse(text) as Request;
+  if (request.op === 'orders') return JSON.stringify(state.orders);
+  if (request.op === 'work-done') return String(state.work_done);
+  if (request.op !== 'get') return createHash('sha256').update(JSON.stringify(state)).digest('hex');
+  const value = state.values[request.key];
+  return JSON.stringify(value === undefined ? { ok: false, error: 'not found' } : { ok: true, value });
+}
+
+function handle(text: string, { call }: TimedRequest): string {
+  block(WRITE_MS);
+  const request = JSON.parse(text) as Request;
+  switch (request.op) {
+    case 'put':
+      state.values[request.key] = request.value;
+      return JSON.stringify({ ok: true, value: request.value });
+    case 'order':
+      state.orders[request.id] = { release, outcomes: [] };
+      call('notify', request.id);
+      call('charge', request.id);
+      return release;
+    case 'forget':
+      for (const id of request.ids) Reflect.deleteProperty(state.orders, id);
+      return '';
+    case 'work':
+      state.work_done++;
+      return String(state.work_done);
+    case 'get':
+    case 'orders':
+    case 'work-done':
+    case 'digest':
+      return read(text);
+  }
+}
+
+function later(id: string, { called, outcome }: TimedRequest): void {
+  // An outcome without its order creates one, which the audit then reports.
+  state.orders[id] ??= { release: 'none', outcomes: [] };
+  state.orders[id].outcomes.push({ name: called, outcome });
+}
+
+function save(path: string): void {
+  block(SAVE_MS);
+  writeFileSync(path, JSON.stringify(state));
+}
+
+function load(path: string): void {
+  block(LOAD_MS);
+  state = JSON.parse(readFileSync(path, 'utf8')) as State;
+}
+
+await runApp(handle, { read, later, state: { save, load } });

@@ -1,0 +1,216 @@
+/** Runs a slow application through overload, faults and upgrades (test/testing.md, "Soak test with versions"). */
+import { mkdir } from 'node:fs/promises';
+import { loadavg } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Client } from '../../../../clients/typescript/index.js';
+import { Cluster } from '../../../support/cluster.js';
+import { SeededRandom } from '../../../support/random.js';
+import { must } from '../../../support/violation.js';
+import { checkedOperations, expectLinearizable } from '../../faults/support/history.js';
+import { Load } from '../../faults/support/load.js';
+import type { Report } from '../keep/report.js';
+import { lane, World } from '../nemesis.js';
+import { PROCESS_FAULTS } from '../process-faults.js';
+import { hasStrace } from '../soak.js';
+import { compareThirds, type Reading } from '../steady/levels.js';
+import { MachineReader } from '../steady/readings.js';
+import { oneOffBackupOf, readRestored, takeOneOffBackup } from './backups.js';
+import { CallService } from './call-service.js';
+import { Operator } from './operator.js';
+import { read, Traffic } from './traffic.js';
+
+export interface Options {
+  readonly minutes: number;
+  readonly upgradeFrom?: string;
+}
+
+const PERIOD_MS = 60_000;
+
+/** The rest of the run has no faults and no restarts, which would hide a leak. */
+const FAULT_SHARE = 0.75;
+
+/** The shares of the periods of faults that have a burst, and a new release of the application. */
+const BURST_PROBABILITY = 0.4;
+const ROLLOUT_PROBABILITY = 0.5;
+
+const READINGS_PER_PERIOD = 6;
+const CHECKED_LOAD = { clients: 6, keys: 8, pace_ms: 200 };
+const FLAGS = ['--app-on', 'all', '--snapshot-log-bytes', String(1024 * 1024)];
+
+/** Three times the default of `--backup-every`. By then the continuous backup must have the last write. */
+const MAX_BACKUP_LAG_MS = 30_000;
+
+class Soak {
+  readonly #world: World;
+  readonly #operator: Operator;
+  readonly #traffic: Traffic;
+  /** The last one reads all keys at the end of a period. */
+  readonly #clients: Client[];
+  readonly #continuous_backup: string;
+  #periods = 0;
+  #faults = 0;
+  #previous_load: Load | undefined;
+
+  constructor(
+    private readonly cluster: Cluster,
+    service: CallService,
+    private readonly random: SeededRandom,
+    private readonly report: Report,
+  ) {
+    this.#world = new World(cluster, hasStrace());
+    this.#continuous_backup = join(cluster.directory, 'continuous-backup');
+    this.#operator = new Operator(this.#world, report, this.#continuous_backup);
+    this.#traffic = new Traffic(cluster, service);
+    this.#clients = Array.from({ length: CHECKED_LOAD.clients + 1 }, () => cluster.client());
+  }
+
+  async run({ minutes, upgradeFrom }: Options, signal: AbortSignal): Promise<void> {
+    await this.#start(upgradeFrom);
+    const began_ms = performance.now();
+    const isBefore = (share: number): boolean =>
+      !signal.aborted && performance.now() < began_ms + share * minutes * 60_000;
+
+    await this.#period('no faults', () => pause(PERIOD_MS / 2));
+    if (upgradeFrom !== undefined) {
+      await this.#period('upgrade of paxosd', () => this.#operator.upgradePaxosd());
+    }
+    while (isBefore(FAULT_SHARE)) await this.#periodOfFaults();
+    const work_before_backup = Number(await read(this.#clients[0]!, 'work-done'));
+    await this.#period('one-off backup', () => takeOneOffBackup(this.cluster));
+    await this.#checkLevels(() => isBefore(1));
+    await this.#checkBackups(work_before_backup);
+    this.report.print(`totals: ${JSON.stringify(this.#totals())}`);
+  }
+
+  endFaults(): void {
+    this.#world.end();
+  }
+
+  async #start(upgrade_from: string | undefined): Promise<void> {
+    await mkdir(this.#continuous_backup);
+    for (const node of this.cluster.nodes) {
+      if (upgrade_from !== undefined) node.script = join(upgrade_from, 'dist/src/cli/paxosd.js');
+      this.#operator.install(node);
+    }
+    await this.cluster.start();
+    await this.#operator.untilHealthy();
+  }
+
+  /** Runs `action` under load, and then checks the healed cluster. */
+  async #period(name: string, action: () => Promise<unknown>): Promise<void> {
+    const number = ++this.#periods;
+    this.report.print(`period ${number}: ${name}`);
+    const load = new Load({
+      ...CHECKED_LOAD,
+      client: (i) => this.#clients[i]!,
+      key_prefix: `${number}/`,
+      seed: this.random.seed + (number << 8),
+    });
+    const end = new AbortController();
+    const actAndHeal = async (): Promise<void> => {
+      await action();
+      await this.#operator.untilHealthy();
+    };
+    await Promise.all([this.#traffic.sendUntil(end.signal), actAndHeal().finally(() => end.abort())]);
+    await load.stop();
+
+    this.#world.expectNoDeaths();
+    for (const problem of await this.#traffic.audit()) this.report.violation(problem);
+    // The keys of the previous period must have survived this one.
+    for (const one of [this.#previous_load ?? [], load].flat()) {
+      await one.readAll();
+      await expectLinearizable(one.history);
+    }
+    this.#previous_load = load;
+    this.report.print(`  ${load.acknowledged.length} checked responses, load average ${loadavg()[0]}`);
+  }
+
+  async #periodOfFaults(): Promise<void> {
+    const { random } = this;
+    const actions = new Map([['faults', () => this.#injectFaults()]]);
+    if (random.chance(BURST_PROBABILITY)) actions.set('burst', () => this.#traffic.burst());
+    if (random.chance(ROLLOUT_PROBABILITY)) {
+      const is_installed_first = random.chance(0.5);
+      const name = is_installed_first ? 'rollout of installed files' : 'rollout node by node';
+      actions.set(name, () => this.#operator.upgradeApplication(is_installed_first));
+    }
+    const runAll = (): Promise<unknown> => Promise.all([...actions.values()].map((action) => action()));
+    await this.#period([...actions.keys()].join(', '), runAll);
+  }
+
+  async #injectFaults(): Promise<void> {
+    this.#world.begin();
+    const timer = setTimeout(() => this.#world.end(), PERIOD_MS);
+    const random = new SeededRandom(this.random.seed + this.#periods);
+    await lane(this.#world, PROCESS_FAULTS, random, () => false).finally(() => clearTimeout(timer));
+    for (const count of this.#world.counts.values()) this.#faults += count;
+    this.report.print(`  ${JSON.stringify(Object.fromEntries(this.#world.counts))}`);
+  }
+
+  /** Runs equal periods with a burst each, and compares the resources. */
+  async #checkLevels(hasTime: () => boolean): Promise<void> {
+    const readers = this.cluster.nodes.map(
+      ({ name, process, directory }) => new MachineReader(name, process.pid, [directory]),
+    );
+    const readings: Reading[] = [];
+    const measure = async (): Promise<void> => {
+      for (let i = 0; i < READINGS_PER_PERIOD; i++) {
+        await pause(PERIOD_MS / READINGS_PER_PERIOD);
+        readings.push((await Promise.all(readers.map((reader) => reader.read()))).flat());
+        this.report.append('readings.jsonl', `${JSON.stringify(readings.at(-1))}\n`);
+      }
+    };
+    while (hasTime()) await this.#period('burst', () => Promise.all([this.#traffic.burst(), measure()]));
+    for (const { text, is_level } of compareThirds(readings)) {
+      if (is_level) this.report.print(text);
+      else this.report.violation(text);
+    }
+  }
+
+  async #checkBackups(work_before_backup: number): Promise<void> {
+    const { cluster } = this;
+    const digest = await read(this.#clients[0]!, 'digest');
+    await pause(MAX_BACKUP_LAG_MS);
+    await Promise.all(cluster.nodes.map((node) => node.kill()));
+    const one_off = await readRestored(cluster, oneOffBackupOf(cluster), this.#operator.release);
+    must(one_off.work_done >= work_before_backup, 'the one-off backup lacks acknowledged work');
+    const continuous = await readRestored(cluster, this.#continuous_backup, this.#operator.release);
+    must(continuous.digest === digest, 'the continuous backup has another state than the cluster');
+    this.report.print('both backups are complete');
+  }
+
+  #totals(): Record<string, number> {
+    const work = { work_acknowledged: 0, work_refused: 0, work_unknown: 0 };
+    for (const { kind } of this.#traffic.work) work[`work_${kind}`]++;
+    return {
+      faults: this.#faults,
+      rollouts: this.#operator.release - 1,
+      interventions: this.#operator.interventions,
+      checked_operations: checkedOperations(),
+      ...this.#traffic.totals,
+      ...work,
+    };
+  }
+}
+
+/** After a violation, the nodes' files remain. Their logs are saved in any case. */
+export async function soak(
+  options: Options,
+  seed: number,
+  report: Report,
+  signal: AbortSignal,
+): Promise<void> {
+  const service = new CallService();
+  const flags = [...FLAGS, ...(await service.listen())];
+  const cluster = await Cluster.create({ nodes: 3, default_times: true, flags });
+  const endAll = (): void => cluster.running.forEach((node) => node.process.signal('SIGKILL'));
+  process.once('exit', endAll);
+  report.print(`logs are in ${report.directory}, and data in ${cluster.directory}`);
+  const run = new Soak(cluster, service, new SeededRandom(seed), report);
+  await report.attempt('the run', () => run.run(options, signal));
+  run.endFaults();
+  for (const node of cluster.nodes) report.append(`${node.port}.log`, node.output);
+  await cluster.release({ keeping_files: report.violations.length > 0 });
+  service.close();
+}
