@@ -285,8 +285,7 @@ describeSystems(
         await healthy();
         await first.until('paxosd move-program 4');
       });
-      await everywhere(systems, `grep '^join:.*10.0.0.4' ${CONFIG}`);
-      for (const system of systems) await system.until('paxosd status --timeout-ms 20000');
+      await everywhere(systems, `grep '^join:.*10.0.0.4' ${CONFIG}; paxosd status --timeout-ms 20000`);
       await replacement.run(`set -a; . /etc/paxosd/notes.env; paxosd backup --check ${STORE} --config notes`);
       expect(await first.run(REPLACE)).to.include('3 of 3 voters');
     });
@@ -294,7 +293,8 @@ describeSystems(
     it('ignore the replaced machine if it returns with its outdated disk', async () => {
       await notes.writeDuring(async () => {
         await lost.boot();
-        await lost.until('systemctl is-active paxosd@notes || systemctl is-failed paxosd@notes');
+        await lost.until('systemctl is-failed paxosd@notes');
+        expect(await errorOf(lost, `${SETUP} --undo`)).to.include('10.0.0.2:7001 is no longer a member');
         await healthy();
         await errorOf(lost, 'curl --fail --max-time 10 127.0.0.1:8001/primary');
       });

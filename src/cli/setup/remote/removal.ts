@@ -31,7 +31,7 @@ import { dependentsScript, writeFiles } from './node-update.js';
 import { whyNotCurrent } from './removal-proof.js';
 import { confirmPlan, type RunOptions } from './rolling-restart.js';
 import type { MachineShell } from './shell.js';
-import { readReport, readUnit, refuseIfAny, survey, type RemoteNode } from './survey.js';
+import { readMembers, readReport, readUnit, refuseIfAny, survey, type RemoteNode } from './survey.js';
 import { waitWhile } from './waiting.js';
 
 /** The contents of /etc/paxosd/NAME.removal. */
@@ -140,9 +140,38 @@ export async function isCommitted(
   return true;
 }
 
+/** On a machine that was replaced, the user probably means only that machine. */
+async function requireMember(
+  name: string,
+  contact: MachineShell,
+  nodes: readonly RemoteNode[],
+): Promise<void> {
+  const identity = await contact.read(identityPath(pathsFor(name).data));
+  if (identity === undefined) return;
+  const { self } = JSON.parse(identity) as { readonly self: string };
+  if (nodes.some(({ member }) => member.address === self)) return;
+  const hosts = nodes.map(({ shell }) => shell.host).join(', ');
+  refuseIfAny(`undo ${name}`, [
+    `The node ${self} is no longer a member, and its files are outdated. To retire only that machine, run ` +
+      `"systemctl disable --now paxosd@${name}" on it. To stop replicating, run this command on one of ${hosts}.`,
+  ]);
+}
+
+/** The proof needs every node, and a node that has just returned may have listed the former members. */
+async function requireSameMembers(
+  name: string,
+  primary: MachineShell,
+  nodes: readonly RemoteNode[],
+): Promise<void> {
+  const { members } = await readMembers(name, primary);
+  if (members.map(({ id }) => id).join() === nodes.map(({ member }) => member.id).join()) return;
+  refuseIfAny(`undo ${name}`, [`${primary.host} lists other members. Run this command there.`]);
+}
+
 async function newRemoval(machines: Machines): Promise<Removal> {
   const { name } = machines;
   const { nodes } = await survey(machines);
+  await requireMember(name, await machines.contact(), nodes);
   const reports = await Promise.all(nodes.map(readReport));
   const index = reports.findIndex(
     ({ status }) => status?.ready === true && status.kept?.runs_on === status.address,
@@ -156,6 +185,7 @@ async function newRemoval(machines: Machines): Promise<Removal> {
     );
   }
   const { shell, values } = primary;
+  await requireSameMembers(name, shell, nodes);
   const others = nodes.filter((node) => node !== primary);
   const service = replacedUnitIn((await shell.read(pathsFor(name).override)) ?? '');
   if (service !== undefined && (await readUnit(shell, service))['LoadState'] === 'not-found') {
