@@ -4,6 +4,8 @@ import { must } from '../../../support/violation.js';
 import { applicationFlags } from './operator.js';
 import { read } from './traffic.js';
 
+const REPLAY_TIMEOUT_MS = 300_000;
+
 async function mustRun(cluster: Cluster, ...words: string[]): Promise<void> {
   const { code, stderr } = await cluster.command(...words);
   must(code === 0, `paxosd ${words.join(' ')} exited with code ${code}: ${stderr}`);
@@ -25,8 +27,9 @@ export async function readRestored(
 ): Promise<{ work_done: number; digest: string }> {
   const node = await cluster.another();
   await mustRun(cluster, 'restore', backup, '--listen', node.name, '--data-dir', node.directory);
-  await node.start(...applicationFlags(release));
-  const client = cluster.client({ servers: node.name });
+  // A continuous backup may have no snapshot after the last cutover, so the replay can be long.
+  await node.launchUnder(['env', 'WRITE_MS=0'], ...applicationFlags(release)).logged('started');
+  const client = cluster.client({ servers: node.name, timeout_ms: REPLAY_TIMEOUT_MS });
   const state = { work_done: Number(await read(client, 'work-done')), digest: await read(client, 'digest') };
   await node.kill();
   return state;

@@ -7,8 +7,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { runApp, type TimedRequest } from '../../../../clients/typescript/index.js';
 import type { StoredOrder } from './ledger.js';
 
-/** The capacity is therefore below 100 writes per second. */
-const WRITE_MS = 10;
+/** The default limits the capacity to 100 writes per second. */
+const WRITE_MS = Number(process.env['WRITE_MS'] ?? 10);
 const SAVE_MS = 300;
 const LOAD_MS = 500;
 
