@@ -43,6 +43,8 @@ export interface ConditionInputs {
   /** Whether this node is the primary of a managed program. */
   readonly is_primary?: boolean;
   readonly is_disk_full?: boolean;
+  /** `BacklogWatch.is_lagging`. */
+  readonly is_app_lagging?: boolean;
   readonly is_at_connection_limit?: boolean;
 }
 
@@ -50,6 +52,7 @@ const CONDITIONS = {
   no_leader: { code: 'no-leader', text: 'no leader is known' },
   behind: { code: 'catching-up', text: 'this node is catching up with the log' },
   replica_behind: { code: 'catching-up', text: 'its replica is catching up' },
+  app_behind: { code: 'catching-up', text: 'its application is catching up' },
   demoted: { code: 'demoted', text: 'this node is demoted, and is ready when it votes again' },
   connection_limit: { code: 'connection-limit', text: 'the limit on client connections is reached' },
   witness: { code: 'witness', text: 'it is a witness' },
@@ -141,6 +144,8 @@ function addReplacementConditions(state: AgentState, inputs: ConditionInputs, ad
   }
   add(inputs.version ?? replacementCondition(app, inputs.is_compared), ...serve, ...lead, 'stay-leader');
   add(inputs.missing_app, ...lead, 'stay-leader');
+  // `hasReadyApp` counts entries, and a slow application may need many minutes for those that it permits.
+  add(app.is_everywhere && inputs.is_app_lagging === true && CONDITIONS.app_behind, ...lead, 'stay-leader');
   add(!has_ready_app && { code: 'app-starting', text: `${app.consumer.subject} is not ready` }, 'lead');
 }
 

@@ -18,8 +18,7 @@ import { expose } from './exposition.js';
 import { History } from './history.js';
 import { metricsOf } from './metrics.js';
 import { isDiskFull } from './problems.js';
-import { queuedForApp } from '../../core/state/app-window.js';
-import { BacklogWatch } from './backlog-watch.js';
+import { BacklogWatch, sampleBacklog } from './backlog-watch.js';
 import { Stopwatch } from './stopwatch.js';
 import { StatusCollector } from './status-collector.js';
 import type { Condition } from '../../cluster/conditions/condition.js';
@@ -101,6 +100,11 @@ export class Monitor {
   /** Whether the volume of the data directory was full at the last tick. */
   get is_disk_full(): boolean {
     return isDiskFull(this.#disk);
+  }
+
+  /** See `BacklogWatch.is_lagging`. */
+  get is_app_lagging(): boolean {
+    return this.#backlog_watch.is_lagging;
   }
 
   /** Returns the cluster view as JSON. */
@@ -195,7 +199,7 @@ export class Monitor {
     const { membership, committed } = learner;
     this.#history.tick(this.stopwatch, isBehind(state) ? undefined : committed);
     this.stopwatch.tick();
-    this.#sampleBacklog();
+    this.#backlog_watch.add(sampleBacklog(state, this.#options.application));
     const others = membership.voters.filter((voter) => voter !== config.self);
     this.#event_log.poll({
       reason: whyNotReady()?.text,
@@ -205,17 +209,6 @@ export class Monitor {
       slow_ms: config.leader_timeout_ms * SLOW_FLUSH_SHARE,
     });
     void this.#measureDisk();
-  }
-
-  #sampleBacklog(): void {
-    const { learner, clients } = this.#options.state;
-    const { done, condition, is_standby, consumer } = this.#options.application;
-    // An application that is not ready has its own problem. Entries may be withheld from a standby.
-    const is_serving =
-      done !== undefined && condition === undefined && !is_standby && consumer.serves_clients;
-    this.#backlog_watch.add(
-      is_serving ? { committed: learner.committed, done, queued: queuedForApp(clients) } : undefined,
-    );
   }
 
   async #measureDisk(): Promise<void> {

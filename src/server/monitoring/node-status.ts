@@ -34,7 +34,7 @@ export interface NodeSources {
   readonly application: Application;
   readonly comparison: Comparison;
   readonly versions: Pick<Versions, 'condition' | 'rollout'>;
-  readonly monitor: Pick<Monitor, 'is_disk_full'>;
+  readonly monitor: Pick<Monitor, 'is_disk_full' | 'is_app_lagging'>;
   /** Returns this node's view of the members. */
   readonly list: () => MemberList;
   readonly listener: ClientListener;
@@ -63,6 +63,7 @@ export function nodeConditions(state: AgentState, sources: NodeSources): Blockin
     leader_reason: leader === undefined ? undefined : peers.notReadyReasonOf(leader),
     is_primary: phaseOf(sources.replication.own ?? {}) !== 'replica',
     is_disk_full: monitor.is_disk_full,
+    is_app_lagging: monitor.is_app_lagging,
     is_at_connection_limit: listener.is_full || sources.replication.is_proxy_full,
   });
 }

@@ -42,6 +42,7 @@ const CASES = {
   'saving a snapshot': { app: { busy: 'saving' } },
   'leading while saving a snapshot': { role: 'leader', app: { busy: 'saving' } },
   'leading with a hanging application': { role: 'leader', app: { hanging_entry: entry(7) } },
+  'with a lagging application': { inputs: { is_app_lagging: true } },
   crashing: { app: CRASHING },
   diverged: { differs_at: 7 },
   'with a crashing replica': { app: CRASHING, consumer: REPLICA },
@@ -141,6 +142,11 @@ describe('the conditions of a node', () => {
     expect(decided('leading while saving a snapshot')).to.include({ serve: 'app-saving', lead: undefined });
     const hanging = { serve: 'app-hanging', lead: undefined, stay_leader: 'app-hanging' };
     expect(decided('leading with a hanging application')).to.include(hanging);
+  });
+
+  it('make a node with a lagging application ineligible, but not unready', () => {
+    const lagging = { serve: undefined, lead: 'catching-up', stay_leader: 'catching-up' };
+    expect(decided('with a lagging application')).to.include(lagging);
   });
 
   it('reveal the full disk of a witness, and of a node that receives a snapshot', () => {

@@ -46,3 +46,24 @@ describe('a simulated application loses nothing, is replaced or reported, and re
     }
   }
 });
+
+describe('a simulated application that is far behind the log', function () {
+  this.timeout(300_000);
+
+  it('does not keep the leadership while another is up to date', async () => {
+    const plan = planOf({ step: 'write', effect: 'slow', on: 'a follower' });
+    // Node 1 is the first follower when the fault begins, and is elected once it has a backlog.
+    const { failure } = await simulate({
+      ...plan,
+      duration_ms: 85_000,
+      clients: { ...plan.clients, think_ms: 100 },
+      step_fault: { step: 'write', effect: 'slow', on: 'a follower', at_ms: 5_000, for_ms: 70_000 },
+      snapshots: { log_bytes: 1_000_000, state_bytes: 100, failures: 0 },
+      actions: [
+        { kind: 'hand-over', node: 'leader', to: 0, at_ms: 3_000 },
+        { kind: 'hand-over', node: 'leader', to: 1, at_ms: 45_000 },
+      ],
+    });
+    expect(failure?.message).to.equal(undefined);
+  });
+});

@@ -36,11 +36,15 @@ import type { ChangingApp, ClusterMembers } from './cluster-members.js';
 import type { NodeApp } from './node-app.js';
 import type { Core, Process } from './process.js';
 import type { Records } from './records.js';
+import { BacklogWatch, sampleBacklog } from '../../../../src/server/monitoring/backlog-watch.js';
 import type { ConditionInputs } from '../../../../src/server/monitoring/conditions.js';
 
 /** Interval at which responses are compared. */
 const COMPARE_MS = 200;
 const SEARCH_MS = 10;
+
+/** The interval of a real node's monitor. */
+const BACKLOG_SAMPLE_MS = 1_000;
 
 /** The duration of a call. */
 const CALL_MS = 5;
@@ -88,6 +92,8 @@ export class VersionedApp implements NodeApp, ChangingApp {
   readonly skips: Skips;
   readonly #comparison: Comparison;
   readonly #recorder: ResponseRecorder;
+  readonly #backlog_watch = new BacklogWatch();
+  #next_sample_ms = 0;
 
   constructor(
     private readonly process: Process,
@@ -303,11 +309,20 @@ export class VersionedApp implements NodeApp, ChangingApp {
 
   #compareIn(ms: number): void {
     this.deps.after(ms, () => {
+      this.#sampleBacklog();
       void this.#comparison.poll().then((is_more) => {
         const is_waited_for = is_more && !this.#comparison.is_over;
         this.process.world.enter(() => this.#compareIn(is_waited_for ? SEARCH_MS : COMPARE_MS));
       });
     });
+  }
+
+  /** This has no timer of its own, which would change the runs of the stored plans. */
+  #sampleBacklog(): void {
+    const { core, now_ms } = this.deps;
+    if (now_ms() < this.#next_sample_ms) return;
+    this.#next_sample_ms = now_ms() + BACKLOG_SAMPLE_MS;
+    this.#backlog_watch.add(sampleBacklog(core.state, this.#application));
   }
 
   lead(): void {
@@ -359,6 +374,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
       app: this.#application,
       is_compared: this.#comparison.is_over,
       version: this.#versions.condition,
+      is_app_lagging: this.#backlog_watch.is_lagging,
     };
   }
 
