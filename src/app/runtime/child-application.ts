@@ -163,14 +163,10 @@ export class ChildApplication extends Application {
           const end = this.leads ? source.committed() : this.#batcher.end;
           return this.#limit === undefined ? end : entry(Math.min(end, this.#limit));
         },
-        // Also request the responses that no client can retrieve any more, so that they can be compared.
-        // Without snapshots, the next version is compared with all of them, so missing digests are
-        // recomputed.
+        // Also request the responses that no client can retrieve any more. They are compared with the digests
+        // or replace missing ones, and only they distinguish a slow replay from a hang.
         isRemembered: (at, decree) =>
-          role.is_standby ||
-          this.features.lacks_save === true ||
-          source.isRemembered(at, decree) ||
-          sent_responses.get(at) !== 0,
+          this.consumer.serves_clients || source.isRemembered(at, decree) || sent_responses.get(at) !== 0,
       },
       callbacks: this.#processCallbacks(driver, role),
       watch: this.program.versions,

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { NO_REQUEST } from '../../../src/core/types/decree.js';
+import { decreeOf, NO_REQUEST } from '../../../src/core/types/decree.js';
 import { connectionId, entry, readTicket, type ReadTicket } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import { withMutant } from '../../../tools/mutants/switches.js';
@@ -12,6 +12,7 @@ import type { ClientConnection } from '../../../src/net/clients/client-listener.
 import type { Application } from '../../../src/app/runtime/application.js';
 import { newApplication } from '../../../src/app/runtime/open-application.js';
 import type { Dispatcher } from '../../../src/app/runtime/dispatcher.js';
+import type { AppSource } from '../../../src/app/stream/app-stream.js';
 import { MemoryLog } from '../stream/app-source.js';
 import type { Event } from '../../../src/core/types/event.js';
 import type { AppProcessCallbacks } from '../../../src/app/runtime/runner/app-process.js';
@@ -218,6 +219,23 @@ describe('Application', () => {
       return limit_ms;
     });
     expect(limits).to.deep.equal([600_000, undefined]);
+  });
+
+  it('requests a response to every entry of a replay, so that a slow one does not look like a hang', () => {
+    const forgetful = { isRemembered: () => false } as unknown as AppSource;
+    const requests = [APPLICATION, REPLICA].map((consumer) => {
+      let source!: AppSource;
+      const application = newApplication({
+        ...{ command: 'kvapp', place: 'all', hang_ms: 1000, log: () => undefined, consumer },
+        run: (options) => {
+          source = options.source;
+          return {} as never;
+        },
+      });
+      application.attach(forgetful, {} as Dispatcher, () => entry(0));
+      return source.isRemembered(entry(0), decreeOf(NO_REQUEST, 'old'));
+    });
+    expect(requests).to.deep.equal([true, false]);
   });
 
   itWithMutants('does not save the state of a standby version', () => {
