@@ -29,6 +29,9 @@ const FINGERPRINTS = 'dist/.built.json';
 
 const PROGRAM = ['src', 'tools', 'clients/typescript'];
 
+/** The entry points that `paxosd` chooses from. Each gets a bundle. */
+const ENTRY_POINTS = ['main', 'main-start', 'main-cluster'];
+
 function bundleCommand(entry, outfile, ...flags) {
   return [
     `esbuild ${entry} --outfile=${outfile} --bundle --packages=external "--external:#tools/*"`,
@@ -46,9 +49,7 @@ const COMMANDS = {
   scan: 'node scripts/compile-scan.js',
   native: 'node scripts/copy-native.js',
   bundle: [
-    ...['main', 'main-start', 'main-cluster'].map((name) =>
-      bundleCommand(`dist/src/cli/${name}.js`, `dist/${name}.js`),
-    ),
+    ...ENTRY_POINTS.map((name) => bundleCommand(`dist/src/cli/${name}.js`, `dist/${name}.js`)),
     bundleCommand(
       'dist/src/keep/replica/main.js',
       'dist/replica.js',
@@ -59,22 +60,25 @@ const COMMANDS = {
   manual: 'node scripts/make-manual.js',
 };
 
-/** The steps in order, with their inputs and one output. */
+/** The steps in order, with their inputs and the outputs whose absence repeats them. */
 const STEPS = {
-  compile: { reads: [...PROGRAM, 'bench', 'test', 'tsconfig.json'], makes: 'dist/src/cli/paxosd.js' },
+  compile: { reads: [...PROGRAM, 'bench', 'test', 'tsconfig.json'], makes: ['dist/src/cli/paxosd.js'] },
   instrument: {
     reads: [...PROGRAM, 'bench', 'test', 'scripts/instrument.js'],
-    makes: 'dist/instrumented/src/index.js',
+    makes: ['dist/instrumented/src/index.js'],
   },
-  checks: { reads: ['schema', 'scripts/compile-schemas.js'], makes: 'dist/checks.cjs' },
-  scan: { reads: ['src/wire/bytes/scan.wat', 'scripts/compile-scan.js'], makes: 'dist/scan.cjs' },
-  native: { reads: ['scripts/copy-native.js'], makes: 'dist/native/LICENSE.txt' },
-  bundle: { reads: [...PROGRAM, 'scripts/lazy-http.cjs'], makes: 'dist/main.js' },
+  checks: { reads: ['schema', 'scripts/compile-schemas.js'], makes: ['dist/checks.cjs'] },
+  scan: { reads: ['src/wire/bytes/scan.wat', 'scripts/compile-scan.js'], makes: ['dist/scan.cjs'] },
+  native: { reads: ['scripts/copy-native.js'], makes: ['dist/native/LICENSE.txt'] },
+  bundle: {
+    reads: [...PROGRAM, 'scripts/lazy-http.cjs'],
+    makes: [...ENTRY_POINTS, 'replica'].map((name) => `dist/${name}.js`),
+  },
   pages: {
     reads: ['src', 'tools', 'docs/design/paxos.md', 'scripts/make-pages.js'],
-    makes: 'dist/pages/lab.html',
+    makes: ['dist/pages/lab.html'],
   },
-  manual: { reads: [...PROGRAM, 'package.json', 'scripts/make-manual.js'], makes: 'dist/paxosd.1' },
+  manual: { reads: [...PROGRAM, 'package.json', 'scripts/make-manual.js'], makes: ['dist/paxosd.1'] },
 };
 
 /** Sources and the laboratory's lessons. Other files, such as test data, are not inputs of any step. */
@@ -143,7 +147,7 @@ function build(commands) {
     const command = commands[name];
     if (command === undefined) continue;
     const found = fingerprint(step, command);
-    if (done[name] === found && existsSync(step.makes)) continue;
+    if (done[name] === found && step.makes.every(existsSync)) continue;
     if (name === 'compile') removeOrphans();
     if (spawnSync(command, { shell: true, stdio: 'inherit', env }).status !== 0) return false;
     done[name] = found;
@@ -161,7 +165,7 @@ const is_packaging = ['pack', 'publish'].includes(process.env.npm_command ?? '')
 if (existsSync('node_modules/typescript') || is_packaging) {
   process.exitCode = build(COMMANDS) ? 0 : 1;
 } else if (!build(commandsWithoutCompilers())) {
-  const state = existsSync(STEPS.bundle.makes)
+  const state = STEPS.bundle.makes.every(existsSync)
     ? 'The previous build is unchanged'
     : 'The commands are not available yet';
   process.stderr.write(

@@ -68,6 +68,7 @@ describe('the platform check', function () {
 
 describe('a build from the sources without a compiler', () => {
   const { path } = useSandbox();
+  const BUNDLES = ['dist/main.js', 'dist/main-start.js', 'dist/main-cluster.js', 'dist/replica.js'];
 
   /** Runs the post-install build with a mock npm that records its arguments. */
   async function build(status = 0): Promise<{ code: number | null; stderr: string; calls: string[] }> {
@@ -113,7 +114,7 @@ describe('a build from the sources without a compiler', () => {
       await symlink(`${PROJECT}${directory}`, path(directory));
     }
     const bins = Object.values(binsOf(await readFile(path('package.json'), 'utf8')));
-    for (const file of [...bins, 'dist/main.js', 'dist/native/LICENSE.txt', 'dist/pages/lab.html']) {
+    for (const file of [...bins, ...BUNDLES, 'dist/native/LICENSE.txt', 'dist/pages/lab.html']) {
       await mkdir(path(file, '..'), { recursive: true });
       await writeFile(path(file), '');
     }
@@ -142,8 +143,11 @@ describe('a build from the sources without a compiler', () => {
     expect((await build()).calls).to.deep.equal([]);
     await appendFile(path('scripts/make-pages.js'), '// Other pages.\n');
     expect((await build()).calls.join()).to.match(/^exec [^,]*make-pages\.js$/);
-    await rm(path('dist/main.js'));
-    expect((await build()).calls.join()).to.match(/^exec [^,]* --bundle [^,]*$/);
+    for (const bundle of BUNDLES) {
+      await rm(path(bundle));
+      expect((await build()).calls.join(), bundle).to.match(/^exec [^,]* --bundle [^,]*$/);
+      await writeFile(path(bundle), '');
+    }
   });
 
   it('deletes a module whose source file is gone', async () => {
