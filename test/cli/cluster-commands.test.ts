@@ -169,7 +169,7 @@ last-resort: true
     const doubt = (marker: string | undefined, ...files: (string | undefined)[]): string | undefined =>
       whyNotCurrent(
         2,
-        marker,
+        { marker, has_rebooted: false },
         files.map((epoch_file) => ({ host: 'a', epoch_file })),
       );
     const stopped = '{"state":"stopped","epoch":2}';
@@ -179,6 +179,7 @@ last-resort: true
     for (const marker of [undefined, '', stopped.replace('2', '1'), stopped.replace('stopped', 'running')]) {
       expect(doubt(marker, '{"epoch":2}')).to.include('orderly stop');
     }
+    expect(whyNotCurrent(2, { marker: stopped, has_rebooted: true }, [])).to.include('has restarted');
   });
 
   it('take a removal as committed only if the data directory is in its destination', async () => {

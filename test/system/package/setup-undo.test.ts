@@ -18,6 +18,21 @@ rm /root/last
 [[ $(< /root/fault) = failure ]] && exit 1
 kill -$(< /root/fault) $PPID`;
 
+/** Takes the place of `systemctl`, and runs `script` around its next stop. */
+const aroundStop = (script: string): string => `#!/bin/sh -e
+[ "$1" = stop ] || exec /usr/bin/systemctl "$@"
+rm "$0"
+${script}`;
+
+const ACKNOWLEDGED_WRITE = aroundStop(`ssh 10.0.0.1 -n curl --fail --silent 127.0.0.1:18000/add
+/usr/bin/systemctl "$@"`);
+
+/** The node does not flush a file that has an unreplicated write, and the kernel may write the marker first. */
+const UNACKNOWLEDGED_WRITE = aroundStop(`printf y >> ${DATA}/rows
+/usr/bin/systemctl "$@"
+sync ${DATA}/.paxosd/role.held ${DATA}/.paxosd
+echo the primary has stopped >&2; exit 1`);
+
 const SABOTAGED_PROGRAMS = '/usr/local/bin/{paxosd,systemctl,sync}';
 
 const STEPS = [
@@ -170,6 +185,21 @@ describeSystems('paxosd setup of a service', () => {
       await system.until(status, 'The program listens on 0.0.0.0:8000');
       await second.run('curl --fail 10.0.0.1:8000/add');
       await system.until(status, 'Clients bypass the proxy');
+    });
+
+    it('returns with every acknowledged write, although the power fails during --undo', async () => {
+      const undo = 'paxosd setup probe --undo --yes';
+      await system.run(SETUP);
+      await second.run(join);
+      await second.write('/usr/local/bin/systemctl', ACKNOWLEDGED_WRITE);
+      await system.write('/usr/local/bin/systemctl', UNACKNOWLEDGED_WRITE);
+      for (const one of [system, second]) await one.run('chmod +x /usr/local/bin/systemctl');
+      expect(await errorOf(undo)).to.include('the primary has stopped');
+      await system.cutPower();
+      await system.boot();
+      await system.until(undo);
+      const is_first = (await system.attempt('systemctl is-active probe')).code === 0;
+      expect(await (is_first ? system : second).run(`cat ${DATA}/rows`)).to.match(/^xx/);
     });
 
     const fronts = (): string[] =>

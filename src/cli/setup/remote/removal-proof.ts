@@ -5,6 +5,9 @@
  * written to those files by the same program, or acknowledged in a later epoch. A node serves an epoch only after
  * its store has reached it. If no store has a later epoch, and the primary has shut down without rolling its files
  * back, they are therefore current.
+ *
+ * That holds only until the primary's machine restarts. The program need not flush its writes, and a stopping
+ * node flushes only the files that equal their replicated version, after it has written the marker of the stop.
  */
 import type { Epochs } from '../../../keep/common/log-entries.js';
 import type { Marker } from '../../../keep/program/locks/marker.js';
@@ -15,10 +18,17 @@ export interface StoppedNode {
   readonly epoch_file: string | undefined;
 }
 
-/** `marker` is the text of the primary's role marker. `nodes` are all that could run the program. Pure. */
+export interface StoppedPrimary {
+  /** The text of its role marker; undefined if that is missing. */
+  readonly marker: string | undefined;
+  /** Its machine has restarted since it was seen to serve. */
+  readonly has_rebooted: boolean;
+}
+
+/** `nodes` are all that could run the program. Pure. */
 export function whyNotCurrent(
   epoch: number,
-  marker: string | undefined,
+  { marker, has_rebooted }: StoppedPrimary,
   nodes: readonly StoppedNode[],
 ): string | undefined {
   for (const { host, epoch_file } of nodes) {
@@ -26,6 +36,7 @@ export function whyNotCurrent(
     if (typeof reached !== 'number') return `${host} has no record of its last epoch`;
     if (reached > epoch) return `the program has moved meanwhile: ${host} has reached epoch ${reached}`;
   }
+  if (has_rebooted) return 'its machine has restarted, and may have lost writes that were not flushed';
   const role = fieldsIn<Marker>(marker);
   if (role.state === 'stopped' && role.epoch === epoch) return undefined;
   return `the primary has not recorded an orderly stop in epoch ${epoch}`;

@@ -9,7 +9,8 @@
  *
  * - No node can start, even at a reboot, from before the first one stops.
  * - The service starts only after `whyNotCurrent` has passed. Otherwise the cluster is started again.
- * - Moving the primary's data directory commits the removal, and precedes the start of the service.
+ * - Moving the primary's data directory commits the removal. That follows a flush of the program's files, and
+ *   precedes the start of the service.
  * - Nothing is deleted. The other machines retain their outdated files, and their services stay retired.
  */
 import { basename, dirname, join } from 'node:path';
@@ -34,6 +35,8 @@ import type { MachineShell } from './shell.js';
 import { readMembers, readReport, readUnit, refuseIfAny, survey, type RemoteNode } from './survey.js';
 import { waitWhile } from './waiting.js';
 
+const READ_BOOT_ID = 'cat /proc/sys/kernel/random/boot_id';
+
 /** The contents of /etc/paxosd/NAME.removal. */
 interface Removal {
   /** The hosts of the other members, and those of them that are witnesses. */
@@ -43,6 +46,8 @@ interface Removal {
   readonly primary: string;
   readonly epoch: number;
   readonly directory: string;
+  /** Identifies the boot of that host in which it served. */
+  readonly boot_id: string;
   /** The unit that the node has replaced, and the program's ports. */
   readonly service: string | undefined;
   readonly ports: readonly number[];
@@ -75,6 +80,7 @@ export async function removeCluster(machines: Machines, options: RunOptions): Pr
     for (const shell of all) await writeFiles(shell, [{ path, after: JSON.stringify(removal), mode: 0o600 }]);
     for (const shell of all) await shell.run(`systemctl disable paxosd@${name}; sync -f /etc`);
     for (const shell of all) await shell.run(`systemctl stop paxosd@${name}`);
+    await source.run(commandLine(['sync', '-f', directory]));
     await requireCurrent(name, removal, all, source);
   }
   print(
@@ -204,6 +210,7 @@ async function newRemoval(machines: Machines): Promise<Removal> {
     primary: shell.host,
     epoch: kept.epoch,
     directory: (await shell.run(commandLine(['realpath', '-e', kept.directory.path]))).replace(/\n$/, ''),
+    boot_id: await shell.run(READ_BOOT_ID),
     service,
     ports: (values.get('front') ?? []).flatMap((front) => /=(\d+)$/.exec(front)?.[1] ?? []).map(Number),
     dependents,
@@ -251,7 +258,8 @@ async function requireCurrent(
   const [inner, outer] = possibleStatePaths(removal.directory);
   const has_inner = (await source.attempt(commandLine(['test', '-e', inner]))).code === 0;
   const marker = await source.read(markerPath(rolePath(has_inner ? inner : outer)));
-  const doubt = whyNotCurrent(removal.epoch, marker, nodes);
+  const has_rebooted = (await source.run(READ_BOOT_ID)) !== removal.boot_id;
+  const doubt = whyNotCurrent(removal.epoch, { marker, has_rebooted }, nodes);
   if (doubt === undefined) return;
   for (const shell of all) {
     const units = commandLine([`paxosd@${name}`, ...(removal.dependents[shell.host] ?? [])]);
