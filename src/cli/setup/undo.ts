@@ -11,6 +11,7 @@
  *   cluster has never had another member.
  * - A node whose program has accepted clients is left running. So is one that has set files aside, because
  *   the service may have written them between two attempts.
+ * - A stopped service is not started on files that an earlier cluster has left, as on one of its replicas.
  * - Nothing is deleted. An interruption at any step leaves a state from which `planOf` continues.
  */
 import { readRecoverySource } from '../../backup/recovery-source.js';
@@ -19,6 +20,7 @@ import { pathExists } from '../../common/file-io.js';
 import { readIdentity } from '../../journal/identity.js';
 import { setAsideDirectories } from '../../keep/checkout/displaced.js';
 import { possibleStatePaths } from '../../keep/fs/state-directory.js';
+import { findForeignMarker, markedPathsAround } from '../../keep/program/files/foreign-copy.js';
 import { servedPath } from '../../keep/program/health/first-run.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { hasIdentity, runningNodes } from '../commands/join.js';
@@ -94,8 +96,10 @@ export class Undo {
     try {
       const reason = (await this.#whyInUse()) ?? (await this.#stopNode(node));
       if (reason === undefined) return await this.#restore();
+      const remains =
+        (await readProperties(node))['UnitFileState'] === 'enabled' ? ` ${node} stays enabled.` : '';
       return paragraph(
-        `${id} was not restored, because ${reason}. ${node} stays enabled. Fix the cause and repeat this command, or ${WAY_BACK}.`,
+        `${id} was not restored, because ${reason}.${remains} Fix the cause and repeat this command, or ${WAY_BACK}.`,
       );
     } catch (error) {
       return paragraph(`Cannot restore ${id}: ${describeError(error)}. Repeat this command, or ${WAY_BACK}.`);
@@ -104,6 +108,7 @@ export class Undo {
 
   async #whyInUse(): Promise<string | undefined> {
     const { data } = pathsFor(this.#name);
+    if (await this.#hasForeignFiles()) return 'its files come from an earlier cluster, and may be outdated';
     if (!hasIdentity(data)) return undefined;
     if (pathExists(servedPath(data))) return 'the program has accepted clients through the cluster';
     const set_aside = this.#state.flatMap(setAsideDirectories);
@@ -111,6 +116,16 @@ export class Undo {
     const { before = [], joined } = await readIdentity(data);
     if (before.length > 0 || joined !== undefined) return 'the node has the data of an existing cluster';
     return (await runningNodes(this.#machine.peers)).length > 0 ? 'another node is running' : undefined;
+  }
+
+  /** A service that was running returns to the files that it was using, whatever their origin. */
+  async #hasForeignFiles(): Promise<boolean> {
+    const { data } = pathsFor(this.#name);
+    const { keep } = this.#machine;
+    if (keep === undefined || this.#original.is_running) return false;
+    const own = hasIdentity(data) ? (await readIdentity(data)).journal : undefined;
+    const paths = markedPathsAround(resolveLinks(keep));
+    return findForeignMarker(paths, (journal) => journal === own) !== undefined;
   }
 
   /** Returns why the cluster must continue, if that shows once the node has stopped. It then runs again. */

@@ -222,6 +222,19 @@ describeSystems('paxosd setup of a service', () => {
       });
     }
 
+    it('is not restored on the outdated files of a replica that has lost its data directory', async () => {
+      await system.run(SETUP);
+      await second.run(join);
+      await second.until('paxosd move-program 2');
+      await system.until(`grep -q '"replica"' ${DATA}/.paxosd/role.held`);
+      for (const one of [system, second]) await one.run('systemctl stop paxosd@probe');
+      await system.run('mv /var/lib/paxosd-probe /var/lib/paxosd-probe.old');
+      for (const step of ['paxosd init', 'sync']) {
+        expect(await sabotage(step, 'failure')).to.include('its files come from an earlier cluster');
+        expect((await system.attempt('systemctl is-active probe')).stdout).to.equal('inactive\n');
+      }
+    });
+
     it('is not restored once another machine has joined, even if that is down', async () => {
       await system.run('touch /etc/probe-fails');
       await sabotage('systemctl start --no-block', 'KILL');
