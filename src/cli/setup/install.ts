@@ -37,6 +37,8 @@ export interface InstallFlags {
 export interface Preview {
   readonly plan: string;
   readonly warning: string | undefined;
+  /** The machine has the data directory of a node. */
+  readonly has_node: boolean;
   /** The result of `findHooks`. */
   readonly hooks: readonly string[];
   /** The input for the preview of an import. */
@@ -67,6 +69,7 @@ export async function install(
     const preview: Preview = {
       plan,
       warning,
+      has_node: machine.data_directory === 'initialized',
       hooks,
       installation: encodeInstallation(previewInstallation(installation, flags)),
     };

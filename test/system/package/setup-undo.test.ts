@@ -229,6 +229,7 @@ describeSystems('paxosd setup of a service', () => {
       await system.until(`grep -q '"replica"' ${DATA}/.paxosd/role.held`);
       for (const one of [system, second]) await one.run('systemctl stop paxosd@probe');
       await system.run('mv /var/lib/paxosd-probe /var/lib/paxosd-probe.old');
+      expect(await errorOf(`${SETUP} --all`)).to.include('would create a second cluster');
       for (const step of ['paxosd init', 'sync']) {
         expect(await sabotage(step, 'failure')).to.include('its files come from an earlier cluster');
         expect((await system.attempt('systemctl is-active probe')).stdout).to.equal('inactive\n');

@@ -27,6 +27,14 @@ export function importCommand(name: string, stage: 'preview' | 'execute'): strin
   return `paxosd setup ${name} --import - --stage ${stage}`;
 }
 
+/** A set-up initializes the first machine before any other, so this state is not that of an interrupted one. */
+function secondClusterText(first: string, other: string): string {
+  return (
+    `${other} has the data directory of a node, but ${first} has none, so this would create a second cluster. ` +
+    `If --undo was interrupted, repeat that. Otherwise start the remaining nodes, and use --replace ${first}.`
+  );
+}
+
 /** `words` are the arguments of `paxosd setup` for the first machine. */
 export async function createCluster(
   machines: Machines,
@@ -44,7 +52,7 @@ export async function createCluster(
   const [first, ...others] = shells as [MachineShell, ...MachineShell[]];
 
   const command = commandLine(['paxosd', 'setup', ...words]);
-  const { plan, warning, hooks, installation } = JSON.parse(
+  const { plan, warning, has_node, hooks, installation } = JSON.parse(
     await first.run(`${command} --stage preview`),
   ) as Preview;
   const plans = [`==> ${first.host} <==\n\n${plan}`];
@@ -54,6 +62,7 @@ export async function createCluster(
     const result = await shell.attempt(importCommand(name, 'preview'), installation);
     if (result.code === 0) {
       const preview = JSON.parse(result.stdout) as Preview;
+      if (preview.has_node && !has_node) obstacles.push(secondClusterText(first.host, shell.host));
       plans.push(`==> ${shell.host} <==\n\n${preview.plan}`);
       all_hooks.push(...preview.hooks.map((place) => `${shell.host}:${place}`));
     } else obstacles.push(`${shell.host}: ${errorIn(result)}`);
