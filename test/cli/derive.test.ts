@@ -165,6 +165,7 @@ describe('paxosd config derive', function () {
     expect(await findService('99999999').catch(String)).to.include('no process has the pid');
     expect(await findService('redis*').catch(String)).to.include('one systemd service');
     expect(problemIn({ LoadState: 'not-found' })).to.include('does not exist');
+    expect(problemIn({ LoadState: 'masked' })).to.include('the files here may be outdated');
     expect(problemIn({ MainPID: '1', DynamicUser: 'yes' })).to.include('fixed user');
     expect(problemIn({ MainPID: '1', TriggeredBy: 'shop.socket' })).to.include('sockets from systemd');
   });

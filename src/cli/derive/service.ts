@@ -65,9 +65,11 @@ export function problemIn(properties: Properties): string | undefined {
     return 'does not exist. "systemctl list-units --type service" lists the services';
   }
   if (MainPID === '0') {
-    const remedy =
-      ConsistsOf === '' ? 'Start it, or pass the pid of the program' : `Name a part: ${ConsistsOf}`;
-    return `has no running main process. ${remedy}`;
+    if (ConsistsOf !== '') return `has no running main process. Name a part: ${ConsistsOf}`;
+    return (
+      'has no running main process. If it last ran on another machine, as after "paxosd setup --undo", begin with ' +
+      'that one, because the files here may be outdated. Otherwise start it, or pass the pid of the program'
+    );
   }
   if (DynamicUser === 'yes') {
     return 'has DynamicUser=yes, so no other unit can use its files. Give it a fixed user';
