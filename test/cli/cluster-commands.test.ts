@@ -6,6 +6,7 @@ import { createProgram } from '../../src/cli/program.js';
 import { parseBackupRequest, withCredentials } from '../../src/cli/setup/remote/backup.js';
 import { editSettings } from '../../src/cli/setup/remote/config-edit.js';
 import { parseLogin } from '../../src/cli/setup/remote/machines.js';
+import { managedNode } from '../../src/cli/setup/remote/node-update.js';
 import { whyNotCurrent } from '../../src/cli/setup/remote/removal-proof.js';
 import { isCommitted } from '../../src/cli/setup/remote/removal.js';
 import {
@@ -16,7 +17,7 @@ import {
 } from '../../src/cli/setup/remote/replacement.js';
 import { parseEdits, patternObstacles } from '../../src/cli/setup/remote/settings.js';
 import { MachineShell } from '../../src/cli/setup/remote/shell.js';
-import { valuesIn } from '../../src/cli/setup/remote/survey.js';
+import { valuesIn, type RemoteNode } from '../../src/cli/setup/remote/survey.js';
 import type { MemberList, MemberStatus } from '../../src/cluster/members/member-list.js';
 import { run, useSandbox } from './support.js';
 
@@ -190,6 +191,12 @@ last-resort: true
     expect(await check('/var/lib/paxosd-shop/identity.json')).to.equal(false);
     expect(await check('/undone/paxosd-shop/identity.json')).to.equal(true);
     expect(await check()).to.include('its files may be outdated');
+  });
+
+  it('wait for a switchover as long as for any other step', async () => {
+    const attempt = (script: string) => Promise.resolve({ code: 1, stdout: '', stderr: script });
+    const node = { name: 'shop', shell: { attempt } } as unknown as RemoteNode;
+    expect(await managedNode(node, 500_000).moveProgram()).to.include('move-program --timeout-ms 500000');
   });
 
   describe('use a shell', () => {

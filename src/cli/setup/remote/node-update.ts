@@ -57,7 +57,8 @@ function restartScript(name: string, while_stopped = 'true'): string {
     exit $status`;
 }
 
-export function managedNode(node: RemoteNode): ManagedNode {
+/** `timeout_ms` limits the wait for a switchover. */
+export function managedNode(node: RemoteNode, timeout_ms: number): ManagedNode {
   const { name, shell } = node;
   const { config, update: record_path } = pathsFor(name);
   const unit = `paxosd@${name}`;
@@ -79,7 +80,7 @@ export function managedNode(node: RemoteNode): ManagedNode {
       return { obstacle: whyUnready(report), failure: whyFailed(report) };
     },
     async moveProgram() {
-      const result = await shell.attempt(`paxosd move-program --config ${config}`);
+      const result = await shell.attempt(`paxosd move-program --timeout-ms ${timeout_ms} --config ${config}`);
       return result.code === 0 ? undefined : errorIn(result);
     },
     async log() {

@@ -52,7 +52,7 @@ export async function rollOut(
   const managed: ManagedNode[] = [];
   const requested = new Map<ManagedNode, NodeUpdate>();
   for (const node of nodes) {
-    const machine = managedNode(node);
+    const machine = managedNode(node, options.timeout_ms);
     const update = change.updates.get(node);
     managed.push(machine);
     if (update !== undefined) requested.set(machine, update);
