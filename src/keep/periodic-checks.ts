@@ -158,6 +158,7 @@ export class PeriodicChecks {
     if (primary === undefined) return;
     const to = this.#cluster.failovers.pollSlowness(epochs, {
       stage: primary.stage,
+      has_started: primary.has_started,
       eligible,
       is_serving: this.#node.reporter.is_serving,
       paused_ms: this.#node.paused_ms(),

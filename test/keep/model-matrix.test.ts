@@ -34,6 +34,17 @@ describe('keep, a slow machine in the model', function () {
     });
   }
 
+  it('moves a program that has exited while its large write crosses a slow link', () => {
+    const cluster = newCluster(1, LINK_RATE);
+    const { primary } = cluster;
+    FAULTS['an uplink of 1 Mbit/s']!(cluster, primary, () => {
+      LOADS['one large write']!(cluster, [primary]);
+      cluster.advance(2_000);
+      primary.incarnation!.fail();
+      expect(cluster.advanceUntil(() => cluster.primary !== primary, MAX_WAIT_MS)).to.equal(true);
+    });
+  });
+
   for (const [links, rate, bytes] of [
     ['every link has 5 Mbit/s', 5 * MBIT, 100e6],
     ['every link has 1 Mbit/s', MBIT, 20e6],

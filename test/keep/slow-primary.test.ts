@@ -44,6 +44,7 @@ class Primary {
       this.#now_ms += POLL_MS;
       const decision = this.policy.poll(this.#now_ms, cluster, {
         stage: 'running',
+        has_started: true,
         is_serving: true,
         paused_ms: 0,
         gate_wait_ms: wait_ms,
@@ -71,6 +72,7 @@ describe('keep, a slow primary', () => {
     ['requests wait in a pair', { is_pair: true }, [20_000, 2]],
     ['its program stays paused', { wait_ms: 0, service: { paused_ms: 3_000 } }, [20_000, 2]],
     ['forwarded requests wait', { wait_ms: 0, voters: [{}, { is_delayed: true }] }, [20_000, 2]],
+    ['a restart does not finish', { wait_ms: 0, service: { stage: 'confirming' } }, [20_000, 2]],
     ['a requested switchover does not finish', { wait_ms: 0, service: { stage: 'left' } }, [20_000, 2]],
     [
       'the program may be waiting for its slow disk',
@@ -111,6 +113,7 @@ describe('keep, a slow primary', () => {
   for (const [title, situation, reason] of [
     ['requests are served promptly', { wait_ms: 900 }, 'no-harm'],
     ['only its link is slow, and a long poll waits', { wait_ms: 0, service: LONG_REQUEST }, 'no-harm'],
+    ['it is copying the initial files', { service: { stage: 'confirming', has_started: false } }, 'no-harm'],
     ['requests wait, but it is fast', { voters: [{ is_slow: false }] }, 'not-slow'],
     ['another disk of every majority is slow', { voters: [{}, {}, { is_slow: true }] }, 'no-better-machine'],
     ['another voter reports a long flush', { voters: [{}, {}, { flush_ms: 3_000 }] }, 'no-better-machine'],

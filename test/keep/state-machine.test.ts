@@ -569,6 +569,12 @@ describe('keep, an abrupt switchover', () => {
     expect(state.promotion).to.include(crash.to);
   });
 
+  it('cuts short a restart that waits for the last commits of the previous run', () => {
+    const state = running();
+    apply(state, { type: 'ended' }, captured(1));
+    expect(apply(state, crash).map(({ type }) => type)).to.eql(['disconnect', 'promote']);
+  });
+
   it('promotes a member again if the promotion is lost', () => {
     const state = running();
     apply(state, crash, (request_id) => ({ type: 'failed', request_id }));

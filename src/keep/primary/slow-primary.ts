@@ -48,6 +48,7 @@ const MAX_PAUSE_MS = 300_000;
 /** What the primary knows about its own service. */
 export interface ServiceSample {
   readonly stage: PrimaryState['stage'];
+  readonly has_started: PrimaryState['has_started'];
   readonly is_serving: boolean;
   /** How long the program has been paused, because the log has not confirmed the epoch. */
   readonly paused_ms: number;
@@ -135,7 +136,8 @@ function delaysClients({ voters }: ClusterSample, service: ServiceSample, times:
   const { stage, paused_ms, gate_wait_ms, has_slow_disk } = service;
   // A switchover that an operator has requested may be what the slow machine delays.
   if (stage === 'leaving' || stage === 'left') return true;
-  if (stage !== 'running') return false;
+  // A restart waits until the writes of the previous run are replicated, and so do all clients.
+  if (stage !== 'running') return service.has_started;
   if (voters.some(({ is_delayed, idle_ms = Infinity }) => is_delayed && idle_ms <= times.silence_ms)) {
     return true;
   }

@@ -174,6 +174,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     is_first,
     is_copying: is_first,
     stage: 'waiting',
+    has_started: false,
     has_rested: false,
     no: 0,
     output: 0,
@@ -216,9 +217,9 @@ function crash(state: ProgramState, out: ProgramEffect[], successor: Member): vo
   promote(state, out, successor);
 }
 
-/** Whether a `crash` event would end the epoch. It may cut short a switchover that does not finish. */
+/** Whether a `crash` event would end the epoch. It may cut short a switchover or a restart. */
 export function mayCrash(state: ProgramState): boolean {
-  return state.primary?.stage === 'running' || isLeaving(state);
+  return state.primary?.has_started === true || isLeaving(state);
 }
 
 /** Schedules a failover while the primary is ineligible or has abandoned its epoch. */
@@ -339,6 +340,7 @@ function startProgram(state: ProgramState, out: ProgramEffect[], primary: Primar
     return;
   }
   primary.stage = 'running';
+  primary.has_started = true;
   primary.has_rested = false;
   state.program = 'running';
   out.push({ type: 'start' });

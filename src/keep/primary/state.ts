@@ -53,6 +53,8 @@ export interface PrimaryState {
   /** Whether the log has yet to accept the last chunk of the initial files. */
   is_copying: boolean;
   stage: Stage;
+  /** Whether the program has been started in this epoch. The log then has all files with which it began. */
+  has_started: boolean;
   /** Whether the delay before the next start of a failing program has passed. */
   has_rested: boolean;
   /** The sequence number of the last accepted chunk. */

@@ -494,6 +494,7 @@ export class ModelCluster implements World {
     }
     const decision = observer.slowness.policy.poll(this.schedule.now_ms, sample, {
       stage: primary.stage,
+      has_started: primary.has_started,
       eligible,
       is_serving: incarnation.program?.is_ready === true,
       paused_ms: incarnation.paused_ms,
