@@ -96,6 +96,31 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
     run: 'python3 TOP/current/app',
     expected: 'unchanged',
   },
+  'follows a release link if --run names another link within the release': {
+    before: `${RELEASES}; for v in v1 v2; do touch $v/bin/app; ln -s bin/app $v/app; done`,
+    change: UPGRADE,
+    run: 'TOP/current/app',
+    expected: 'v2',
+  },
+  'leaves a deleted release if --run names its link to a shared file': {
+    before: `mkdir -p v1 v2 shared/data; touch shared/conf; ln -s ../shared/data ../shared/conf v1; cp -a v1/* v2; ln -s v1 current`,
+    change: `${UPGRADE}; rm -r v1`,
+    run: 'app --config TOP/current/conf',
+    expected: 'v2',
+  },
+  'refuses if the release link is only in the target of a link in --run': {
+    before: `${RELEASES}; mkdir -p v1/lib/app; touch v1/lib/app/main; cp -a v1/lib v2; ln -s current/lib/app/main app`,
+    change: UPGRADE,
+    keep: 'v1/data',
+    run: 'python3 TOP/app',
+    expected: 'refused',
+  },
+  'accepts a loop of links in --run': {
+    before: `${RELEASES}; ln -s ./loop loop`,
+    change: UPGRADE,
+    run: 'app TOP/loop',
+    expected: 'v2',
+  },
   'stays if --keep is relative': {
     before: RELEASES,
     change: UPGRADE,

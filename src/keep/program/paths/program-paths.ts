@@ -82,15 +82,18 @@ export class ProgramPaths {
   }
 
   #aliasesFrom(directory: string): PathAlias[] {
-    // `join` would remove a leading `..` together with the last name, although that may be a link.
-    const from = (base: string, path: string): string => (isAbsolute(path) ? path : `${base}/${path}`);
     return this.#routes
       .map(({ path, configured, beside }) => {
-        const base = beside === undefined ? directory : dirname(tryResolveLinks(from(directory, beside)));
-        return { path: from(base, path), configured };
+        const base = beside === undefined ? directory : dirname(tryResolveLinks(pathFrom(directory, beside)));
+        return { path: pathFrom(base, path), configured };
       })
       .filter(({ path, configured }) => ![configured, tryResolveLinks(configured)].includes(resolve(path)));
   }
+}
+
+/** `join` would remove a leading `..` together with the last name, although that may be a link. */
+function pathFrom(base: string, path: string): string {
+  return isAbsolute(path) ? path : `${base}/${path}`;
 }
 
 function divergenceText({ path, configured }: PathAlias): string {
@@ -127,18 +130,35 @@ function routesFrom(own: string, configured: string): Route[] {
 function routesIn(command: string, configured: string): Route[] {
   const words = command.split(SEPARATORS);
   const direct = words.flatMap(prefixesOf).filter((path) => isSamePlace(path, configured));
-  const links = words
-    .filter((word) => word !== '')
-    .flatMap((word) => spellingsOf(word).flatMap(prefixesOf))
-    .filter((path) => targetOf(path) !== undefined);
-  // A link among the replicated files is the program's own data.
-  const outside = links.filter(
-    (link) => !isWithin(tryResolveLinks(dirname(link)), tryResolveLinks(configured)),
-  );
   return [
     ...[...new Set(direct)].map((path) => ({ path, configured })),
-    ...[...new Set(outside)].flatMap((link) => routeThrough(link, configured) ?? []),
+    ...routesThroughLinks(words, configured),
   ];
+}
+
+/**
+ * Returns the routes through the links in `paths`, and through those in the target of a link that is no route
+ * itself. Each link keeps the name by which the command reaches it: `current/app` must not become `v1/app`,
+ * which the program no longer uses once `current` has changed.
+ */
+function routesThroughLinks(paths: readonly string[], configured: string): Route[] {
+  const routes: Route[] = [];
+  const prefixes = new Set(paths.flatMap(prefixesOf));
+  let followed = 0;
+  // Iterating over a set includes the items that are added meanwhile.
+  for (const link of prefixes) {
+    const target = targetOf(link);
+    if (target === undefined) continue;
+    // A link among the replicated files is the program's own data.
+    if (isWithin(tryResolveLinks(dirname(link)), tryResolveLinks(configured))) continue;
+    const route = routeThrough(link, configured);
+    if (route !== undefined) routes.push(route);
+    else if (followed < MAX_LINKS) {
+      followed++;
+      for (const prefix of prefixesOf(pathFrom(dirname(link), target))) prefixes.add(prefix);
+    }
+  }
+  return routes;
 }
 
 /** Returns the route from a link to `configured`, if the link leads into a parent of it or just below one. */
