@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
+import { hasDiverged } from '../../src/keep/fs/aliases.js';
 import { ProgramPaths } from '../../src/keep/program/paths/program-paths.js';
 import { itUnless, lacks, lacksPrograms } from '../support/skipping.js';
 import { useTempDirectory } from '../support/temp-directory.js';
@@ -213,6 +214,17 @@ describe("keep: the program's paths after a link or mount has changed", () => {
   }
 
   for (const [title, layout] of Object.entries(LAYOUTS)) it(title, () => check(layout));
+
+  it("notices within an epoch that a link to the program's file leads to another release", () => {
+    const top = realpathSync(directory());
+    shell(`${RELEASES}; mkdir data; touch v1/app v2/app; ln -s v1/app app`);
+    const { aliases } = new ProgramPaths([join(top, 'v1/data')], join(top, 'app')).choose();
+    expect(aliases.some(hasDiverged)).to.equal(false);
+    shell('rm app');
+    expect(aliases.some(hasDiverged), 'while the link is missing').to.equal(false);
+    shell('ln -s v2/app app');
+    expect(aliases.some(hasDiverged)).to.equal(true);
+  });
 
   const itWithMounts = itUnless(lacks('permission to mount', MAY_MOUNT) ?? lacksPrograms('mount', 'umount'));
 

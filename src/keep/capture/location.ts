@@ -9,7 +9,7 @@
  */
 import { statSync } from 'node:fs';
 import { KeepError, OR_IGNORE } from '../common/errors.js';
-import { hasDiverged, type PathAlias } from '../fs/aliases.js';
+import { hasDiverged, pathOf, type PathAlias } from '../fs/aliases.js';
 import { isWithin, raw, shown, unlessGone } from '../fs/paths.js';
 import type { Tree } from '../fs/tree.js';
 import { hasOwnMounts, isExitError, MountTable } from './mount-table.js';
@@ -42,7 +42,7 @@ export class Location {
     }
     const alias = this.aliases.find(hasDiverged);
     if (alias !== undefined) {
-      const text = `cannot replicate ${alias.path}: it no longer leads to ${alias.configured}`;
+      const text = `cannot replicate ${pathOf(alias)}: it no longer leads to ${alias.configured}`;
       throw new KeepError('replaced', text);
     }
     this.#own_mounts.verify((mounts) => this.#checkMounts(mounts));

@@ -8,11 +8,20 @@ import { tryResolveLinks } from '../sqlite/paths.js';
 export interface PathAlias {
   readonly path: string;
   readonly configured: string;
+  /** A link to a file. `path` then starts in the directory of that file, wherever the link leads by then. */
+  readonly beside?: string;
+}
+
+/** Where an alias leads now. */
+export function pathOf({ path, beside }: PathAlias): string {
+  return beside === undefined ? path : `${dirname(tryResolveLinks(beside))}/${path}`;
 }
 
 /** Whether an alias leads to other files. The program cannot have written to one that leads nowhere. */
-export function hasDiverged({ path, configured }: PathAlias): boolean {
-  return isAccessible(path) && !isSamePlace(path, configured);
+export function hasDiverged(alias: PathAlias): boolean {
+  if (alias.beside !== undefined && !isAccessible(alias.beside)) return false;
+  const path = pathOf(alias);
+  return isAccessible(path) && !isSamePlace(path, alias.configured);
 }
 
 /**

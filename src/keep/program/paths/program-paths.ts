@@ -17,7 +17,7 @@
 import { readlinkSync } from 'node:fs';
 import { dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { isAccessible, unlessInaccessible } from '../../../common/path-errors.js';
-import { hasDiverged, isSameDirectory, isSamePlace, type PathAlias } from '../../fs/aliases.js';
+import { hasDiverged, isSameDirectory, isSamePlace, pathOf, type PathAlias } from '../../fs/aliases.js';
 import { isWithin } from '../../fs/paths.js';
 import { MAX_LINKS, tryResolveLinks } from '../../sqlite/paths.js';
 
@@ -28,8 +28,6 @@ const SEPARATORS = /[\s='":?,]+/;
 interface Route extends PathAlias {
   /** The path of the working directory in the terms of `configured`, such as `/srv/current`. */
   readonly start?: string;
-  /** A link to a file. `path` then starts in the directory of that file, wherever the link leads by then. */
-  readonly beside?: string;
 }
 
 export interface ProgramPlace {
@@ -77,17 +75,16 @@ export class ProgramPaths {
       isAccessible(directory) ||
       this.#routes.some(({ configured }) => isWithin(tryResolveLinks(configured), directory));
     return (
-      exists && this.#aliasesFrom(directory).every(({ path, configured }) => isSamePlace(path, configured))
+      exists && this.#aliasesFrom(directory).every((alias) => isSamePlace(pathOf(alias), alias.configured))
     );
   }
 
   #aliasesFrom(directory: string): PathAlias[] {
-    return this.#routes
-      .map(({ path, configured, beside }) => {
-        const base = beside === undefined ? directory : dirname(tryResolveLinks(pathFrom(directory, beside)));
-        return { path: pathFrom(base, path), configured };
-      })
-      .filter(({ path, configured }) => ![configured, tryResolveLinks(configured)].includes(resolve(path)));
+    return this.#routes.flatMap(({ path: route, configured, beside }): PathAlias[] => {
+      if (beside !== undefined) return [{ path: route, configured, beside: pathFrom(directory, beside) }];
+      const path = pathFrom(directory, route);
+      return [configured, tryResolveLinks(configured)].includes(resolve(path)) ? [] : [{ path, configured }];
+    });
   }
 }
 
@@ -96,10 +93,10 @@ function pathFrom(base: string, path: string): string {
   return isAbsolute(path) ? path : `${base}/${path}`;
 }
 
-function divergenceText({ path, configured }: PathAlias): string {
+function divergenceText(alias: PathAlias): string {
   return (
-    `a link or mount has changed: the program may use ${tryResolveLinks(path)}, but --keep now leads to ` +
-    `${tryResolveLinks(configured)}. Make sure that the program's path leads there too, and restart this node`
+    `a link or mount has changed: the program may use ${tryResolveLinks(pathOf(alias))}, but --keep now leads to ` +
+    `${tryResolveLinks(alias.configured)}. Make sure that the program's path leads there too, and restart this node`
   );
 }
 
