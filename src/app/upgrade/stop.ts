@@ -10,7 +10,7 @@
  * other's announcement.
  */
 import { isActiveVersion } from '../../core/types/app-version.js';
-import { beginClose, hasQuorum, staying } from './close.js';
+import { beginClose, hasQuorum, isServiceEnding, staying } from './close.js';
 import {
   transition,
   unchanged,
@@ -42,7 +42,10 @@ export function stepStop(state: UpgradeState, stop: Stop, view: View): Transitio
 }
 
 function stopLeader(state: UpgradeState, stop: Stop, view: View, round: number): Transition {
-  if (state.calls !== 'drained') return unchanged(state);
+  if (state.calls !== 'drained') {
+    // A call can outlast `CLOSE_BEGIN_MS`, after which stopping followers wait only for a close that has begun.
+    return view.closes && isServiceEnding(view) ? beginClose(state, view, round) : unchanged(state);
+  }
   if (stop.transferred_in === round) return beginClose(state, view, round);
   // A standby has nothing to close, and neither has a node that takes no part.
   const has_version = view.closes && isActiveVersion(view.active, view.app.version);

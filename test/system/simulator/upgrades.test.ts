@@ -4,6 +4,7 @@ import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 import { EVERY } from '../../support/depth.js';
 import { generateUpgradePlan } from './generate-upgrades.js';
 import { simulate } from './simulation.js';
+import { CALM_DISK, CALM_NETWORK, type Plan } from './world/plan.js';
 
 /** Seeds that have found a fault. */
 const REGRESSIONS = {
@@ -18,6 +19,32 @@ const REGRESSIONS = {
 
 const SEEDS = EVERY ? 200 : 4;
 
+/**
+ * All nodes stop during a call that is longer than a follower waits for a close to begin. They return with a
+ * version that responds differently. The seed selects leader-only placement.
+ */
+const STOP_DURING_CALL: Plan = {
+  ...{ seed: 1, nodes: 3, has_app: true, prehistory: 0, duration_ms: 40_000, timers_first: 0, skew: 0 },
+  ...{ network: CALM_NETWORK, disk: CALM_DISK },
+  actions: [0, 1, 2].map((node) => ({
+    kind: 'version',
+    node,
+    version: 1,
+    how: 'stop',
+    at_ms: 4_000,
+    down_ms: 18_000,
+  })),
+  clients: {
+    ...{ count: 2, depth: 1, think_ms: 200, patience_ms: 3_000, reads: 0.2, readers: 0 },
+    ...{ ask_again: 0, query: 0, leave: 0, half_close: 0, long_values: false },
+  },
+  snapshots: { log_bytes: 1e9, state_bytes: 100, failures: 0 },
+  versions: {
+    rules: [0, 1].map((salt) => ({ salt, one_of: 1, makes_calls: true })),
+    ...{ deaths: 0, heals_all: true, call_ms: 6_000 },
+  },
+};
+
 describe('simulated stops and application upgrades', function () {
   this.timeout(1_200_000);
 
@@ -26,6 +53,10 @@ describe('simulated stops and application upgrades', function () {
       expect((await simulate(generateUpgradePlan(seed))).failure?.message).to.equal(undefined);
     });
   }
+
+  it('stopping followers keep voting while the leader waits for a slow call', async () => {
+    expect((await simulate(STOP_DURING_CALL)).failure?.message).to.equal(undefined);
+  });
 
   it(`need no operator except in the exempt waits, over ${SEEDS} seeds`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++) {

@@ -46,7 +46,7 @@ const SEARCH_MS = 10;
 /** The interval of a real node's monitor. */
 const BACKLOG_SAMPLE_MS = 1_000;
 
-/** The duration of a call. */
+/** The default duration of a call. */
 const CALL_MS = 5;
 
 /** The response metadata that a node keeps across restarts. */
@@ -148,6 +148,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
   #newScheduler(): Scheduler {
     const { core, stored, members, clock, after, randomHex, log } = this.deps;
     const { world, machine } = this.process;
+    const { call_ms = CALL_MS } = world.plan.versions ?? {};
     const target = { name: CALL_NAME, is_once: false, file: '', args: [], env: {} };
     const options = { options: {}, identity: {}, earlier: entryOf(0), record: stored.record, clock, log };
     return new Scheduler(
@@ -168,7 +169,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
           world.checker.calls.onMade(Number(key.split('.').at(-2)));
           world.counters.add('calls made');
           return {
-            end: after(CALL_MS, () => onOver({ outcome: 'done', answer: '', reason: '', has_started: true })),
+            end: after(call_ms, () => onOver({ outcome: 'done', answer: '', reason: '', has_started: true })),
           };
         },
       },

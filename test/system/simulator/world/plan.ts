@@ -200,6 +200,8 @@ export interface VersionsPlan {
   readonly is_named?: boolean;
   /** Whether the application leaves its snapshot open, so that the node restarts it once as a test. */
   readonly leaves_file_open?: boolean;
+  /** The duration of an outbound call. By default it is a few milliseconds. */
+  readonly call_ms?: number;
   /** Whether the healing leaves every machine running. Otherwise it ends a random minority. */
   readonly heals_all?: boolean;
 }
