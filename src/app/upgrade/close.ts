@@ -28,7 +28,8 @@ import {
 } from './state.js';
 
 /**
- * Draining is abandoned after this time without progress. It fits into Docker's default of 10 s for a stop.
+ * The least time without progress after which draining is abandoned. It fits into Docker's default of 10 s
+ * for a stop, and so does the default request timeout.
  */
 const DRAIN_STALL_MS = 4_500;
 
@@ -115,10 +116,16 @@ function drain(state: UpgradeState, phase: Draining, view: View): Transition {
   return finishDraining(state, phase, view);
 }
 
+/** An application that has not failed may spend the whole request timeout on one request. */
+function stallLimit_ms({ closes, app, request_timeout_ms }: View): number {
+  if (!closes) return UNAIDED_DRAIN_MS;
+  return app.ability === 'failed' ? DRAIN_STALL_MS : Math.max(DRAIN_STALL_MS, request_timeout_ms);
+}
+
 function finishDraining(state: UpgradeState, phase: Draining, view: View): Transition {
   const { now_ms, app, closes } = view;
   if (app.ability === 'unable') return distribute(state, phase, view);
-  const is_stalled = now_ms - phase.progress.at_ms >= (closes ? DRAIN_STALL_MS : UNAIDED_DRAIN_MS);
+  const is_stalled = now_ms - phase.progress.at_ms >= stallLimit_ms(view);
   // Without a quorum or a term, the pending requests get no response from this node.
   const cannot_respond = !hasQuorum(view) || view.round === undefined;
   const is_drained = view.is_quiesced || cannot_respond || (is_stalled && !closes);

@@ -49,6 +49,7 @@ export interface View {
   readonly needed_voters: number;
   readonly leader: AgentIndex | undefined;
   readonly leader_timeout_ms: number;
+  readonly request_timeout_ms: number;
   /** The round in which this node leads; undefined if it does not. */
   readonly round: number | undefined;
   /** Whether this leader has applied the entries that it inherited, one of which may change the version. */

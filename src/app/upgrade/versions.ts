@@ -199,6 +199,7 @@ export class Versions {
       needed_voters: voters.length === 2 && hasTiebreaker?.() === true ? 1 : quorumSize(voters.length),
       leader: knownLeader(state),
       leader_timeout_ms: config.leader_timeout_ms,
+      request_timeout_ms: config.request_timeout_ms,
       round: proposer.term?.round,
       knows_version: knowsVersion(state),
       is_quiesced: isQuiesced(state),

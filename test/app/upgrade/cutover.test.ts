@@ -85,6 +85,7 @@ class Harness {
         active,
         needed_voters: 2,
         leader_timeout_ms: 400,
+        request_timeout_ms: 5_000,
         knows_version: true,
         unsupported: undefined,
       },

@@ -136,6 +136,7 @@ export function viewOf(cluster: Cluster, setting: Setting, self: number, now_ms 
     self: agentIndex(self),
     needed_voters: MAJORITY,
     leader_timeout_ms: 400,
+    request_timeout_ms: 5_000,
     voters: VOTERS.map((index) => voterOf(cluster, setting, self, index)),
     leader: leader < 0 ? undefined : agentIndex(leader),
     round: leads ? round : undefined,
