@@ -83,6 +83,10 @@ function stepPhase(state: UpgradeState, event: UpgradeEvent, view: View): Transi
     case 'cutover':
       // A close is shorter than the rest of a trial, and its snapshot serves the new version too.
       if (phase.name === 'trial' && (stop !== undefined || mustClose(view))) return backToServing(state);
+      // Stopping followers keep voting only for a close. That continues with the cutover's pause and snapshot.
+      if (phase.name !== 'activating' && view.round !== undefined && mustClose(view)) {
+        return beginClose(state, view, view.round);
+      }
       return stepCutover(state, phase, event, view);
     case 'stop': {
       const next =
