@@ -137,7 +137,7 @@ export class ProgramReporter {
 
   #updateServing(): void {
     const { run, log } = this.#options;
-    const { state, epoch } = this.#view();
+    const { state, cluster, epoch } = this.#view();
     const { stats, failures } = this.#components;
     const was_serving = this.#is_serving;
     this.#is_serving = epoch?.is_serving === true;
@@ -145,7 +145,7 @@ export class ProgramReporter {
     stats.traffic.setRunning(this.#is_serving);
     if (!this.#is_serving) return;
     failures.program = undefined;
-    this.#first_run.noteServing();
+    this.#first_run.noteServing(cluster?.peers.is_only_voter === true);
     const text =
       `this node is the primary: ${run} accepts connections. ` +
       `Clients can use any node; here the port is ${this.#proxy_ports.join(', ')}`;

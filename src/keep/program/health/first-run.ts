@@ -1,11 +1,13 @@
 /**
  * Records, in the data directory, that the program has accepted clients on this node. Until it has, a missing library
- * or a wrong permission may surface only at a failover, so the status suggests a switchover. No guarantee depends on
- * the record: if it is lost, that suggestion returns, and a failed `paxosd setup` may restore the service on the
- * files of a cluster's only member.
+ * or a wrong permission may surface only at a failover, so the status suggests a switchover.
+ *
+ * Without the record, a failed `paxosd setup` restores the service on the files of a cluster's only member. After a
+ * power failure, those may lack writes that the log has. An only voter therefore flushes the record before it serves.
  */
+import { closeSync, fsyncSync, openSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pathExists } from '../../../common/file-io.js';
 import { forStatus } from '../../common/for-status.js';
 
@@ -26,10 +28,29 @@ export class FirstRun {
     return this.#has_served;
   }
 
-  noteServing(): void {
+  /** A node with other voters does not wait for the disk, which would delay its heartbeats. */
+  noteServing(is_only_voter: boolean): void {
     if (this.#has_served) return;
     this.#has_served = true;
     // `VolumeMonitor` reports a disk that cannot be written.
-    writeFile(this.#path, '').catch(() => undefined);
+    this.#record(is_only_voter).catch(() => undefined);
+  }
+
+  async #record(is_only_voter: boolean): Promise<void> {
+    if (is_only_voter) createDurably(this.#path);
+    else await writeFile(this.#path, '');
+  }
+}
+
+function createDurably(path: string): void {
+  flush(openSync(path, 'w'));
+  flush(openSync(dirname(path), 'r'));
+}
+
+function flush(fd: number): void {
+  try {
+    fsyncSync(fd);
+  } finally {
+    closeSync(fd);
   }
 }
