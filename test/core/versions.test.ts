@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { newAgent, recover } from '../../src/core/agent.js';
 import { snapshotOf } from '../../src/core/safety/installation.js';
 import { decreeOfConfiguration, type ConfigurationEntry } from '../../src/core/types/configuration.js';
+import { decreeOf, NO_OP } from '../../src/core/types/decree.js';
 import { entry, round } from '../../src/core/types/ids.js';
 import { firstMembers } from '../../src/core/types/membership.js';
 import type { AgentState } from '../../src/core/state/state.js';
@@ -111,6 +112,33 @@ describe('core, application versions', () => {
       .step({ type: 'app-version', version: 'new' });
     const read = { ...ask(1, 'x'), read: true };
     expect(one.client(2, read).replyTexts(2)).to.deep.equal(['redirected to 7002']);
+  });
+
+  describe('after a failover, while an absent voter may have accepted an activation', () => {
+    /** Returns a new leader whose application has executed request 1 at entry 1, and the next free entry is 2. */
+    function newLeader(): OneAgent {
+      const one = leaderOnOldVersion().client(1, ask(1, 'x'));
+      const { request, round, value } = one.sent(MessageType.AcceptRequest)[0]!;
+      one.message(1, accepted(entry(1), round, decreeOf(request, value)));
+      one.step({ type: 'app-response', entry: entry(1), value: 'by old' });
+      return one.message(1, heartbeat(1, 4)).lead().client(2, hello(request.id));
+    }
+
+    function commitNoOp(one: OneAgent): OneAgent {
+      return one.message(1, accepted(entry(2), one.state.proposer.term!.round, NO_OP));
+    }
+
+    it('responds to a retry only once a no-op has taken its entry', () => {
+      const one = newLeader().client(2, ask(1, 'x'));
+      expect(one.replyTexts(2)).to.be.empty;
+      expect(commitNoOp(one).replyTexts(2).join()).to.include('by old');
+    });
+
+    it('executes a read only after that no-op', () => {
+      const one = newLeader().client(2, { ...ask(2, 'x'), read: true });
+      expect(one.state.clients.reads.submitted.size).to.equal(0);
+      expect(one.state.proposer.term!.inherited).to.eql([NO_OP]);
+    });
   });
 
   /** Whether the core uses an application that attaches with the given state, when `new` is active from entry 1. */

@@ -59,6 +59,8 @@ type ProposerContext = Pick<
   'config' | 'acceptor' | 'learner' | 'proposer' | 'journal' | 'loaded' | 'seen'
 >;
 
+type TermContext = ProposerContext & Pick<AgentState, 'clients'>;
+
 // Phase 1: collecting promises.
 
 /**
@@ -174,7 +176,7 @@ export function campaignOutcome(agent: ProposerContext): Outcome {
 // Taking over the log of earlier leaders.
 
 /** Starts a term after a won campaign. The values to propose again are determined here, once. */
-export function beginTerm(agent: ProposerContext): LeaderState {
+export function beginTerm(agent: TermContext): LeaderState {
   const { proposer } = agent;
   const { candidate } = proposer;
   assertInvariant(
@@ -186,6 +188,7 @@ export function beginTerm(agent: ProposerContext): LeaderState {
   for (const known of candidate.reports.values()) {
     length = Math.max(length, known.length);
   }
+  if (mayHideActivation(agent, candidate, length)) length++;
   const inherited: Decree[] = [];
   for (let e: number = gap; e < length; e++) inherited.push(valueToPropose(candidate, entryOf(e)));
   const term: LeaderState = {
@@ -204,6 +207,18 @@ export function beginTerm(agent: ProposerContext): LeaderState {
   proposer.candidate = undefined;
   proposer.term = term;
   return term;
+}
+
+/**
+ * Whether a voter that has not reported may have accepted the activation of another application version at
+ * the end of the log. A later leader would commit that entry, and the version would then execute entries again
+ * whose results this leader had revealed. A no-op takes that entry first (spec.md, "Start of a term").
+ */
+function mayHideActivation(agent: TermContext, { electorate, reports }: Candidate, length: number): boolean {
+  const { config, learner, clients } = agent;
+  const may_be_named = clients.answers.version !== undefined && learner.committed < length;
+  const has_versions = config.has_app && (learner.active_version !== undefined || may_be_named);
+  return has_versions && electorate.voters.some((voter) => !reports.has(voter));
 }
 
 /**
