@@ -148,6 +148,8 @@ export class Snapshots {
     for (const { name } of parts) {
       if (!finished.includes(name) && !this.#left.includes(name)) await this.#tryRemove(name);
     }
+    // A killed process may have renamed a snapshot without this flush, and the journal is about to depend on it.
+    if (finished.length > 0) await storage.syncDirectory(snapshotsPath(directory));
     for (const name of finished.sort()) {
       await removeIfExists(storage, unfinishedPath(directory, name));
       const contents = await this.#read(name).catch((error: unknown) => this.#leave(name, error));

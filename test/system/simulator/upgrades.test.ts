@@ -15,6 +15,7 @@ const REGRESSIONS = {
   'two of three nodes stop without leaving a request in doubt': 49,
   'the remedies for a crashing request work without one member': 150,
   'the snapshot test starts no new files under the old name': 252,
+  'a snapshot that a killed process has received is flushed before the journal is compacted': 209,
 };
 
 const SEEDS = EVERY ? 200 : 4;
