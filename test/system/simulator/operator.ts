@@ -130,6 +130,10 @@ export class Operator {
     if (lacking_ms < TIMEOUT_MS || leader === undefined) return;
     if (reason === undefined) return this.#removeUnreportedMember(leader);
     if (/crashes repeatedly .* Fix it$/.test(reason)) return this.#deployFix(nodes, leader.app_version);
+    // The old version was restored on one node, where it has saved the state before a poison request.
+    if (reason.includes('but cannot lead yet') && nodes.some(advisesFix)) {
+      return this.#deployFix(nodes, leader.app_version);
+    }
     if (!reason.includes('no reachable voter runs the active version')) return;
     trace.note('operator', leader.index, reason);
     this.#checkDivergence(leader, reason);
@@ -219,6 +223,10 @@ export class Operator {
       () => `node ${leader.index} reports a false divergence: ${reason}`,
     );
   }
+}
+
+function advisesFix({ incarnation }: Node): boolean {
+  return incarnation?.versioned?.condition_inputs.app.condition?.text.includes('paxosd skip') === true;
 }
 
 function leaderOf(nodes: readonly Node[]): Node | undefined {
