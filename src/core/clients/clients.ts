@@ -268,8 +268,9 @@ function onRequest(
   const is_read = message.read === true && servesReads(agent);
   const queued = { connection: connection.name, decree, ticks: 0 };
   // An inherited entry may still assign the original request to another version, so a retry waits for it.
-  if (!is_read && !knowsVersion(agent) && mayHaveHappened(agent, own))
+  if (!is_read && !knowsVersion(agent) && mayHaveHappened(agent, own)) {
     return enqueue(agent, out, term, queued);
+  }
   if (!is_read && handleDuplicate(agent, out, connection, decree)) return;
   const refusal = whyTooLarge(agent, message, decree);
   if (refusal !== undefined) return fail(agent, out, connection.name, own, 'value-too-large', refusal);
