@@ -141,6 +141,50 @@ describe('core, application versions', () => {
     });
   });
 
+  describe('while a version change is open', () => {
+    /** Returns a standby leader whose previous application has had request 1 accepted only locally. */
+    function standbyLeader(): { one: OneAgent; commitRequest: () => void } {
+      const one = leaderOnOldVersion().client(1, ask(1, 'x'));
+      const { request, round, value } = one.sent(MessageType.AcceptRequest)[0]!;
+      one.step({ type: 'app-version', version: 'new' });
+      return {
+        one,
+        commitRequest: () => one.message(1, accepted(entry(1), round, decreeOf(request, value))),
+      };
+    }
+
+    /** Returns that leader after it has proposed the activation and returned to the old version. */
+    function returnedLeader(): OneAgent {
+      const { one, commitRequest } = standbyLeader();
+      commitRequest();
+      one.step({ type: 'configure', configuration: activation(2, 'new', 0) });
+      one.step({ type: 'app-version', version: 'old' });
+      one.step({ type: 'app-attached', first: entry(0), reads: true, version: 'old' });
+      return one.step({ type: 'app-response', entry: entry(1), value: 'by old' });
+    }
+
+    for (const [change, configuration] of [
+      ['an activation', activation(2, 'new', 0)],
+      ['a skip', { ...CLUSTER, no: 2, skip: entry(1) }],
+    ] as const) {
+      it(`proposes ${change} only when all earlier entries are chosen`, () => {
+        const { one, commitRequest } = standbyLeader();
+        expect(log(one, configuration)).to.equal(false);
+        commitRequest();
+        expect(log(one, configuration)).to.equal(true);
+      });
+    }
+
+    it('responds to no retry', () => {
+      expect(returnedLeader().client(1, ask(1, 'x')).replyTexts(1)).to.be.empty;
+    });
+
+    it('executes a read only after that entry', () => {
+      const one = returnedLeader().client(1, { ...ask(2, 'x'), read: true });
+      expect(one.state.clients.reads.check?.index).to.equal(3);
+    });
+  });
+
   /** Whether the core uses an application that attaches with the given state, when `new` is active from entry 1. */
   function isReliedOn(version: string, first: number, state?: number): boolean {
     const one = leaderOnOldVersion();

@@ -246,7 +246,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   inherited_not_awaited: [
     'A new leader serves reads before its inherited entries are committed.',
-    ['core/clients/reads', 'gap + inherited.length', '$on ? 0 : $&'],
+    ['core/clients/reads', 'finalIndexOf(term)', '$on ? 0 : $&'],
   ],
   unconfirmed_read_answered: [
     'The response to a read is sent before its leadership check completes.',
@@ -341,7 +341,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   version_unread: [
     'A new leader admits requests before it knows the active version.',
-    ['core/state/versions', '!config.has_app', '$& || $on'],
+    ['core/state/versions', 'return !config.has_app', '$& || $on'],
   ],
   version_taken_in_between: [
     'A version cutover happens while requests are still admitted.',
@@ -431,6 +431,14 @@ export const PROTOCOL_MUTANTS = {
   closes_despite_successor: [
     'A stopping leader makes clients wait for a snapshot although a successor stays.',
     ['app/upgrade/stop', 'if (stop.transferred_in === round', '$& || $on'],
+  ],
+  activation_stays_hidden: [
+    'A new leader serves clients although a voter that has not reported may hold an activation.',
+    ['core/safety/proposer', 'return has_versions &&', '$& !$on &&'],
+  ],
+  claim_ignores_activation: [
+    'The winner of a claim serves clients although its peer may hold an activation.',
+    ['core/safety/proposer', 'const has_silent_voter = electorate.is_claim === true', '$& && !$on'],
   ],
   done_saves_nothing: [
     'A node exits on Done without closing the active version.',

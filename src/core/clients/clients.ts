@@ -40,7 +40,7 @@ import { hasCapacity, isSettled, proposeNew } from '../safety/proposer.js';
 import { outranks } from '../types/round.js';
 import { isForgotten, newNumbers, lookUpRequest } from '../collections/sessions.js';
 import type { AgentState } from '../state/state.js';
-import { knowsVersion, runsActiveVersion } from '../state/versions.js';
+import { areResultsFinal, runsActiveVersion } from '../state/versions.js';
 import type { Connection, Queued } from '../state/clients-state.js';
 import type { LeaderState } from '../state/proposer-state.js';
 
@@ -267,8 +267,8 @@ function onRequest(
   const decree = decreeOf(own, message.value);
   const is_read = message.read === true && servesReads(agent);
   const queued = { connection: connection.name, decree, ticks: 0 };
-  // An inherited entry may still assign the original request to another version, so a retry waits for it.
-  if (!is_read && !knowsVersion(agent) && mayHaveHappened(agent, own)) {
+  // An open entry may still assign the original request to another version, so a retry waits for it.
+  if (!is_read && !areResultsFinal(agent) && mayHaveHappened(agent, own)) {
     return enqueue(agent, out, term, queued);
   }
   if (!is_read && handleDuplicate(agent, out, connection, decree)) return;

@@ -27,6 +27,7 @@ import type { Connection } from '../state/clients-state.js';
 import type { LeaderState } from '../state/proposer-state.js';
 import type { LeadershipCheck, Read, ReadsState } from '../state/reads-state.js';
 import type { AgentState } from '../state/state.js';
+import { finalIndexOf } from '../state/versions.js';
 import { fail, settle, startTicking, TICKS_PER_TIMEOUT } from './connections.js';
 import { readsAwaitApp, roomForReads } from '../state/app-window.js';
 import { expireQueue, takeReads } from './fair-queue.js';
@@ -191,9 +192,10 @@ function startCheck(agent: ReadContext, out: Outbox, term: LeaderState): void {
 /**
  * The read index: an upper bound on the entries for which any client has received a response. This leader
  * responds only to committed entries; earlier leaders may have responded to the entries that it inherited.
+ * The index also covers a pending version change, which could change the result.
  */
-function indexOf({ learner }: ReadContext, { gap, inherited }: LeaderState): Entry {
-  return entryOf(Math.max(learner.committed, gap + inherited.length));
+function indexOf({ learner }: ReadContext, term: LeaderState): Entry {
+  return entryOf(Math.max(learner.committed, finalIndexOf(term)));
 }
 
 /**

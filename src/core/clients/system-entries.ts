@@ -2,7 +2,7 @@ import { isHandingOver, knownLeader } from '../liveness/election.js';
 import { hasCapacity, isSettled, proposeNew } from '../safety/proposer.js';
 import type { Outbox } from '../state/outbox.js';
 import type { AgentState } from '../state/state.js';
-import { runsActiveVersion, knowsVersion } from '../state/versions.js';
+import { areResultsFinal, runsActiveVersion } from '../state/versions.js';
 import type { Decree } from '../types/decree.js';
 import { MAX_ENTRIES_IN_FLIGHT } from '../types/limits.js';
 import { systemEntryOf } from '../types/system-entry.js';
@@ -13,7 +13,7 @@ import { systemEntryOf } from '../types/system-entry.js';
  * also pauses unless it knows that its own application runs the active version.
  */
 export function isProposingPaused(agent: AgentState): boolean {
-  return !runsActiveVersion(agent) || !knowsVersion(agent) || isHandingOver(agent);
+  return !runsActiveVersion(agent) || !areResultsFinal(agent) || isHandingOver(agent);
 }
 
 /**

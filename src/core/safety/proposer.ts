@@ -218,7 +218,10 @@ function mayHideActivation(agent: TermContext, { electorate, reports }: Candidat
   const { config, learner, clients } = agent;
   const may_be_named = clients.answers.version !== undefined && learner.committed < length;
   const has_versions = config.has_app && (learner.active_version !== undefined || may_be_named);
-  return has_versions && electorate.voters.some((voter) => !reports.has(voter));
+  // The electorate of a claim omits the peer, which may still lead again.
+  const has_silent_voter =
+    electorate.is_claim === true || electorate.voters.some((voter) => !reports.has(voter));
+  return has_versions && has_silent_voter;
 }
 
 /**
@@ -381,8 +384,17 @@ export function configure(agent: ProposerContext, out: Outbox, configuration: Co
   const { list } = configuration;
   if (list !== undefined && changeMembers(membership, list) === undefined) return;
   if (!mayLog(agent, term, configuration)) return;
+  const may_change_results = mayChangeResults(agent, configuration);
+  // The no-op of a later term replaces only the first open entry; see `mayHideActivation`.
+  if (may_change_results && term.in_flight.size > 0) return;
   term.configures = configuration.no;
-  proposeNew(agent, out, term, decreeOfConfiguration(configuration));
+  const entry = proposeNew(agent, out, term, decreeOfConfiguration(configuration));
+  if (may_change_results) term.changes_results_at = entry;
+}
+
+/** Whether the entry replaces the active version or skips an entry, so that earlier entries are executed again. */
+function mayChangeResults({ learner }: ProposerContext, { app, skip }: ConfigurationEntry): boolean {
+  return skip !== undefined || (app !== undefined && learner.active_version !== undefined);
 }
 
 // Ending a campaign or a term.

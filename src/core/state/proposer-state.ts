@@ -72,6 +72,8 @@ export interface LeaderState {
   issued: number;
   /** The number of the last configuration entry proposed in this term; 0 for none. */
   configures: number;
+  /** The entry of the last version change or skip proposed in this term, if any. */
+  changes_results_at?: Entry;
   /**
    * Entries chosen or learned in this term, used to detect a stall. While entries below `gap` are missing,
    * entries chosen above it do not count, because no client can get a response until the gap is filled.

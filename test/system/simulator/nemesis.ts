@@ -1,3 +1,4 @@
+import { configurationOf } from '../../../src/core/types/configuration.js';
 import { agentIndex } from '../../../src/core/types/ids.js';
 import { readIdentity } from '../../../src/journal/identity.js';
 import { majorityOf } from './checkers/votes.js';
@@ -10,6 +11,9 @@ import { CALM_HOST, DiskSession } from './world/disk-session.js';
 import { DIRECTORY } from './world/disk.js';
 import { Random } from './world/random.js';
 import type { World } from './world/world.js';
+
+/** The time for which the nodes are down that return to the previous version. */
+const RETURN_MS = 100;
 
 /** Injects the faults of the plan until the cluster is healed. */
 export class Nemesis {
@@ -54,6 +58,7 @@ export class Nemesis {
       }
       return;
     }
+    if (action.kind === 'hide-activation') return this.#hideActivation(action);
     if (action.kind === 'update') return this.update(action.down_ms);
     if (action.kind === 'version') return this.#changeVersion(action);
     const node = this.nodes[this.#resolve(action.node)];
@@ -64,7 +69,10 @@ export class Nemesis {
 
   #actOn(
     node: Node,
-    action: Exclude<Action, { kind: 'cut' | 'restart-all' | 'update' | 'version' | 'install' }>,
+    action: Exclude<
+      Action,
+      { kind: 'cut' | 'restart-all' | 'update' | 'version' | 'install' | 'hide-activation' }
+    >,
   ): void {
     const { incarnation } = node;
     switch (action.kind) {
@@ -141,15 +149,42 @@ export class Nemesis {
       if ((proposer.term?.configures ?? 0) > learner.membership.no) victim ??= node;
       if (node !== victim || left-- > 0) return;
       world.onStep = () => undefined;
-      const cuts = this.nodes.flatMap(
-        ({ index }) =>
-          [
-            [node, index],
-            [index, node],
-          ] as const,
-      );
-      if (!world.calm) this.#cut({ kind: 'cut', cuts, for_ms });
+      this.#isolate(node, for_ms);
     };
+  }
+
+  #hideActivation({ version, for_ms }: Action & { kind: 'hide-activation' }): void {
+    const { world } = this;
+    world.onStep = (leader, { proposer }) => {
+      const proposals = [...(proposer.term?.in_flight ?? [])];
+      if (
+        world.calm ||
+        !proposals.some(([, { decree }]) => configurationOf(decree)?.app?.from !== undefined)
+      ) {
+        return;
+      }
+      world.onStep = () => undefined;
+      world.counters.add('activations hidden');
+      world.disturb(for_ms);
+      this.#isolate(leader, for_ms);
+      world.bucket?.disconnect(leader, for_ms);
+      world.schedule.after(0, () => {
+        for (const node of this.nodes) {
+          if (node.index !== leader) changeVersion(node, version, 'kill', RETURN_MS);
+        }
+      });
+    };
+  }
+
+  #isolate(node: number, for_ms: number): void {
+    const cuts = this.nodes.flatMap(
+      ({ index }) =>
+        [
+          [node, index],
+          [index, node],
+        ] as const,
+    );
+    if (!this.world.calm) this.#cut({ kind: 'cut', cuts, for_ms });
   }
 
   #install(version: number): void {

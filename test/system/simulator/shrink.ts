@@ -124,6 +124,7 @@ function withNodes(plan: Plan, nodes: number): Plan {
     if (action.kind === 'restart-all' || action.kind === 'install' || action.kind === 'update') {
       return [action];
     }
+    if (action.kind === 'hide-activation') return [action];
     if (action.kind === 'version') return action.node === 'all' || exists(action.node) ? [action] : [];
     if (action.kind !== 'cut') return exists(action.node) ? [action] : [];
     return [{ ...action, cuts: action.cuts.filter(([from, to]) => exists(from) && exists(to)) }];

@@ -46,6 +46,28 @@ const STOP_DURING_CALL: Plan = {
   },
 };
 
+/**
+ * The first version hangs at the first requests, so a second one may decide them. Its leader fails while only
+ * its own disk has the activation, and the operator returns to the first version, to which the clients retry.
+ */
+function hiddenActivation(seed: number, nodes: 2 | 3): Plan {
+  return {
+    ...{ seed, nodes, has_app: true, prehistory: 0, duration_ms: 30_000, timers_first: 0, skew: 0 },
+    ...{ network: CALM_NETWORK, disk: { least_ms: 20, most_ms: 50 } },
+    ...(nodes === 2 && { spares: 0, bucket: { faults: 0 } }),
+    actions: [
+      { kind: 'hide-activation', version: 0, for_ms: 15_000, at_ms: 3_000 },
+      { kind: 'version', node: 'all', version: 1, how: 'stop', down_ms: 6_000, at_ms: 3_000 },
+    ],
+    clients: {
+      ...{ count: 2, depth: 1, think_ms: 500, patience_ms: 3_000, reads: 0, readers: 0 },
+      ...{ ask_again: 0, query: 0, leave: 0, half_close: 0, long_values: false },
+    },
+    versions: { rules: [0, 1].map((salt) => ({ salt, one_of: 1 })), deaths: 0, heals_all: true },
+    step_fault: { step: 'write', effect: 'hung', on: 'all nodes', at_ms: 0, for_ms: 4_000 },
+  };
+}
+
 describe('simulated stops and application upgrades', function () {
   this.timeout(1_200_000);
 
@@ -58,6 +80,22 @@ describe('simulated stops and application upgrades', function () {
   it('stopping followers keep voting while the leader waits for a slow call', async () => {
     expect((await simulate(STOP_DURING_CALL)).failure?.message).to.equal(undefined);
   });
+
+  for (const [cluster, plan, mutant] of [
+    ['three voters', hiddenActivation(2, 3), 'activation_stays_hidden'],
+    ['a pair', hiddenActivation(2, 2), 'claim_ignores_activation'],
+  ] as const) {
+    it(`an activation on one disk of ${cluster} cannot change a later response`, async () => {
+      const { failure, counters } = await simulate(plan);
+      expect(failure?.message).to.equal(undefined);
+      expect(counters.get('activations hidden')).to.equal(1);
+    });
+
+    itWithMutants(`reveal the mutant ${mutant}`, async () => {
+      const { failure } = await withMutantAsync(mutant, () => simulate(plan));
+      expect(failure?.kind).to.equal('15 open activation');
+    });
+  }
 
   it(`need no operator except in the exempt waits, over ${SEEDS} seeds`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++) {

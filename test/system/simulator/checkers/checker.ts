@@ -401,6 +401,13 @@ export class Checker {
       return;
     }
     known.decrees.set(entry, decree);
+    // The no-op of a new term takes only the first open entry.
+    const { app, skip } = configurationOf(decree) ?? {};
+    mustHold(
+      (app?.from ?? skip) === undefined || entry <= this.model.length,
+      '15 open activation',
+      () => `node ${node} proposes a version change or a skip at entry ${entry}, behind open entries`,
+    );
     this.votes.mustBeSafe(entry, round, decree, node);
   }
 
@@ -447,7 +454,12 @@ export class Checker {
       return;
     }
     // The client that sent a read checks it against the history.
-    if (message.read === true) return this.model.responses.recordRead(value);
+    if (message.read === true) {
+      const seen = this.model.responses.recordRead(value);
+      if (seen !== undefined) this.#mustBeFinal(node, seen, 'state');
+      return;
+    }
+    this.#mustBeFinal(node, entry, 'response');
     const response = this.model.responseTo(entry);
     this.#mustBeActiveVersion(node, entry, value);
     this.model.responses.recordResponse(entry, value);
@@ -458,6 +470,24 @@ export class Checker {
       '8 once',
       () => `node ${node} responds to ${request.id}/${request.no} with entry ${entry} and ${value}`,
     );
+  }
+
+  /**
+   * No activation that may still be chosen can change what a client receives (15). Few runs would go on to
+   * choose such an entry, so the possibility is the violation.
+   */
+  #mustBeFinal(node: number, entry: number, revealed: 'response' | 'state'): void {
+    const { responses, length } = this.model;
+    if (responses.version === undefined) return;
+    for (const decree of this.votes.openDecrees(length)) {
+      const change = configurationOf(decree)?.app;
+      mustHold(
+        change === undefined || !responses.wouldChange(change, entry, revealed),
+        '15 open activation',
+        () =>
+          `node ${node} reveals the ${revealed} of entry ${entry}, which ${change?.version ?? ''} may change`,
+      );
+    }
   }
 
   /** A response must come from the version that is active for its entry (15). */

@@ -113,15 +113,33 @@ export class ExpectedResponses {
     );
   }
 
+  /**
+   * Whether a version change, if it were chosen now, would change what a client learns about `entry`: its
+   * response, or the result of a read after it.
+   */
+  wouldChange(change: VersionChange, entry: number, revealed: 'response' | 'state'): boolean {
+    const { version, from = 0, void_from = Infinity } = change;
+    if (version === this.version || entry < from || entry >= void_from) return false;
+    const program = new Program(this.rulesOf(version));
+    program.state = this.#states[from] ?? '';
+    const values = this.#values.slice(from, entry + 1);
+    const responses = values.map((value) => (value === undefined ? '' : program.apply(value)));
+    return revealed === 'state'
+      ? program.state !== this.#states[entry + 1]
+      : responses.at(-1) !== this.#responses[entry];
+  }
+
   /** Records a response sent to a client. */
   recordResponse(entry: number, response: string): void {
     this.#delivered.set(entry, response);
   }
 
-  /** Records a read response sent to a client. */
-  recordRead(response: string): void {
+  /** Records a read response sent to a client. Returns the last entry that it reveals, if any. */
+  recordRead(response: string): number | undefined {
     const state = this.#read_results[Number.parseInt(response, 10)];
-    if (state !== undefined && response.startsWith(state.result)) this.#seen.set(state.entry, state.result);
+    if (state === undefined || !response.startsWith(state.result)) return undefined;
+    this.#seen.set(state.entry, state.result);
+    return state.entry;
   }
 
   /** The response expected by a node whose commit index is `known`. */

@@ -254,6 +254,16 @@ export class Votes {
     }
   }
 
+  /** The decrees that the disks hold for the entries from `first` on. A later leader may still choose each. */
+  *openDecrees(first: number): Iterable<Decree> {
+    for (const { accepted, length } of this.disks) {
+      for (let entry = first; entry < length; entry++) {
+        const latest = [...(accepted.get(entry)?.values() ?? [])].at(-1);
+        if (latest !== undefined && !this.chosen.has(entry)) yield latest;
+      }
+    }
+  }
+
   /** Number of accepted entries at the end of the log that are not chosen. */
   tail(): number {
     let length = 0;

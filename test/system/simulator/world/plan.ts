@@ -112,6 +112,11 @@ export type Action =
     }
   /** Replaces the application's files on every machine, and restarts nothing. */
   | { readonly kind: 'install'; readonly version: number }
+  /**
+   * Isolates the next leader that proposes an activation, so that only its disk has the entry. The other nodes
+   * are killed, and return with `version`.
+   */
+  | { readonly kind: 'hide-activation'; readonly version: number; readonly for_ms: number }
   /** The machine fails for good. */
   | { readonly kind: 'lose'; readonly node: number }
   /** SIGTERM in a cluster with a tiebreaker. */
