@@ -215,9 +215,16 @@ export class Standby {
 /** Maximum displayed length of a request or response. */
 const MAX_TEXT_LENGTH = 60;
 
+/** Every greeting describes the comparison, and `toLocaleString` is many times slower. */
+let count_format: Intl.NumberFormat | undefined;
+
+function count(n: number): string {
+  count_format ??= new Intl.NumberFormat('en');
+  return count_format.format(n);
+}
+
 /** Describes how the responses of version `own` compare with those of the active version. */
 export function describe({ compared, different, first }: Comparisons, active_version = '', own = ''): string {
-  const count = (n: number): string => n.toLocaleString('en');
   const matching = `matches ${count(compared - different)} of ${count(compared)} responses`;
   if (first === undefined) return matching;
   const { entry, asked: request = '', told: sent = '', answer } = first;
