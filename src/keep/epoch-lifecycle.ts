@@ -25,6 +25,7 @@ import type { DataSettings, ProgramData } from './program-data.js';
 import type { EpochEnd, Mode } from './program/files/mode.js';
 import { StartLock } from './program/locks/start-lock.js';
 import type { UnreplicatedFiles } from './program/paths/unreplicated-files.js';
+import type { FirstRun } from './program/health/first-run.js';
 import type { Program } from './program/process/supervisor.js';
 import type { OutputGate } from './proxy/output-gate.js';
 import type { Stats } from './stats.js';
@@ -47,6 +48,7 @@ export interface LifecycleNode {
   readonly program: Program;
   readonly failures: LocalFailures;
   readonly unreplicated: UnreplicatedFiles;
+  readonly first_run: FirstRun;
   readonly gate: OutputGate;
   readonly state: () => ProgramState;
   readonly dispatch: (event: ProgramEvent) => void;
@@ -224,6 +226,7 @@ export class EpochLifecycle {
         this.#node.state().primary?.stage === 'running' &&
         this.#node.program.pid !== undefined,
       hasOutput: () => !this.#node.gate.is_empty,
+      beforeServing: () => this.#node.first_run.noteServing(peers.is_only_voter),
     });
   }
 

@@ -45,6 +45,7 @@ import { DEFAULT_GRACE_MS } from './primary/primary-monitor.js';
 import { isAbandoned, mayCrash } from './primary/state-machine.js';
 import { newProgramState, timeoutsFor, type ProgramState } from './primary/state.js';
 import { ProgramData, type DataSettings } from './program-data.js';
+import { FirstRun } from './program/health/first-run.js';
 import { ProgramReporter } from './program-reporter.js';
 import { UnreplicatedFiles } from './program/paths/unreplicated-files.js';
 import type { Supervision } from './program/process/supervision.js';
@@ -100,6 +101,7 @@ export class ProgramManager {
   readonly #exec: ExecServer;
   readonly #lifecycle: EpochLifecycle;
   readonly #unreplicated: UnreplicatedFiles;
+  readonly #first_run: FirstRun;
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
   readonly #proxy: ProgramProxy;
   readonly #failures: LocalFailures;
@@ -121,6 +123,7 @@ export class ProgramManager {
   constructor(options: ProgramManagerOptions) {
     const { files: paths, run, fronts } = options;
     this.#stats = new Stats(options.log);
+    this.#first_run = new FirstRun(options.data_dir);
     const { log } = this.#stats;
     const ports = fronts.map(({ port }) => port);
     this.#options = { ...options, log };
@@ -188,6 +191,7 @@ export class ProgramManager {
       program: this.#program,
       failures: this.#failures,
       unreplicated: this.#unreplicated,
+      first_run: this.#first_run,
       gate: this.#gate,
       state: () => this.#state,
       dispatch: (event) => this.#dispatch(event),

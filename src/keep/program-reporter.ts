@@ -14,7 +14,7 @@ import { eligibilityReport, programCondition, servedEpoch, type Findings } from 
 import { hasFailed } from './primary/state-machine.js';
 import type { ProgramState } from './primary/state.js';
 import type { DataSettings, ProgramData } from './program-data.js';
-import { FirstRun } from './program/health/first-run.js';
+import type { FirstRun } from './program/health/first-run.js';
 import { forStatus } from './common/for-status.js';
 import { programEndpoint, type Supervision } from './program/process/supervision.js';
 import type { Program } from './program/process/supervisor.js';
@@ -27,7 +27,6 @@ export interface ReporterOptions extends DataSettings {
   readonly fronts: readonly { readonly listen: Address }[];
   readonly is_last_resort: boolean;
   readonly supervision: Supervision;
-  readonly data_dir: string;
 }
 
 /** The components that last as long as the node. */
@@ -38,6 +37,7 @@ export interface ReportedComponents {
   readonly proxy: ProgramProxy;
   readonly failures: LocalFailures;
   readonly unreplicated: UnreplicatedFiles;
+  readonly first_run: FirstRun;
 }
 
 /** The current values of the fields of `ProgramManager` that change. */
@@ -55,14 +55,12 @@ export class ProgramReporter {
   readonly #options: ReporterOptions;
   readonly #components: ReportedComponents;
   readonly #view: () => ManagerView;
-  readonly #first_run: FirstRun;
   #is_serving = false;
 
   constructor(options: ReporterOptions, components: ReportedComponents, view: () => ManagerView) {
     this.#options = options;
     this.#components = components;
     this.#view = view;
-    this.#first_run = new FirstRun(options.data_dir);
   }
 
   /** Whether the program accepted clients here at the last `publish`. */
@@ -137,7 +135,7 @@ export class ProgramReporter {
 
   #updateServing(): void {
     const { run, log } = this.#options;
-    const { state, cluster, epoch } = this.#view();
+    const { state, epoch } = this.#view();
     const { stats, failures } = this.#components;
     const was_serving = this.#is_serving;
     this.#is_serving = epoch?.is_serving === true;
@@ -145,7 +143,6 @@ export class ProgramReporter {
     stats.traffic.setRunning(this.#is_serving);
     if (!this.#is_serving) return;
     failures.program = undefined;
-    this.#first_run.noteServing(cluster?.peers.is_only_voter === true);
     const text =
       `this node is the primary: ${run} accepts connections. ` +
       `Clients can use any node; here the port is ${this.#proxy_ports.join(', ')}`;
@@ -174,7 +171,7 @@ export class ProgramReporter {
         crashed: state.last_crashed_epoch,
         successor: state.crash_successor,
       }),
-      ...(!this.#first_run.has_served && { is_untried: true }),
+      ...(!this.#components.first_run.has_served && { is_untried: true }),
     });
   }
 

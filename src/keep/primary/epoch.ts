@@ -9,6 +9,7 @@
  * holds it open in WAL mode. Some programs cannot start on a pinned database, so one that opened its database
  * before the pin is restarted once. It then fails while the user is watching, and not at the first failover.
  */
+import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { DatabaseNames } from '../databases/node/database-names.js';
 import { ProgramHealth, type ProgramHealthOptions } from '../program/health/health.js';
@@ -41,6 +42,8 @@ export interface PrimaryEpochOptions {
   /** Whether the program is running and has not been asked to stop. */
   readonly isRunning: () => boolean;
   readonly hasOutput: () => boolean;
+  /** Called before each run accepts clients. An error ends the epoch. */
+  readonly beforeServing: () => void;
 }
 
 /** One run of the program. */
@@ -173,12 +176,25 @@ export class PrimaryEpoch {
     // A program whose responses are withheld still gets requests: one of them may make it open its database.
     if (was_listening && (typeof chunks === 'number' || this.capture.problem !== undefined)) {
       run.is_checked = true;
-      if (!run.has_served && !this.#is_restart_due) {
-        run.has_served = true;
-        this.#options.strays.served();
-      }
+      if (!run.has_served && !this.#is_restart_due && !this.#beginServing(run)) return undefined;
     }
     return chunks;
+  }
+
+  /** Returns false if the epoch has ended instead. */
+  #beginServing(run: Run): boolean {
+    const { beforeServing, strays, capture, log } = this.#options;
+    try {
+      beforeServing();
+    } catch (error) {
+      const text = `cannot record that the program accepts clients: ${describeError(error)}`;
+      log('error', 'keep-lost', `${text}. Restarting the program from the replicated state; check the disk`);
+      capture.onLost(error);
+      return false;
+    }
+    run.has_served = true;
+    strays.served();
+    return true;
   }
 
   /** See `DirectoryCapture.isLatest`. */

@@ -28,17 +28,16 @@ export class FirstRun {
     return this.#has_served;
   }
 
-  /** A node with other voters does not wait for the disk, which would delay its heartbeats. */
+  /**
+   * Call before the proxy connects a client. Throws if an only voter cannot store the record. A node with other
+   * voters does not wait for the disk, which would delay its heartbeats.
+   */
   noteServing(is_only_voter: boolean): void {
     if (this.#has_served) return;
-    this.#has_served = true;
-    // `VolumeMonitor` reports a disk that cannot be written.
-    this.#record(is_only_voter).catch(() => undefined);
-  }
-
-  async #record(is_only_voter: boolean): Promise<void> {
     if (is_only_voter) createDurably(this.#path);
-    else await writeFile(this.#path, '');
+    // `VolumeMonitor` reports a disk that cannot be written.
+    else writeFile(this.#path, '').catch(() => undefined);
+    this.#has_served = true;
   }
 }
 
