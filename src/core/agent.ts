@@ -534,6 +534,8 @@ function afterEvent(agent: AgentState, out: Outbox): void {
   }
   application.onLogged(agent, out, { active_version, skips });
   catchup.settleFetch(agent, out);
+  const skip = proposer.takeDeferredSkip(agent);
+  if (skip !== undefined && handover.mayConfigure(agent, skip)) proposer.configure(agent, out, skip);
   drainQueue(agent, out);
   releaseWaiting(agent, out);
   reads.advanceReads(agent, out);

@@ -163,17 +163,31 @@ describe('core, application versions', () => {
       return one.step({ type: 'app-response', entry: entry(1), value: 'by old' });
     }
 
-    for (const [change, configuration] of [
-      ['an activation', activation(2, 'new', 0)],
-      ['a skip', { ...CLUSTER, no: 2, skip: entry(1) }],
-    ] as const) {
-      it(`proposes ${change} only when all earlier entries are chosen`, () => {
-        const { one, commitRequest } = standbyLeader();
-        expect(log(one, configuration)).to.equal(false);
-        commitRequest();
-        expect(log(one, configuration)).to.equal(true);
-      });
-    }
+    it('proposes an activation only when all earlier entries are chosen', () => {
+      const { one, commitRequest } = standbyLeader();
+      expect(log(one, activation(2, 'new', 0))).to.equal(false);
+      commitRequest();
+      expect(log(one, activation(2, 'new', 0))).to.equal(true);
+    });
+
+    it('proposes a skip once all earlier entries are chosen, ahead of the entries that arrived meanwhile', () => {
+      const time = decreeOfSystemEntry({ time_ms: 1 });
+      const one = leaderOnOldVersion().step({ type: 'system-entry', decree: time });
+      const { round } = one.state.proposer.term!;
+      one.message(1, accepted(entry(1), round, time)).client(1, ask(1, 'x'));
+      const { request, value } = one.sent(MessageType.AcceptRequest)[0]!;
+      const skip = { ...CLUSTER, no: 2, skip: entry(2) };
+      expect(log(one, skip)).to.equal(false);
+      one.step({ type: 'system-entry', decree: decreeOfSystemEntry({ time_ms: 2 }) });
+      expect(one.sent(MessageType.AcceptRequest)).to.be.empty;
+      expect(one.client(1, ask(2, 'y')).sent(MessageType.AcceptRequest)).to.be.empty;
+
+      one.message(1, accepted(entry(2), round, decreeOf(request, value)));
+      const proposed = one.sent(MessageType.AcceptRequest).map((message) => message.value);
+      expect(new Set(proposed)).to.eql(new Set([decreeOfConfiguration(skip).value]));
+      one.message(1, accepted(entry(3), round, decreeOfConfiguration(skip)));
+      expect(one.sent(MessageType.AcceptRequest).map((message) => message.value)).to.include('y');
+    });
 
     it('responds to no retry', () => {
       expect(returnedLeader().client(1, ask(1, 'x')).replyTexts(1)).to.be.empty;

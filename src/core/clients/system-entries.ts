@@ -10,9 +10,10 @@ import { systemEntryOf } from '../types/system-entry.js';
 /**
  * Whether the leader must not propose client requests. During a leadership transfer, the successor should
  * inherit no unfinished proposals, and a client whose request was proposed must not be redirected. The leader
- * also pauses unless it knows that its own application runs the active version.
+ * also pauses unless it knows that its own application runs the active version, and ahead of a skip.
  */
 export function isProposingPaused(agent: AgentState): boolean {
+  if (agent.proposer.term?.deferred_skip !== undefined) return true;
   return !runsActiveVersion(agent) || !areResultsFinal(agent) || isHandingOver(agent);
 }
 

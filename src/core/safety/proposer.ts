@@ -386,10 +386,22 @@ export function configure(agent: ProposerContext, out: Outbox, configuration: Co
   if (!mayLog(agent, term, configuration)) return;
   const may_change_results = mayChangeResults(agent, configuration);
   // The no-op of a later term replaces only the first open entry; see `mayHideActivation`.
-  if (may_change_results && term.in_flight.size > 0) return;
+  if (may_change_results && term.in_flight.size > 0) {
+    // Unlike a cutover, a skip has not paused the leader, which under load always has open entries.
+    if (configuration.skip !== undefined) term.deferred_skip = configuration;
+    return;
+  }
   term.configures = configuration.no;
   const entry = proposeNew(agent, out, term, decreeOfConfiguration(configuration));
   if (may_change_results) term.changes_results_at = entry;
+}
+
+/** Removes and returns the skip that `configure` has deferred, once no entry is open. */
+export function takeDeferredSkip({ proposer: { term } }: ProposerContext): ConfigurationEntry | undefined {
+  if (term?.deferred_skip === undefined || term.in_flight.size > 0) return undefined;
+  const { deferred_skip } = term;
+  term.deferred_skip = undefined;
+  return deferred_skip;
 }
 
 /** Whether the entry replaces the active version or skips an entry, so that earlier entries are executed again. */

@@ -1,3 +1,4 @@
+import type { ConfigurationEntry } from '../types/configuration.js';
 import type { Decree } from '../types/decree.js';
 import type { EntryMap } from '../collections/entry-map.js';
 import { NO_ROUND, type AgentIndex, type Entry, type Position, type Round } from '../types/ids.js';
@@ -74,6 +75,8 @@ export interface LeaderState {
   configures: number;
   /** The entry of the last version change or skip proposed in this term, if any. */
   changes_results_at?: Entry;
+  /** A skip that waits until the open entries are chosen. New entries wait behind it. */
+  deferred_skip?: ConfigurationEntry | undefined;
   /**
    * Entries chosen or learned in this term, used to detect a stall. While entries below `gap` are missing,
    * entries chosen above it do not count, because no client can get a response until the gap is filled.
