@@ -189,6 +189,12 @@ describe('core, application versions', () => {
       expect(one.sent(MessageType.AcceptRequest).map((message) => message.value)).to.include('y');
     });
 
+    it('reveals no result to a client that was already waiting', () => {
+      const replies = returnedLeader().replyTexts(1).join();
+      expect(replies).to.not.include('by old');
+      expect(replies).to.include('timeout');
+    });
+
     it('responds to no retry', () => {
       expect(returnedLeader().client(1, ask(1, 'x')).replyTexts(1)).to.be.empty;
     });

@@ -17,6 +17,7 @@ import { fail, settle, startTicking, TICKS_PER_TIMEOUT } from './connections.js'
 import { unusedNumber } from './numbers.js';
 import type { Outbox } from '../state/outbox.js';
 import type { AgentState } from '../state/state.js';
+import { hasOpenChange } from '../state/versions.js';
 import type { Connection } from '../state/clients-state.js';
 import type { Waiter } from '../state/responses-state.js';
 import { textOf, type Value } from '../types/value.js';
@@ -302,6 +303,9 @@ function matchesWaiter(
   return false;
 }
 
+const OPEN_CHANGE_TEXT =
+  'a pending version change or skip may change the response; retry with the same "id" and "no"';
+
 /** Caches the application's response to an entry, for clients that retry, and sends it to the waiters. */
 export function onAppResponse(
   agent: ResponseContext,
@@ -317,8 +321,10 @@ export function onAppResponse(
   answers.cache.keep(entry, value, actions_digest);
   const waiters = answers.waiters.get(entry) ?? [];
   answers.waiters.delete(entry);
+  const is_final = !hasOpenChange(agent);
   for (const { connection, requested } of waiters) {
-    sendResponse(agent, out, connection, requestOf(requested), entry, value);
+    if (is_final) sendResponse(agent, out, connection, requestOf(requested), entry, value);
+    else fail(agent, out, connection, requestOf(requested), 'timeout', OPEN_CHANGE_TEXT);
   }
 }
 

@@ -33,3 +33,9 @@ export function areResultsFinal({ config, learner, proposer }: AgentState): bool
   const { term } = proposer;
   return !config.has_app || term === undefined || learner.committed >= finalIndexOf(term);
 }
+
+/** Whether a leader has proposed a version change or a skip that it has not applied yet. */
+export function hasOpenChange({ learner, proposer }: AgentState): boolean {
+  const entry = proposer.term?.changes_results_at;
+  return entry !== undefined && learner.committed <= entry;
+}
