@@ -38,6 +38,7 @@ import { Flushes } from '../journal/flushes.js';
 import { advertisedAddress, resolveListenAddress } from '../cluster/endpoint/listening.js';
 import { publicClusterName } from '../cluster/members/member-lists.js';
 import { checkOptions } from './check-options.js';
+import { consumerOf } from '../options/consumer.js';
 import { appPlace, OptionError, timesFrom, type AgentOptions } from '../options/options.js';
 import { randomHex } from '../common/platform.js';
 import type { CleanupStack } from '../common/cleanup-stack.js';
@@ -195,6 +196,7 @@ function firstState(identity: Identity, options: AgentOptions): AgentState {
     shown: publicClusterName({ agents, cluster }),
     ...(joined && { joined: joined.membership }),
     has_app,
+    ...(has_app && consumerOf(options).has_versions && { has_versions: true }),
     ...(is_witness && { is_witness }),
     ...(options.retained_length !== undefined && { retained_length: options.retained_length }),
     app_follows: has_app && appPlace(identity, options) === 'all',

@@ -141,6 +141,17 @@ describe('core, application versions', () => {
     });
   });
 
+  it('starts a term with a no-op although the log names no version, because a skip needs none', () => {
+    const one = new OneAgent(0, 3, { ...APP, has_versions: true }).lead();
+    expect(one.state.proposer.term!.inherited, 'an empty log has nothing to skip').to.be.empty;
+    const { request, round, value } = one
+      .client(1, hello())
+      .client(1, ask(1, 'x'))
+      .sent(MessageType.AcceptRequest)[0]!;
+    one.message(1, accepted(entry(0), round, decreeOf(request, value)));
+    expect(one.message(1, heartbeat(1, 4)).lead().state.proposer.term!.inherited).to.eql([NO_OP]);
+  });
+
   describe('while a version change is open', () => {
     /** Returns a standby leader whose previous application has had request 1 accepted only locally. */
     function standbyLeader(): { one: OneAgent; commitRequest: () => void } {

@@ -59,8 +59,6 @@ type ProposerContext = Pick<
   'config' | 'acceptor' | 'learner' | 'proposer' | 'journal' | 'loaded' | 'seen'
 >;
 
-type TermContext = ProposerContext & Pick<AgentState, 'clients'>;
-
 // Phase 1: collecting promises.
 
 /**
@@ -176,7 +174,7 @@ export function campaignOutcome(agent: ProposerContext): Outcome {
 // Taking over the log of earlier leaders.
 
 /** Starts a term after a won campaign. The values to propose again are determined here, once. */
-export function beginTerm(agent: TermContext): LeaderState {
+export function beginTerm(agent: ProposerContext): LeaderState {
   const { proposer } = agent;
   const { candidate } = proposer;
   assertInvariant(
@@ -210,14 +208,19 @@ export function beginTerm(agent: TermContext): LeaderState {
 }
 
 /**
- * Whether a voter that has not reported may have accepted the activation of another application version at
- * the end of the log. A later leader would commit that entry, and the version would then execute entries again
+ * Whether a voter that has not reported may have accepted the activation of another application version, or a
+ * skip, at the end of the log. A later leader would commit that entry, and entries would then be executed again
  * whose results this leader had revealed. A no-op takes that entry first (spec.md, "Start of a term").
  */
-function mayHideActivation(agent: TermContext, { electorate, reports }: Candidate, length: number): boolean {
-  const { config, learner, clients } = agent;
-  const may_be_named = clients.answers.version !== undefined && learner.committed < length;
-  const has_versions = config.has_app && (learner.active_version !== undefined || may_be_named);
+function mayHideActivation(
+  agent: ProposerContext,
+  { electorate, reports }: Candidate,
+  length: number,
+): boolean {
+  const { config, learner } = agent;
+  // A skip needs no named version, and this node may not have applied the entry that names one.
+  const is_possible = config.has_versions === true && length > 0;
+  const has_versions = config.has_app && (learner.active_version !== undefined || is_possible);
   // The electorate of a claim omits the peer, which may still lead again.
   const has_silent_voter =
     electorate.is_claim === true || electorate.voters.some((voter) => !reports.has(voter));

@@ -23,6 +23,8 @@ export interface AgentConfig {
   readonly shown?: string;
   /** Whether this node runs an application (`--app`) that produces the responses. */
   readonly has_app: boolean;
+  /** Whether that is the user's application, for which the log can have version changes and skips. */
+  readonly has_versions?: boolean;
   /**
    * Whether the application also runs on followers. Elections then prefer an agent whose application is
    * ready.

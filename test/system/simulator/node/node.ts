@@ -229,6 +229,7 @@ export class Node implements Listener, Machine, CheckedNode {
       ...later,
       ...witness,
       has_app,
+      ...(this.world.plan.versions && { has_versions: true }),
       app_follows,
       first_read_index_request,
       ...DEFAULT_TIMES,
