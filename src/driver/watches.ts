@@ -118,6 +118,8 @@ export class Watches {
     close: () => undefined,
   };
   #requests = 0;
+  /** Whether a watch has been confirmed since the last `#suspend`. */
+  #has_confirmed = false;
   /** Set while this node cannot serve reads. */
   #cancelTimeout: (() => void) | undefined;
 
@@ -216,14 +218,28 @@ export class Watches {
     const { state, after } = this.#options;
     const leader = knownLeader(state);
     const can_answer = servesReads(state);
-    if (!can_answer) this.#poller.restart();
+    if (!can_answer) this.#suspend();
     if (!can_answer && leader !== undefined && leader !== state.config.self) return this.#redirectAll(leader);
     if (can_answer && leader !== undefined && state.not_ready === undefined) {
       this.#cancelTimeout?.();
       this.#cancelTimeout = undefined;
     } else this.#cancelTimeout ??= after(WATCH_UNAVAILABLE_TIMEOUT_MS, () => this.#expire());
-    this.#confirm();
+    if (can_answer) this.#confirm();
     this.#poller.proceed();
+  }
+
+  /**
+   * The next application may execute entries that a pending version change or skip decides differently. A new
+   * read index covers that change.
+   */
+  #suspend(): void {
+    this.#poller.restart();
+    if (!this.#has_confirmed) return;
+    this.#has_confirmed = false;
+    for (const watcher of this.#all().filter(({ least }) => least !== undefined)) {
+      watcher.least = undefined;
+      this.#new.push({ watcher, seen: entryOf(0) });
+    }
   }
 
   /** Ends all watches at shutdown. */
@@ -279,6 +295,7 @@ export class Watches {
           this.#end(watcher, 'not-known-chosen', describeForeignEntry(seen, reply.entry));
         } else {
           watcher.least = reply.entry;
+          this.#has_confirmed = true;
           this.#poller.want(watcher.value);
         }
       }

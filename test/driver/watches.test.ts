@@ -313,8 +313,31 @@ describe('watched reads (spec.md, "Watches")', () => {
     node.attach(true);
     node.watches.poll();
     for (const read of lost) read.answered('from the previous run', entry(5));
+    node.confirm(5);
     node.answer(5);
     expect(client.newMessages).to.eql(['1: a! @5']);
+  });
+
+  it('sends no result of a restarted application below a new read index', () => {
+    const node = new FakeNode();
+    const client = new FakeClient(1);
+    node.follow(0);
+    node.take(client, watch('a'));
+    node.confirm(5);
+    node.answer(5);
+    expect(client.newMessages).to.eql(['1: a! @5']);
+    node.attach(false);
+    node.commit(6);
+    node.attach(true);
+    node.watches.poll();
+    node.answer(6, () => 'revised later');
+    expect(client.newMessages).to.eql([]);
+
+    node.commit(7);
+    node.confirm(7);
+    node.pass(100);
+    node.answer(7, () => 'final');
+    expect(client.newMessages).to.eql(['1: final @7']);
   });
 
   it('sends the member list to watching connections after a membership change', () => {
