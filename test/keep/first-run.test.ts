@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { existsSync } from 'node:fs';
+import { existsSync, mkdirSync } from 'node:fs';
 import { FirstRun, servedPath } from '../../src/keep/program/health/first-run.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 
@@ -10,5 +10,10 @@ describe('keep, the record that the program has served', () => {
     new FirstRun(directory()).noteServing(true);
     expect(existsSync(servedPath(directory()))).to.equal(true);
     expect(new FirstRun(directory()).has_served).to.equal(true);
+  });
+
+  it('is stored again by an only voter that finds it, because it may not have been flushed', () => {
+    mkdirSync(servedPath(directory()));
+    expect(() => new FirstRun(directory()).noteServing(true)).to.throw(/EISDIR/);
   });
 });

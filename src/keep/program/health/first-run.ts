@@ -18,6 +18,8 @@ export function servedPath(data_dir: string): string {
 export class FirstRun {
   readonly #path: string;
   #has_served: boolean;
+  /** A record that an earlier process has created may still be only in the page cache. */
+  #is_durable = false;
 
   constructor(data_dir: string) {
     this.#path = servedPath(data_dir);
@@ -33,10 +35,13 @@ export class FirstRun {
    * voters does not wait for the disk, which would delay its heartbeats.
    */
   noteServing(is_only_voter: boolean): void {
-    if (this.#has_served) return;
-    if (is_only_voter) createDurably(this.#path);
-    // `VolumeMonitor` reports a disk that cannot be written.
-    else writeFile(this.#path, '').catch(() => undefined);
+    if (is_only_voter && !this.#is_durable) {
+      createDurably(this.#path);
+      this.#is_durable = true;
+    } else if (!this.#has_served) {
+      // `VolumeMonitor` reports a disk that cannot be written.
+      writeFile(this.#path, '').catch(() => undefined);
+    }
     this.#has_served = true;
   }
 }
