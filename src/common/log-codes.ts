@@ -183,7 +183,7 @@ export const LOG_CODES = {
   'keep-restarts':
     'The program is restarted to check that it can start on a replicated database, or to replicate its directory.',
   'keep-runs': 'This node is the primary, and the program accepts connections.',
-  'keep-slow': 'The primary switches over, because requests keep waiting while only its disk is slow.',
+  'keep-slow': 'The primary switches over, because requests keep waiting while only this machine is slow.',
   'keep-starts': 'This node is starting the program.',
   'keep-unreachable': 'The program is running but does not accept connections.',
   'keep-wal': 'The database was switched to WAL mode, or a limit of WAL mode applies.',
@@ -196,7 +196,7 @@ export const LOG_CODES = {
   'log-dropped': 'Log lines were dropped because standard error was blocked.',
   'member-accepted': 'A member that was rejected or isolated takes part again.',
   'member-isolated':
-    'A running member has no working links to a majority or is too slow, so it must not lead. Check its firewall and disk.',
+    'A running member has no working links to a majority or is too slow, so it must not lead. Check its firewall, network and disk.',
   'member-found': "A member's host name was resolved.",
   'member-notes': 'The member metadata could not be written. The node retries.',
   'member-refused': "A member's votes are ignored, for example because its disk was replaced.",

@@ -22,8 +22,8 @@ import { EXIT_CODES, resultText, type DrillResult } from './result.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd drill --config notes.yaml     ask you to create data, and later to look for it
-  paxosd drill --config notes.yaml --yes \\
+  paxosd drill --config notes     ask you to create data, and later to look for it
+  paxosd drill --config notes --yes \\
     --write 'curl -sf -d text=$PAXOSD_DRILL_ID http://$PAXOSD_DRILL_ADDRESS/' \\
     --check 'curl -sf http://$PAXOSD_DRILL_ADDRESS/ | grep -q $PAXOSD_DRILL_ID'
 

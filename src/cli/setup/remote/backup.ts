@@ -3,6 +3,7 @@
  * continuous backup, and then restores that backup once.
  */
 import { randomBytes } from 'node:crypto';
+import { dirname } from 'node:path';
 import { OptionError } from '../../../index.js';
 import { storeUrl } from '../../arguments/backup-flags.js';
 import { environmentFile } from '../../derive/environment.js';
@@ -83,12 +84,13 @@ export async function addBackup(
   const summary = `Back up continuously to ${url}, ${how}, and then test a restore.`;
   await rollOut(nodes, { operation, summary, updates }, options);
   await verify(nodes, url, options.timeout_ms);
-  const { config, key } = pathsFor(name);
+  const { config, key, variables, override } = pathsFor(name);
   print(
     `\n${paragraph('A restore after the loss of all machines needs the URL, the access key and these files. COPY THEM ELSEWHERE NOW:')}\n`,
   );
   if (encryption !== undefined) print(`  ${encryption.path} (the backup is unreadable without it)\n`);
   print(`  ${config}\n  ${key}\n`);
+  print(`  ${dirname(override)} and ${variables}, if they exist\n`);
 }
 
 function backsUpTo({ values }: RemoteNode, url: string): boolean {
