@@ -4,6 +4,7 @@ import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodeKvRequest, type Answer } from '../../../clients/typescript/index.js';
+import { INITIAL_WINDOW } from '../../../src/driver/app-capacity.js';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 import { useClusters } from '../../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
@@ -151,7 +152,7 @@ describe(checkedTitle('faults: clients and applications'), function () {
   );
 
   itSlowWithBash(
-    'row 27: memory stays bounded and entries are still chosen when the application reads one byte per second',
+    'row 27: memory stays bounded and queries are served when the application reads one byte per second',
     async () => {
       const { command, quick } = await slowApp(directory());
       await writeFile(quick, '');
@@ -175,11 +176,11 @@ describe(checkedTitle('faults: clients and applications'), function () {
           raw.request(no, put(`${id}/${no}`, 'x'.repeat(LARGE_LENGTH)));
         }
       }
-      // The requests are still chosen, and queries, which do not need the application, are served.
+      // One window of requests is chosen, and the rest wait. Queries do not need the application.
       const total = SESSIONS * MAX_IN_FLIGHT;
       const { entries } = await leader.until(
-        'the commit of all requests',
-        (status) => status.entries.chosen >= before.chosen + total,
+        'the commit of some requests',
+        (status) => status.entries.chosen >= before.chosen + INITIAL_WINDOW / 2,
         FAULTS_TIMEOUT_MS,
       );
       expect(entries.applied! - before.chosen, 'entries in socket buffers').to.be.below(total / 2);
