@@ -2,7 +2,8 @@ import { rejects } from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { defaultConfig } from '../../src/cli/commands/default-cluster.js';
+import { Command } from 'commander';
+import { defaultConfig, hasTarget } from '../../src/cli/commands/default-cluster.js';
 import { replicaAdvice } from '../../src/cli/commands/exec.js';
 import type { MembersResponse } from '../../src/cli/commands/members-request.js';
 import { configPathOf, onlyConfigIn } from '../../src/cli/config/default-config.js';
@@ -38,6 +39,12 @@ describe('the configuration file of an administration command', () => {
     expect(await after({ ok: false, error: 'not-allowed: no token', is_refused: true })).to.equal(
       file('notes.yaml'),
     );
+  });
+
+  it('is the default of drill --check, but not of backup --check, which needs no node', () => {
+    const withCheck = (name: string): Command => new Command(name).setOptionValue('check', 'true');
+    expect(hasTarget(withCheck('drill'))).to.equal(false);
+    expect(hasTarget(withCheck('backup'))).to.equal(true);
   });
 
   it("can be named by its cluster, unless that is a file's name", () => {

@@ -17,6 +17,15 @@ const PROBE_TIMEOUT_MS = 2_000;
 /** These commands send their request to the address in their argument, if they have one. */
 const ADDRESSED_BY_ARGUMENT: ReadonlySet<string> = new Set(['members', 'move-program', 'transfer-leader']);
 
+/**
+ * `backup --check` and `--list` need no node, and a configuration would change the key that they use.
+ * `members --watch` may be waiting for a local cluster to start.
+ */
+const FLAGS_WITHOUT_DEFAULT: Readonly<Record<string, readonly string[]>> = {
+  backup: ['check', 'list'],
+  members: ['watch'],
+};
+
 /** Call this before `--config` is added, because hooks run in order. */
 export function addDefaultCluster(program: Command, directory = CONFIG_DIRECTORY): void {
   for (const command of program.commands) {
@@ -32,12 +41,10 @@ export function addDefaultCluster(program: Command, directory = CONFIG_DIRECTORY
   }
 }
 
-function hasTarget(command: Command): boolean {
-  // `backup --check` and `--list` need no node, and a configuration would change the key that they use.
-  // `members --watch` may be waiting for a local cluster to start.
-  const has_flag = ['config', 'ask', 'as', 'check', 'list', 'watch'].some(
-    (name) => command.getOptionValue(name) !== undefined,
-  );
+/** Whether the command line or the environment already decides which node and key the command uses. */
+export function hasTarget(command: Command): boolean {
+  const flags = ['config', 'ask', 'as', ...(FLAGS_WITHOUT_DEFAULT[command.name()] ?? [])];
+  const has_flag = flags.some((name) => command.getOptionValue(name) !== undefined);
   const has_address =
     ADDRESSED_BY_ARGUMENT.has(command.name()) && typeof command.processedArgs[0] === 'object';
   return has_flag || has_address || usesEnvironment(command) || Boolean(process.env[CLIENT_VARIABLE]);
