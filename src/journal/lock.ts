@@ -44,7 +44,17 @@ async function inUse(directory: string, path: string, file: FileHandle): Promise
   const buffer = Buffer.alloc(MAX_PID_BYTES);
   const length = await readFully(file.fd, buffer, 0);
   const pid = /^\d+/.exec(buffer.toString('latin1', 0, length))?.[0];
-  const subject = pid === undefined ? 'another process' : `process ${pid}`;
+  const subject = pid === undefined || hasExited(Number(pid)) ? 'another process' : `process ${pid}`;
   const message = `${directory} is in use by ${subject}. Two nodes can't share a data directory: stop the other one.`;
   return new JournalError('in-use', message, path);
+}
+
+/** Until the owner has written its pid, the file has that of an earlier owner. */
+function hasExited(pid: number): boolean {
+  try {
+    process.kill(pid, 0);
+    return false;
+  } catch (error) {
+    return !hasCode(error, 'EPERM');
+  }
 }

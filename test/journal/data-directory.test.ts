@@ -358,6 +358,15 @@ describe('the lock of a data directory (spec.md, "Durability")', () => {
     await lock.release();
   });
 
+  it('does not name an earlier owner whose pid is still in the lock file', async () => {
+    const directory = await member();
+    const lock = await lockDirectory(directory);
+    const beyond_any_pid = 2 ** 22 + 1;
+    await writeFile(lockPath(directory), `${beyond_any_pid}\n`);
+    expect((await refusal(lockDirectory(directory))).message).to.include('in use by another process');
+    await lock.release();
+  });
+
   it('suggests `paxosd init` if the directory does not exist', async () => {
     const error = await refusal(lockDirectory(join(base(), 'nowhere')));
     expect(error.message).to.include("doesn't exist").and.to.include('paxosd init');
