@@ -259,7 +259,8 @@ export const LOG_CODES = {
   'snapshot-wait': 'A stopping node waits for its final snapshot.',
   started: 'The node is listening.',
   'state-not-copied': 'A snapshot could not be copied for the standby version, or before a stop.',
-  'state-not-saved': 'The final snapshot before shutdown could not be saved.',
+  'state-not-saved':
+    'The snapshot before a shutdown, or before an entry that crashes the application, could not be saved.',
   stop: 'The node is stopping.',
   stopped: 'The node has stopped.',
   'stranger-*': 'An unauthenticated connection was closed, with the reason as the suffix.',

@@ -4,9 +4,8 @@ import { isMarkedSkipped } from '../../core/safety/learner.js';
 import type { AgentState } from '../../core/state/state.js';
 import { runsActiveVersion } from '../../core/state/versions.js';
 import { mayBegin, respectsSkips } from '../../core/types/app-version.js';
-import type { Entry } from '../../core/types/ids.js';
 import type { Application } from '../runtime/application.js';
-import type { LocalApp, SaveAbility } from './state.js';
+import type { Crash, LocalApp, SaveAbility } from './state.js';
 
 /** A snapshot up to this size is saved within milliseconds. */
 const SMALL_STATE_BYTES = 4 * 1024 * 1024;
@@ -30,7 +29,6 @@ export function localAppOf(
   application: InspectedApp,
   snapshots: InspectedSnapshots,
 ): Omit<LocalApp, 'may_activate'> {
-  const entry = crashEntry(state, application, snapshots);
   return {
     version: application.version,
     is_confirmed: application.is_version_confirmed,
@@ -38,7 +36,7 @@ export function localAppOf(
     applied: application.applied,
     saved: snapshots.newest,
     is_small: snapshots.state_bytes <= SMALL_STATE_BYTES,
-    crash: entry === undefined ? undefined : { entry, is_reached: application.is_stopped },
+    crash: crashOf(state, application, snapshots),
   };
 }
 
@@ -54,14 +52,16 @@ function abilityOf(state: AgentState, application: InspectedApp, snapshots: Insp
   return summary.state !== 'connected' && summary.has_failed === true ? 'failed' : 'busy';
 }
 
-/** The entry that crashes the active version, if a snapshot just before it would be usable and new. */
-function crashEntry(
+/** The entry that crashes the active version, if a snapshot just before it would be new. */
+function crashOf(
   { learner }: AgentState,
-  { unsaved_crash: entry }: InspectedApp,
+  { unsaved_crash: entry, is_stopped }: InspectedApp,
   snapshots: InspectedSnapshots,
-): Entry | undefined {
+): Crash | undefined {
   const { active_version, skips } = learner;
-  if (entry === undefined || active_version === undefined) return undefined;
-  const is_usable = mayBegin(active_version, entry) && respectsSkips(skips, entry);
-  return is_usable && entry > snapshots.newest && !isMarkedSkipped(learner, entry) ? entry : undefined;
+  if (entry === undefined || active_version === undefined || !mayBegin(active_version, entry)) {
+    return undefined;
+  }
+  if (entry <= snapshots.newest || isMarkedSkipped(learner, entry)) return undefined;
+  return { entry, is_reached: is_stopped, is_within_skip: !respectsSkips(skips, entry) };
 }

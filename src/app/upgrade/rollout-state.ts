@@ -169,7 +169,8 @@ function withoutActiveVersion(inputs: RolloutInputs): RolloutState {
   if (old !== undefined) {
     return blockedUnlessReported(
       inputs,
-      `member ${idOfAgent(old.index)} runs the active version ${active_version}, but cannot lead yet`,
+      `member ${idOfAgent(old.index)} runs the active version ${active_version}, but cannot lead yet. ` +
+        'If this persists, follow the advice in its log',
     );
   }
   const cause = `no reachable voter runs the active version ${active_version}`;

@@ -31,6 +31,7 @@ import {
   type CrashPhase,
   type Stop,
   type Transition,
+  type UpgradeEffect,
   type UpgradeEvent,
   type UpgradeState,
   type View,
@@ -133,7 +134,20 @@ function serve(state: UpgradeState, view: View): Transition {
 
 function beginCrash(state: UpgradeState, { app: { crash } }: View): Transition | undefined {
   if (crash === undefined || crash.entry === state.crash_entry) return undefined;
-  return transition(state, { phase: { purpose: 'crash', name: 'draining', entry: crash.entry } });
+  const { entry } = crash;
+  if (crash.is_within_skip === true) {
+    const warning = crashNotSaved(entry, 'it was logged before the skip of an earlier entry');
+    return transition(state, { crash_entry: entry }, warning);
+  }
+  return transition(state, { phase: { purpose: 'crash', name: 'draining', entry } });
+}
+
+/** Without that snapshot, a version that responds differently to an earlier entry cannot become active. */
+function crashNotSaved(entry: Entry, reason: string): UpgradeEffect {
+  const text =
+    `cannot save a snapshot before entry ${entry}, which crashes the application: ${reason}. Skip the entry ` +
+    'before changing the version. If other nodes run another version already, return them to this one first';
+  return { type: 'warn', code: 'state-not-saved', text };
 }
 
 /**
@@ -144,17 +158,14 @@ function stepCrash(state: UpgradeState, phase: CrashPhase, event: UpgradeEvent, 
   const { entry } = phase;
   const { crash } = view.app;
   if (phase.name === 'draining') {
-    if (crash?.entry !== entry) return backToServing(state);
+    if (crash?.entry !== entry || crash.is_within_skip === true) return backToServing(state);
     if (!crash.is_reached) return unchanged(state);
     return transition(state, { phase: { ...phase, name: 'saving' } }, { type: 'save-before', entry });
   }
   const attempted = { ...state, crash_entry: entry };
   if (event.type === 'saved') return backToServing(attempted);
   if (event.type !== 'save-failed') return unchanged(state);
-  const text =
-    `cannot save a snapshot before entry ${entry}, which crashes the application: ` +
-    `${event.reason}. Skip the entry before changing the version`;
-  return backToServing(attempted, { type: 'warn', code: 'state-not-saved', text });
+  return backToServing(attempted, crashNotSaved(entry, event.reason));
 }
 
 /** The entry from which on the application receives none; undefined if it receives all. */

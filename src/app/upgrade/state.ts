@@ -83,8 +83,16 @@ export interface LocalApp {
   readonly is_small: boolean;
   /** As a standby: whether it started from the newest snapshot of any member, and changes no read. */
   readonly may_activate: boolean;
-  /** Set if it crashes at `entry`, and no snapshot precedes that. `is_reached`: it is waiting just before it. */
-  readonly crash: { readonly entry: Entry; readonly is_reached: boolean } | undefined;
+  /** Set if it crashes at an entry, and no snapshot precedes that. */
+  readonly crash: Crash | undefined;
+}
+
+export interface Crash {
+  readonly entry: Entry;
+  /** Whether the application is waiting just before that entry. */
+  readonly is_reached: boolean;
+  /** Whether it lies between a skipped entry and the record of the skip, where no snapshot may be used. */
+  readonly is_within_skip?: boolean;
 }
 
 /** One attempt to activate `version`. It fails at `until_ms`, or when the term of `round` ends. */

@@ -86,6 +86,13 @@ export class Operator {
     for (const node of nodes) changeVersion(node, FIXED + (version % FIXED), 'stop', DOWN_MS);
   }
 
+  /** Once the leader's application crashes, the periodic check skips the entry. */
+  #returnToActive(nodes: readonly Node[]): void {
+    this.acted_ms = this.world.schedule.now_ms;
+    this.world.counters.add('operator returned to the active version for a skip');
+    for (const node of nodes) changeVersion(node, this.#active, 'stop', DOWN_MS);
+  }
+
   get #active(): number {
     return versionIndex(this.world.checker.model.responses.version ?? 'v0');
   }
@@ -130,6 +137,9 @@ export class Operator {
     if (lacking_ms < TIMEOUT_MS || leader === undefined) return;
     if (reason === undefined) return this.#removeUnreportedMember(leader);
     if (/crashes repeatedly .* Fix it$/.test(reason)) return this.#deployFix(nodes, leader.app_version);
+    if (reason.includes('but cannot lead yet') && nodes.some(advisesReturn)) {
+      return this.#returnToActive(nodes);
+    }
     // The old version was restored on one node, where it has saved the state before a poison request.
     if (reason.includes('but cannot lead yet') && nodes.some(advisesFix)) {
       return this.#deployFix(nodes, leader.app_version);
@@ -227,6 +237,10 @@ export class Operator {
 
 function advisesFix({ incarnation }: Node): boolean {
   return incarnation?.versioned?.condition_inputs.app.condition?.text.includes('paxosd skip') === true;
+}
+
+function advisesReturn({ incarnation }: Node): boolean {
+  return incarnation?.versioned?.unsaved_warning?.includes('return them to this one') === true;
 }
 
 function leaderOf(nodes: readonly Node[]): Node | undefined {

@@ -16,6 +16,7 @@ const REGRESSIONS = {
   'the remedies for a crashing request work without one member': 150,
   'the snapshot test starts no new files under the old name': 252,
   'a snapshot that a killed process has received is flushed before the journal is compacted': 209,
+  'a second crashing request, logged before the skip of the first, has a remedy': 1682,
 };
 
 const SEEDS = EVERY ? 200 : 4;

@@ -94,6 +94,8 @@ export class VersionedApp implements NodeApp, ChangingApp {
   readonly #recorder: ResponseRecorder;
   readonly #backlog_watch = new BacklogWatch();
   #next_sample_ms = 0;
+  /** The last warning that a snapshot was not saved, which the operator reads. */
+  unsaved_warning: string | undefined;
 
   constructor(
     private readonly process: Process,
@@ -208,7 +210,10 @@ export class VersionedApp implements NodeApp, ChangingApp {
       after,
       now_ms,
       randomHex,
-      log,
+      log: (level, code, text, fields) => {
+        if (code === 'state-not-saved') this.unsaved_warning = text;
+        log(level, code, text, fields);
+      },
       application: this.#application,
       unanswered_index: stored.unanswered_index,
       fetchDigests: (member, end) => this.#comparison.fetchDigests(member, end),
