@@ -36,8 +36,8 @@ describe('process, the application guard', () => {
 
   itWith('strace')('kills the process group even if it cannot fork (needs strace)', async () => {
     const group = spawn(findOnPath('sleep')!, ['600'], { detached: true, stdio: 'ignore' });
-    // The first two forks precede the input.
-    const failing_forks = ['-o', '/dev/null', '-e', 'inject=clone,?fork,?vfork:error=ENOMEM:when=3+'];
+    // Two forks precede the input. The second counts twice if SIGCHLD interrupts it.
+    const failing_forks = ['-o', '/dev/null', '-e', 'inject=clone,?fork,?vfork:error=ENOMEM:when=4+'];
     const guard = spawn('strace', [...failing_forks, '/bin/sh', '-c', GUARD_SCRIPT]);
     try {
       guard.stdin.end(`${group.pid}\n\n`);
