@@ -89,7 +89,11 @@ describe('paxosd cluster', function () {
     expect((await kvclient(...put.split(' '))).stdout).to.equal('hello world\n');
     expect((await kvclient(...get.split(' '))).stdout).to.equal('hello world\n');
     const [, status = ''] = await waitForOutput(cluster, / (status \d.*)$/m);
-    expect((await run(...status.split(' '))).stdout).to.match(/^Healthy\nNode \d is the leader\. 3 of 3/);
+    // The headline need not be "Healthy": with this leader timeout, one flush of 150 ms is a problem for a minute.
+    await eventually('a status with all voters', async () => {
+      const { stdout } = await run(...status.split(' '));
+      return /^Node \d is the leader\. 3 of 3/m.exec(stdout) ?? undefined;
+    });
 
     cluster.signal('SIGINT');
     expect(await cluster.ended).to.deep.equal({ code: 0, signal: null });
