@@ -8,6 +8,10 @@ describe('keep, the ignore patterns that a primary adopts before a switchover', 
     expect([adopted('b/'), adopted()]).to.deep.equal([['b/'], []]);
   });
 
+  it('are not those that it already has', () => {
+    expect(adopted('b/', 'a/')).to.equal(undefined);
+  });
+
   it('never include a new one, with which the last cut would omit writes', () => {
     expect([adopted('a/', 'b/', 'c/'), adopted('a/', '/b/')]).to.deep.equal([undefined, undefined]);
   });

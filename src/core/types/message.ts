@@ -172,7 +172,7 @@ const KEEPS = {
   health: optional(TEXT),
   /** `problem` is only a warning: the member expects that it can start the program. */
   is_warning: optional(FLAG),
-  /** The member's ignore patterns as a JSON array, if they differ from the cluster's. */
+  /** The member's ignore patterns as a JSON array, unless it knows that they equal the cluster's. */
   ignore: optional(TEXT),
   /** On the primary: the log has accepted none of its requests for 2 s, although it is not uploading. */
   is_stalled: optional(FLAG),

@@ -44,6 +44,10 @@ describe('keep, directory: the node', () => {
   const newPair = usePair();
   const useFaults = useSystemFaults();
 
+  it("reports its ignore patterns before it knows the cluster's, because a switchover may come first", () => {
+    expect(nodeOf(newPair().primary, [], false, ['cache/']).reported_patterns).to.equal('["cache/"]');
+  });
+
   it('does not report a directory that it cannot read as empty', async function () {
     skipIf(this, lacksUserSwitch());
     const pair = newPair();

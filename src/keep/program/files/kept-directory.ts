@@ -540,9 +540,14 @@ export class KeptDirectory implements KeptData {
     return ignore && ignore.join() !== forStatus(() => this.patterns, ignore).join() ? ignore : undefined;
   }
 
-  /** The `ignore` field of this node's report. */
+  /**
+   * The `ignore` field of this node's report. A switchover can choose a node that has just started, before it
+   * knows the cluster's patterns.
+   */
   get reported_patterns(): string | undefined {
-    return this.#other_patterns && forStatus(() => formatPatterns(this.patterns), undefined);
+    const knows_patterns = this.#is_replicated && this.#checkout.last !== undefined;
+    if (knows_patterns && this.#other_patterns === undefined) return undefined;
+    return forStatus(() => formatPatterns(this.patterns), undefined);
   }
 
   /** On the primary, adopts the patterns that its successor has reported, if it has only removed some. */

@@ -5,7 +5,7 @@
  * only the previous primary has the files that the program was using, because they were ignored. Two rules
  * give it precedence:
  *
- * - A replica whose patterns differ from the cluster's reports them. If it has only removed some, the primary
+ * - A replica whose patterns may differ from the cluster's reports them. If it has only removed some, the primary
  *   adopts them before a switchover to it, so that its last cut includes the files that are no longer
  *   ignored.
  * - If all nodes are restarted together, a former replica that has lost a pattern declines a promotion for a
@@ -31,7 +31,7 @@ export function formatPatterns(patterns: readonly string[]): string | undefined 
 }
 
 /**
- * Returns the successor's patterns in their logged form, unless it has added one to the `current` ones. With
+ * Returns the successor's patterns in their logged form, if it has only removed some of the `current` ones. With
  * an added pattern, the last cut would omit writes that the successor starts with. Dropping only the removed
  * ones is no remedy, because an added pattern may replace one of them, and the files at those paths must stay
  * on each machine.
@@ -41,7 +41,8 @@ export function patternsToAdopt(
   current: readonly string[],
 ): string[] | undefined {
   const patterns = parsePatterns(reported)?.map(loggedPattern);
-  return patterns?.every((pattern) => current.includes(pattern)) === true ? patterns : undefined;
+  if (patterns === undefined || current.every((pattern) => patterns.includes(pattern))) return undefined;
+  return patterns.every((pattern) => current.includes(pattern)) ? patterns : undefined;
 }
 
 /** Returns undefined unless `text` is a result of `formatPatterns`. */
