@@ -51,6 +51,7 @@ export const LOG_CODES = {
   'app-version':
     "The application's version changed or cannot be derived from its files. See `--app-version`.",
   'app-zombies': "The node is process 1 and does not reap the application's orphans. Use an init process.",
+  'application-notes': 'The application metadata could not be written. The node retries.',
   'attachment-damaged':
     'An attachment is corrupt or missing, and is fetched from another member. Check the disk.',
   'attachment-missing': 'No member has supplied a damaged attachment or a later snapshot. The node retries.',

@@ -21,13 +21,13 @@ import {
   type Position,
 } from '../core/types/ids.js';
 import { addressAt } from '../core/types/membership.js';
-import { MessageType, type PeerMessage } from '../core/types/message.js';
+import { MessageType, type Heartbeat, type PeerMessage } from '../core/types/message.js';
 import type { AgentState } from '../core/state/state.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import type { Journal } from '../journal/journal.js';
 import { AppCapacity } from './app-capacity.js';
 import { AttachmentGate, type AttachmentGateOptions } from './attachment-gate.js';
-import { Staleness } from './staleness.js';
+import { Staleness, type ReadIndexGuard } from './staleness.js';
 import { BatchTimers, MAX_BATCH_DELAY_MS } from './batching.js';
 import { DurabilityGate } from './durability-gate.js';
 import { installSnapshot } from './install-snapshot.js';
@@ -127,6 +127,7 @@ export interface DriverOptions {
   readonly consumer?: { readonly has_attachments: boolean; readonly serves_clients: boolean };
   readonly watch?: RequestObserver;
   readonly replies?: ReplyGate | undefined;
+  readonly read_guard?: ReadIndexGuard | undefined;
   /** Returns a system entry to propose ahead of a client message, if any. */
   readonly ahead?: (message: (Event & { type: 'client' })['message']) => Decree | undefined;
   /** Replaces the core's `step`, to record or check the steps. */
@@ -405,7 +406,8 @@ export class Driver {
     const ahead = this.#options.ahead?.(message);
     if (ahead !== undefined) this.dispatchSoon({ type: 'system-entry', decree: ahead });
     const age_ms = message.type === MessageType.ClientRequest ? message.age_ms : undefined;
-    const fresh = age_ms === undefined ? undefined : this.#staleness.within(age_ms);
+    const may_be_stale = age_ms !== undefined && this.#options.read_guard?.mayReuse() !== false;
+    const fresh = may_be_stale ? this.#staleness.within(age_ms) : undefined;
     this.dispatchSoon(fresh === undefined ? event : { ...event, fresh });
   }
 
@@ -509,6 +511,13 @@ export class Driver {
     else port.send(message);
   }
 
+  /** Whether this is a read index request that must not be sent yet. A leader's response has the same field. */
+  #isGuarded(to: AgentIndex, { question }: Heartbeat): boolean {
+    const { state, read_guard } = this.#options;
+    const is_request = question !== undefined && question === state.clients.reads.read_index_request?.no;
+    return is_request && read_guard?.mayRequest(to) === false;
+  }
+
   #execute(effect: Effect): void {
     const { callbacks, journal, watch, log, limited_log, log_debug } = this.#options;
     if (log_debug) traceEffect(log, effect);
@@ -518,7 +527,11 @@ export class Driver {
         this.#options.attachments?.recorded(effect.record);
         return;
       case 'send':
-        if (effect.message.type === MessageType.Heartbeat) this.#staleness.sending(effect.message);
+        if (effect.message.type === MessageType.Heartbeat) {
+          // The core retransmits a read index request that is dropped.
+          if (this.#isGuarded(effect.to, effect.message)) return;
+          this.#staleness.sending(effect.message);
+        }
         this.#gate.pass(effect);
         if (this.#gate.isHeldUp(journal)) this.#batch_timers.within(MAX_BATCH_DELAY_MS);
         return;

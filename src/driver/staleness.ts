@@ -1,9 +1,17 @@
 import type { ReadsState } from '../core/state/reads-state.js';
-import { entry, type Entry } from '../core/types/ids.js';
+import { entry, type AgentIndex, type Entry } from '../core/types/ids.js';
 import type { Heartbeat } from '../core/types/message.js';
 
 /** A read with this `age_ms` accepts any state. */
-const ANY_AGE_MS = Number.MAX_SAFE_INTEGER;
+export const ANY_AGE_MS = Number.MAX_SAFE_INTEGER;
+
+/** Restricts the reads of a node that has reported another application version than the active one. */
+export interface ReadIndexGuard {
+  /** Whether a read index request may be sent to this leader now. */
+  mayRequest(leader: AgentIndex): boolean;
+  /** Whether a stale read may be served without a new read index. */
+  mayReuse(): boolean;
+}
 
 /** When a read index request was first sent. */
 interface SentRequest {

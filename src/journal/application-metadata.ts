@@ -26,6 +26,11 @@ interface MetadataFields {
    * version name from a release that ignored dependencies still applies.
    */
   readonly dependencies?: string;
+  /**
+   * While the version that this entry activated is active, a leader may have acted on this node's report of
+   * another one (spec.md, "Returning to the active version").
+   */
+  readonly guarded_version_at?: Entry;
 }
 
 const MAX_BYTES = 1024;
@@ -37,6 +42,8 @@ const MAX_BYTES = 1024;
 export class ApplicationMetadata {
   /** The text known to be on disk; undefined if that is uncertain, for example after an error. */
   private written: string | undefined;
+  /** The last write, which the next one waits for. */
+  private writing: Promise<unknown> = Promise.resolve();
 
   private constructor(
     private readonly storage: Storage,
@@ -76,6 +83,10 @@ export class ApplicationMetadata {
     return this.noted.dependencies;
   }
 
+  get guarded_version_at(): Entry | undefined {
+    return this.noted.guarded_version_at;
+  }
+
   /** Records the current log length as `earlier` unless that is already set. Resolves to `earlier`. */
   async begin(length: Entry): Promise<Entry> {
     const { earlier = length } = this.noted;
@@ -84,8 +95,14 @@ export class ApplicationMetadata {
   }
 
   /** Merges `change` into the metadata, which is durable when this resolves. */
-  async keep(change: MetadataFields): Promise<void> {
+  keep(change: MetadataFields): Promise<void> {
     this.noted = { ...this.noted, ...change };
+    const writing = this.writing.then(() => this.write());
+    this.writing = writing.catch(() => undefined);
+    return writing;
+  }
+
+  private async write(): Promise<void> {
     const text = JSON.stringify(this.noted);
     if (text === this.written) return;
     this.written = undefined;
@@ -102,6 +119,7 @@ function read(text: string): MetadataFields {
       voters,
       is_foreign,
       dependencies,
+      guarded_version_at,
       earlier = 0,
     } = JSON.parse(text) as Readonly<Record<string, unknown>>;
     const isIndex = (input: unknown): boolean => Number.isSafeInteger(input) && Number(input) >= 0;
@@ -111,6 +129,7 @@ function read(text: string): MetadataFields {
       ...(isIndex(earlier) && { earlier: entryOf(Number(earlier)) }),
       ...(is_foreign === true && { is_foreign }),
       ...(typeof dependencies === 'string' && { dependencies }),
+      ...(isIndex(guarded_version_at) && { guarded_version_at: entryOf(Number(guarded_version_at)) }),
     };
   } catch {
     return {};

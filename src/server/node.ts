@@ -55,6 +55,7 @@ import { limitedLog } from '../common/logging.js';
 import { ResponseRecorder } from '../app/runtime/divergence/response-recorder.js';
 import { Comparison } from '../app/runtime/divergence/comparison.js';
 import { Skips } from '../app/upgrade/skips.js';
+import { ReadGuard } from '../app/upgrade/read-guard.js';
 import { Versions } from '../app/upgrade/versions.js';
 import { NodeBackup } from './backup/node-backup.js';
 import { successorSearchOf } from './backup/successor-process.js';
@@ -135,6 +136,7 @@ export class Node implements StatusSource {
   readonly #responses: ResponseRecorder;
   readonly #comparison: Comparison;
   readonly #versions: Versions;
+  readonly #read_guard: ReadGuard;
   readonly #scheduler: Scheduler;
   readonly #backup: NodeBackup;
   readonly #backup_sync: BackupSync | undefined;
@@ -164,6 +166,7 @@ export class Node implements StatusSource {
     this.#backup_sync = openBackupSync(recovered, this.#backup, {
       peerState: (peer) => this.#peers.peerState(peer),
     });
+    this.#read_guard = new ReadGuard({ ...recovered, peers: () => this.#peers });
     this.#driver = this.#newDriver();
     this.#watches = this.#newWatches();
     this.#large_values = this.#newLargeValues();
@@ -524,6 +527,7 @@ export class Node implements StatusSource {
       ports: nodePorts({ state, here: security.here, clock, socket: this.#socket, peers: this.#peers }),
       watch: this.#monitor.stopwatch,
       replies: this.#backup_sync,
+      read_guard: this.#read_guard,
       ahead: (message) => this.#backup.ahead(message, this.#scheduler.time.ahead(message)),
       step: recorder && ((event) => recorder.step(event)),
       log,
@@ -690,6 +694,7 @@ export class Node implements StatusSource {
       peers: this.#peers,
       handover,
       unanswered_index,
+      read_guard: this.#read_guard,
       explain,
       hasTiebreaker: () => this.#tiebreaker?.report.problem === '',
       fetchDigests: (member, end) => this.#comparison.fetchDigests(member, end),

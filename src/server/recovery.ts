@@ -85,6 +85,7 @@ export interface Recovered {
   readonly record: ResponseDigests;
   /** The first entry for which this node has sent no response. */
   readonly unanswered_index: UnansweredIndex;
+  readonly note: ApplicationMetadata;
   /** The length of the log when this directory was first opened by a release that records `earlier`. */
   readonly earlier: Entry;
   readonly journal: Journal;
@@ -117,9 +118,7 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const state = firstState(identity, options);
   const snapshots = await openSnapshots(data_dir, log);
   const note = await ApplicationMetadata.open(disk, data_dir);
-  const unanswered_index = new UnansweredIndex(state, note.silent_from, note.voters);
-  // The stored index is valid only while the node is down, so clear it now and store it again at shutdown.
-  await note.keep({ silent_from: undefined, voters: undefined });
+  const unanswered_index = await takeUnansweredIndex(note, state);
   cleanup.add(() => note.keep(unanswered_index.stored));
   const programs = await callPrograms(options, log);
   const { states } = snapshots;
@@ -164,6 +163,7 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
     application,
     record,
     unanswered_index,
+    note,
     earlier,
     programs,
     journal,
@@ -242,4 +242,11 @@ function readJournal(
     ...(onRecovery && { onProgress: onRecovery }),
     ...(segment_bytes !== undefined && { segment_bytes }),
   });
+}
+
+/** The stored index is valid only while the node is down, so it is cleared now and stored again at shutdown. */
+async function takeUnansweredIndex(note: ApplicationMetadata, state: AgentState): Promise<UnansweredIndex> {
+  const unanswered_index = new UnansweredIndex(state, note.silent_from, note.voters);
+  await note.keep({ silent_from: undefined, voters: undefined });
+  return unanswered_index;
 }

@@ -440,6 +440,10 @@ export const PROTOCOL_MUTANTS = {
     'The winner of a claim serves clients although its peer may hold an activation.',
     ['core/safety/proposer', 'const has_silent_voter = electorate.is_claim === true', '$& && !$on'],
   ],
+  stale_reads_unguarded: [
+    'A node that has returned to the active version serves stale reads without asking the leader.',
+    ['app/upgrade/read-guard', 'const { last_response } =', 'if ($on) return true; $&'],
+  ],
   done_saves_nothing: [
     'A node exits on Done without closing the active version.',
     ['server/leave', "if (request === 'done')", "if ($on && request === 'done') return; $&"],

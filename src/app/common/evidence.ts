@@ -7,7 +7,7 @@
  */
 import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 
-/** A voter's statement about its own responses. */
+/** A member's statement about its own responses. */
 export interface ResponseReport {
   /** It has sent no response for this entry or any later one; undefined if it does not know. */
   readonly unanswered_from: Entry | undefined;
@@ -15,7 +15,7 @@ export interface ResponseReport {
   readonly is_reachable: boolean;
   /** Whether the report was sent in the current term. The voter may have led since an earlier report. */
   readonly is_current: boolean;
-  /** Whether it runs a version that may still be responding to clients. */
+  /** Whether it runs a version that may still be responding to clients, or could return to one unnoticed. */
   readonly may_respond: boolean;
 }
 

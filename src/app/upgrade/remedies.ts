@@ -6,6 +6,8 @@ import type { Entry } from '../../core/types/ids.js';
 export type Remedy =
   /** An absent member may have the active version, a later snapshot or the missing digests. */
   | { readonly kind: 'start-members'; readonly members: readonly number[] }
+  /** A member without a vote still runs the active version, so its reads may reveal further results. */
+  | { readonly kind: 'upgrade-members'; readonly members: readonly number[] }
   /** `unless_crashed_at`: the version may be one that crashes at that entry. */
   | { readonly kind: 'start-old'; readonly version: string; readonly unless_crashed_at?: Entry }
   | { readonly kind: 'declare-equal'; readonly version: string }
@@ -15,8 +17,10 @@ export interface Outage {
   readonly active_version: string;
   /** The first entry that the new version cannot confirm. */
   readonly entry: Entry;
-  /** The ids of the unreachable voters. */
+  /** The ids of the unreachable members whose reports are needed. */
   readonly absent: readonly number[];
+  /** The ids of such members that have no vote and run the active version. */
+  readonly outdated: readonly number[];
   /** Whether a response of the new version is known to differ. */
   readonly differs: boolean;
   /** Whether the active version is not known to have responded to `entry`. */
@@ -25,8 +29,9 @@ export interface Outage {
 }
 
 export function remediesFor(outage: Outage): Remedy[] {
-  const { active_version: version, entry, absent, differs, may_have_crashed, command } = outage;
+  const { active_version: version, entry, absent, outdated, differs, may_have_crashed, command } = outage;
   const remedies: Remedy[] = absent.length > 0 ? [{ kind: 'start-members', members: absent }] : [];
+  if (outdated.length > 0) remedies.push({ kind: 'upgrade-members', members: outdated });
   remedies.push({ kind: 'start-old', version, ...(may_have_crashed && { unless_crashed_at: entry }) });
   // Under the old name, the same difference would only be detected again.
   if (!differs) remedies.push({ kind: 'declare-equal', version });
@@ -43,6 +48,8 @@ export function describeRemedy(remedy: Remedy): string {
   switch (remedy.kind) {
     case 'start-members':
       return `Start member ${list(remedy.members)} again`;
+    case 'upgrade-members':
+      return `Restart member ${list(remedy.members)} with this version`;
     case 'start-old':
       return `Start one member with version ${remedy.version}${crashProviso(remedy)}`;
     case 'declare-equal':

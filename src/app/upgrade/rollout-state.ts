@@ -40,6 +40,8 @@ export interface RolloutInputs {
   /** The leader, which may be this node; undefined if none is known or this node is catching up. */
   readonly leader: AgentIndex | undefined;
   readonly voters: readonly VoterVersion[];
+  /** The members without a vote whose reports are needed too. */
+  readonly non_voters: readonly Pick<VoterVersion, 'index' | 'is_here' | 'version'>[];
   /** Undefined while the application is not connected. */
   readonly run: StandbyProgress | undefined;
   /** How the application last failed, unless it has recovered. */
@@ -199,11 +201,18 @@ function awaitingOperator(inputs: RolloutInputs, cause: string, entry: Entry): R
     : is_unknown
       ? unknownResponse(entry)
       : unconfirmed;
-  const absent = voters.flatMap(({ index, is_here }) => (is_here ? [] : idOfAgent(index)));
+  const non_voters = is_unknown ? inputs.non_voters : [];
+  const absent = [...voters, ...non_voters].flatMap(({ index, is_here }) =>
+    is_here ? [] : idOfAgent(index),
+  );
+  const outdated = non_voters
+    .filter(({ is_here, version }) => is_here && version === active_version)
+    .map(({ index }) => idOfAgent(index));
   const remedies = remediesFor({
     active_version,
     entry,
     absent,
+    outdated,
     command,
     differs: run?.differs_at !== undefined,
     may_have_crashed: is_unknown,
@@ -212,7 +221,8 @@ function awaitingOperator(inputs: RolloutInputs, cause: string, entry: Entry): R
   const reason = `${advice.cause}. ${describeRemedies(remedies)}`;
   const text = reason.slice(0, reason.lastIndexOf(': paxosd '));
   // The status page offers the command only if no member can return with a safer remedy.
-  const suggestion = absent.length === 0 && { suggestion: { text, command: `rewrite ${entry}` } };
+  const is_last = absent.length === 0 && outdated.length === 0;
+  const suggestion = is_last && { suggestion: { text, command: `rewrite ${entry}` } };
   return { ...blocked(reason), advice, ...suggestion };
 }
 

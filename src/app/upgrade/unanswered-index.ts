@@ -2,6 +2,7 @@ import { servesReads } from '../../core/clients/reads.js';
 import { ownRound } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
+import type { Member } from '../../core/types/membership.js';
 
 /**
  * Tracks the entry from which this node has sent no responses. A new version may execute those entries with
@@ -17,6 +18,8 @@ export class UnansweredIndex {
   /** Clients may have seen the local application's results for the entries below this one. */
   #answered = entryOf(0);
   #voters: readonly AgentIndex[];
+  /** All members, as of the last batch of events. */
+  #members: readonly Member[] = [];
 
   /**
    * `from` and `voters` are what the previous incarnation stored, if anything. `state` may precede the replay
@@ -64,17 +67,22 @@ export class UnansweredIndex {
   handled(): void {
     // A read at a follower reveals the entries that its application has executed.
     if (this.#leads || servesReads(this.state)) this.#trackAnswered();
-    if (this.state.learner.membership.voters !== this.#voters) this.#inherit();
+    const { voters, members } = this.state.learner.membership;
+    if (voters !== this.#voters || members !== this.#members) this.#inherit();
   }
 
   /**
-   * A removed voter is no longer consulted, yet may have responded to any chosen entry. The remaining voters
-   * raise their index to cover it.
+   * A removed member is no longer consulted, yet may have revealed the result of any chosen entry. The remaining
+   * members raise their index to cover it.
    */
   #inherit(): void {
     const { membership, committed } = this.state.learner;
-    const is_removed = this.#voters.some((voter) => !membership.voters.includes(voter));
+    const has_left = ({ id, role }: Member): boolean =>
+      role !== 'gone' && !membership.members.some((member) => member.id === id);
+    const is_removed =
+      this.#voters.some((voter) => !membership.voters.includes(voter)) || this.#members.some(has_left);
     this.#voters = membership.voters;
+    this.#members = membership.members;
     if (is_removed && this.#from !== undefined) this.#from = entryOf(Math.max(this.#from, committed));
   }
 

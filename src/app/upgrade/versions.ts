@@ -9,6 +9,7 @@
  *     UpgradeRunner      executes the state machine that decides on cutovers, stops and crash snapshots
  *     StandbyReloader    fetches the snapshot that the local application needs, and restarts it from there
  *     SuccessorScan      lets idle followers check their files before a leadership transfer
+ *     ReadGuard          holds back the reads of a node that returns to the active version
  *     rolloutState       explains why the local version is not active yet
  *
  * Invariants:
@@ -23,6 +24,7 @@ import { knownLeader } from '../../core/liveness/election.js';
 import { knowsVersion, runsActiveVersion } from '../../core/state/versions.js';
 import { isActiveVersion, mayBegin, missingSnapshotText } from '../../core/types/app-version.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
+import { indexOf } from '../../core/types/membership.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { After } from '../../common/platform.js';
 import { printable } from '../../common/logging.js';
@@ -54,6 +56,7 @@ import {
   type RolloutState,
   type StandbyProgress,
 } from './rollout-state.js';
+import type { ReadGuard } from './read-guard.js';
 import { closeReport, nextVersion } from './state-machine.js';
 import type { View, Voter } from './state.js';
 import { SuccessorScan } from './successor-scan.js';
@@ -93,12 +96,16 @@ export interface VersionsOptions extends Omit<UpgradeRunnerOptions, 'view' | 'co
   readonly snapshots: UpgradeRunnerOptions['snapshots'] &
     InspectedSnapshots &
     Pick<NodeSnapshots, 'kept' | 'copy'>;
-  readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'whyNotAll' | 'greeting_count' | 'command'>;
+  readonly peers: Pick<
+    Peers,
+    'peerState' | 'isConnected' | 'greetAll' | 'whyNotAll' | 'greeting_count' | 'command'
+  >;
   readonly handover: UpgradeRunnerOptions['handover'] &
     Pick<Handover, 'is_in_progress' | 'isEligible' | 'announceStop'>;
   /** Whether a tiebreaker lets one of two voters continue alone. */
   readonly hasTiebreaker?: () => boolean;
   readonly unanswered_index: UnansweredIndex;
+  readonly read_guard: Pick<ReadGuard, 'onReport' | 'poll'>;
   /** Fetches the request at an entry and the response that clients received. */
   readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
   /** The timer of the periodic poll. Defaults to `after`. */
@@ -285,6 +292,7 @@ export class Versions {
       is_replaced: application.replaced_version === version,
       leader: is_current ? knownLeader(state) : undefined,
       voters: this.#voters,
+      non_voters: this.#consulted_non_voters.map((index) => this.#voterOf(index, peers.peerState(index))),
       run: this.#run,
       failure: application.shared_files?.conflict ?? failureOf(application),
       startup: startup ?? (this.#reloader.is_due ? 'fetching the newest snapshot' : undefined),
@@ -375,7 +383,8 @@ export class Versions {
   }
 
   #poll(): void {
-    const { application, peers } = this.#options;
+    const { application, peers, read_guard } = this.#options;
+    read_guard.poll(application.version);
     if (application.is_standby) {
       application.standby.compare(this.unanswered_from);
       void this.#explain();
@@ -498,7 +507,7 @@ export class Versions {
 
   /** The application state to include in greetings. */
   get app_report(): AppReport {
-    const { application, snapshots, unanswered_index } = this.#options;
+    const { application, snapshots, unanswered_index, read_guard } = this.#options;
     const next = nextVersion(this.#runner.state);
     const { failure } = this.#runner.state;
     const { is_closing, closed } = closeReport(this.#runner.state);
@@ -515,6 +524,7 @@ export class Versions {
       version: application.version ?? '',
       saved: snapshots.newest,
       silent_from: from === undefined ? 0 : from + 1,
+      ...(read_guard.onReport(application.version) && { is_unguarded: true }),
       next_version: next?.version ?? '',
       next_state: next?.state === undefined ? 0 : next.state + 1,
       ...application.features,
@@ -604,32 +614,55 @@ export class Versions {
     return heard > count && heard <= this.#options.peers.greeting_count;
   }
 
-  /** The result of `frontierOf` for the voters' greetings. */
+  /** The result of `frontierOf` for the members' greetings. */
   get unanswered_from(): Entry | undefined {
-    const { state, peers, unanswered_index } = this.#options;
-    const { membership, active_version } = state.learner;
+    const { state, peers } = this.#options;
     const { round } = state.acceptor.promised;
     if (this.#term?.round !== round) this.#term = { round, count: peers.greeting_count };
-    const reports = membership.voters.map((voter): ResponseReport => {
-      if (voter === state.config.self) {
-        return {
-          unanswered_from: unanswered_index.from,
-          is_reachable: true,
-          is_current: true,
-          may_respond: false,
-        };
-      }
-      const peer = peers.peerState(voter);
+    const others = [...state.learner.membership.voters, ...this.#consulted_non_voters].filter(
+      (member) => member !== state.config.self,
+    );
+    return frontierOf([this.#own_report, ...others.map((member) => this.#reportOf(member))]);
+  }
+
+  /** A member without a vote responds to no write, but its reads can reveal what a new version would change. */
+  get #consulted_non_voters(): AgentIndex[] {
+    const { state, application, peers } = this.#options;
+    if (runsActiveVersion(state) || application.features.serves_reads !== true) return [];
+    const lacksApplication = ({ is_present, release, version, close }: PeerState): boolean =>
+      is_present && release !== undefined && version === undefined && close === undefined;
+    return state.learner.membership.members
+      .filter(({ role }) => role === 'learner' || role === 'joining')
+      .map(indexOf)
+      .filter((member) => member !== state.config.self && !lacksApplication(peers.peerState(member)));
+  }
+
+  get #own_report(): ResponseReport {
+    const { application, unanswered_index, read_guard } = this.#options;
+    return {
+      unanswered_from: unanswered_index.from,
+      is_reachable: true,
+      is_current: true,
+      may_respond: read_guard.onReport(application.version),
+    };
+  }
+
+  #reportOf(member: AgentIndex): ResponseReport {
+    const { state, peers } = this.#options;
+    const { active_version } = state.learner;
+    const peer = peers.peerState(member);
+    const runs_active = peer.witness !== true && isActiveVersion(active_version, peer.version);
+    // A member that has not applied the last activation cannot tell whether it needs a guard.
+    const knows_active = (peer.committed ?? 0) > (active_version?.at ?? -1);
+    const is_guarded = knows_active && peer.is_unguarded !== true;
+    return {
+      unanswered_from: peer.unanswered_from,
+      // This also excludes a delayed greeting of an earlier incarnation.
+      is_reachable: peers.isConnected(member),
+      is_current: this.#hasHeardSince(peer, this.#term?.count),
       // A node that runs the active version responds like this one, if that runs it too.
-      const runs_active = peer.witness !== true && isActiveVersion(active_version, peer.version);
-      return {
-        unanswered_from: peer.unanswered_from,
-        is_reachable: peer.is_present,
-        is_current: this.#hasHeardSince(peer, this.#term?.count),
-        may_respond: runs_active && !runsActiveVersion(state),
-      };
-    });
-    return frontierOf(reports);
+      may_respond: !runsActiveVersion(state) && (runs_active || !is_guarded),
+    };
   }
 
   get #saved(): SavedState[] {

@@ -29,6 +29,7 @@ export function blockedLines(
 function stepOf(remedy: Remedy, command: readonly string[]): readonly [text: string, line?: string] {
   switch (remedy.kind) {
     case 'start-members':
+    case 'upgrade-members':
       return [`${describeRemedy(remedy)}.`];
     case 'start-old':
       return [

@@ -12,6 +12,7 @@ export type AppReport = Pick<
   | 'version'
   | 'saved'
   | 'silent_from'
+  | 'is_unguarded'
   | 'next_version'
   | 'next_state'
   | 'standby'
@@ -60,6 +61,8 @@ export interface PeerState {
   readonly saved?: Entry | undefined;
   /** It has sent no response for this entry or any later one; undefined if unknown. */
   readonly unanswered_from?: Entry | undefined;
+  /** Set if an activation must not rely on `unanswered_from` yet (`read-guard.ts`). */
+  readonly is_unguarded?: true;
   /** Set by a leader during a cutover: the next version and, once saved, the entry of its snapshot. */
   readonly next?: NextVersion | undefined;
   /** Set if it takes part in closing a version. */
@@ -114,7 +117,7 @@ export function reportedBy(
     keeps,
   } = greeting;
   const { committed, witness, tiebreaker, flush_ms, is_delayed } = greeting;
-  const { cutover_failure, lacks_save, serves_reads, close, heard } = greeting;
+  const { cutover_failure, lacks_save, serves_reads, close, heard, is_unguarded } = greeting;
   return {
     committed,
     behind,
@@ -130,6 +133,7 @@ export function reportedBy(
     close,
     heard,
     ...(witness === true && { witness }),
+    ...(is_unguarded === true && { is_unguarded }),
     ...(tiebreaker && { tiebreaker }),
     ...(flush_ms !== undefined && { flush_ms }),
     ...(is_delayed === true && { is_delayed }),

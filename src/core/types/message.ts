@@ -272,6 +272,8 @@ const GREETING = {
   lacks_save: optional(FLAG),
   /** The sender's application has a read handler. */
   serves_reads: optional(FLAG),
+  /** The sender does not run the active version, and could serve stale reads at once if it returned to it. */
+  is_unguarded: optional(FLAG),
   /** The sender is a witness: it runs no application and never leads. */
   witness: optional(FLAG),
   /** The sender's faulty links to voters (spec.md, "Link checks"); absent if there are none. */

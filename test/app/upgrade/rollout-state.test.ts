@@ -23,6 +23,7 @@ function voters(...members: readonly Partial<VoterVersion>[]): Pick<RolloutInput
 /** Member 3 is the first to run `new`, and member 1 leads. */
 const CANARY: RolloutInputs = {
   ...voters(OLD, OLD, NEW),
+  non_voters: [],
   version: 'new',
   active_version: 'old',
   is_replaced: false,
@@ -39,9 +40,20 @@ const CANARY: RolloutInputs = {
 
 const MAJORITY = voters(OLD, NEW, NEW);
 const ALL = voters(NEW, NEW, NEW);
+const IN_DOUBT = { ...ALL, ...STALLED, run: { ...LOADS, unverified: entry(4) } };
 
 /** Each case: its description, its difference from `CANARY`, and the expected state with its reason. */
 const CASES: readonly [string, Partial<RolloutInputs>, RegExp][] = [
+  [
+    'an entry in doubt, and a learner that is down',
+    { ...IN_DOUBT, non_voters: [{ index: agentIndex(3), is_here: false, version: 'old' }] },
+    /^blocked: .*\(1\) Start member 4 again; \(2\) Start one member/,
+  ],
+  [
+    'an entry in doubt, and a learner that has the old version',
+    { ...IN_DOUBT, non_voters: [{ index: agentIndex(3), is_here: true, version: 'old' }] },
+    /^blocked: .*\(1\) Restart member 4 with this version; \(2\) Start one member/,
+  ],
   ['the first upgraded node', {}, /^able: .* 1 more member runs it/],
   ['different responses, with a snapshot', { run: { ...LOADS, differs_at: entry(5) } }, /^able/],
   ['the last node of a rollout', { is_replaced: true }, /^able: version old has replaced it/],

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { agentIndex, entry } from '../../../src/core/types/ids.js';
+import { agentIndex, entry, memberId } from '../../../src/core/types/ids.js';
 import { UnansweredIndex } from '../../../src/app/upgrade/unanswered-index.js';
 import { OneAgent } from '../../support/one-agent.js';
 
@@ -54,6 +54,19 @@ describe("a node's index of unanswered entries", () => {
     };
     expect(change([0, 1, 2, 3])).to.deep.equal([0, 0]);
     expect(change([0, 1, 3])).to.deep.equal([2, 2]);
+  });
+
+  it('advances to the commit index when a learner is removed, because it may have served reads', () => {
+    const { one, unanswered } = leader(0, 'a', 'b');
+    const { learner } = one.state;
+    const { members } = learner.membership;
+    const change = (changed: typeof members): unknown => {
+      learner.membership = { ...learner.membership, members: changed };
+      unanswered.handled();
+      return unanswered.from;
+    };
+    expect(change([...members, { ...members[0]!, id: memberId(4), role: 'learner' }])).to.equal(0);
+    expect(change(members)).to.equal(2);
   });
 
   it('advances after a restart only for a removal that the previous incarnation had not seen', () => {

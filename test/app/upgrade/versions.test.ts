@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { AgentState } from '../../../src/core/state/state.js';
-import { entry } from '../../../src/core/types/ids.js';
+import { entry, memberId } from '../../../src/core/types/ids.js';
 import type { AgentIndex, Entry } from '../../../src/core/types/ids.js';
 import { UnansweredIndex } from '../../../src/app/upgrade/unanswered-index.js';
 import { Standby } from '../../../src/app/runtime/divergence/standby.js';
@@ -16,11 +16,16 @@ const CONNECTED = { state: 'connected', next: 1, done: 1, unanswered: 0, hanging
 /** A leader that, like all members, restarted with version `new` while `old` is active. */
 class Harness {
   now_ms = 0;
+  greeting_count = 0;
   readonly sent_digests = new Map<number, number>();
   readonly log: string[] = [];
   readonly unreachable = new Set<number>();
   /** The members that have not yet reported their version. */
   readonly unreported = new Set<number>();
+  /** Further fields of the members' reports. */
+  readonly reports = new Map<number, Partial<PeerState>>();
+  readonly features: { serves_reads?: boolean } = {};
+  is_unguarded = false;
   /** The entries of the local snapshots. */
   readonly kept: Entry[] = [];
   readonly standby = new Standby({ get: (at) => this.sent_digests.get(at) ?? 0 });
@@ -29,7 +34,7 @@ class Harness {
   readonly versions: Versions;
   readonly #poll: () => void;
 
-  constructor() {
+  constructor(unanswered_from?: Entry) {
     const one = new OneAgent(0, 3, { has_app: true, app_follows: true });
     one.step({ type: 'app-version', version: 'old' }).lead();
     const state = (this.state = one.state);
@@ -38,6 +43,7 @@ class Harness {
     const { standby } = this;
     standby.begin(entry(0), true);
     standby.take(entry(0), 'mine');
+    const greetingCount = (): number => this.greeting_count;
     let poll = (): void => undefined;
     this.versions = new Versions({
       state,
@@ -47,7 +53,7 @@ class Harness {
           summary: { ...CONNECTED, obstacle: null },
           consumer: APPLICATION,
           lacks_state: false,
-          features: {},
+          features: this.features,
           replay_to: entry(1),
         },
         ...{ replaced_version: undefined, unsaved_crash: undefined, is_stopped: false },
@@ -73,9 +79,12 @@ class Harness {
       },
       peers: {
         peerState: (peer) => this.#peerState(peer),
+        isConnected: (peer) => !this.unreachable.has(peer),
         greetAll: () => undefined,
         whyNotAll: () => undefined,
-        greeting_count: 0,
+        get greeting_count() {
+          return greetingCount();
+        },
         command: (words) => `paxosd ${words} --ask here`,
       },
       handover: {
@@ -86,7 +95,8 @@ class Harness {
         drainCalls: () => () => undefined,
       },
       fetchDigests: () => Promise.resolve(),
-      unanswered_index: new UnansweredIndex(state, undefined),
+      unanswered_index: new UnansweredIndex(state, unanswered_from),
+      read_guard: { onReport: () => this.is_unguarded, poll: () => undefined },
       explain: () => Promise.resolve({}),
       driver: { dispatch: (event) => one.step(event) },
       randomHex: () => '00',
@@ -104,7 +114,14 @@ class Harness {
   #peerState(peer: AgentIndex): PeerState {
     const is_present = !this.unreachable.has(peer);
     const version = this.unreported.has(peer) ? undefined : 'new';
-    return { ...NOTHING_REPORTED, refusal: undefined, is_present, idle_ms: 0, version };
+    return {
+      ...NOTHING_REPORTED,
+      refusal: undefined,
+      is_present,
+      idle_ms: 0,
+      version,
+      ...this.reports.get(peer),
+    };
   }
 
   /** Advances the clock, and returns the reason that the node cannot serve. */
@@ -152,6 +169,51 @@ describe('a leader whose version is not active', () => {
     expect(harness.after(1_000)).to.match(
       /\(1\) Start member 3 again; \(2\) Start one member with version old; \(3\) .*: paxosd rewrite 0 --ask here$/,
     );
+  });
+});
+
+describe('the frontier of a leader whose version is not active', () => {
+  const REPORT = { unanswered_from: entry(0), committed: entry(1), heard: 1 };
+
+  /** All voters have reported in this term that they have revealed nothing. */
+  function reported(): Harness {
+    const harness = new Harness(entry(0));
+    expect(harness.versions.unanswered_from).to.equal(undefined);
+    harness.greeting_count = 1;
+    harness.reports.set(1, REPORT).set(2, REPORT);
+    expect(harness.versions.unanswered_from).to.equal(0);
+    return harness;
+  }
+
+  it('is unknown until every member has set its guard', () => {
+    const harness = reported();
+    harness.reports.set(2, { ...REPORT, is_unguarded: true });
+    expect(harness.versions.unanswered_from).to.equal(undefined);
+    harness.reports.set(2, REPORT);
+    harness.is_unguarded = true;
+    expect(harness.versions.unanswered_from).to.equal(undefined);
+  });
+
+  it('is unknown while a member has not applied the last activation', () => {
+    const harness = reported();
+    harness.reports.set(2, { ...REPORT, committed: entry(0) });
+    expect(harness.versions.unanswered_from).to.equal(undefined);
+  });
+
+  it('includes the report of a learner only if the application serves reads', () => {
+    const harness = reported();
+    const { learner } = harness.state;
+    const { members } = learner.membership;
+    const added = { ...members[0]!, id: memberId(4), role: 'learner' } as const;
+    learner.membership = { ...learner.membership, members: [...members, added] };
+    harness.reports.set(3, { ...REPORT, unanswered_from: entry(1) });
+    expect(harness.versions.unanswered_from).to.equal(0);
+    harness.features.serves_reads = true;
+    expect(harness.versions.unanswered_from).to.equal(1);
+    harness.reports.set(3, { release: '1.0.0', version: undefined });
+    expect(harness.versions.unanswered_from, 'it has no application').to.equal(0);
+    harness.unreachable.add(3);
+    expect(harness.versions.unanswered_from).to.equal(undefined);
   });
 });
 

@@ -41,6 +41,7 @@ export function generateUpgradePlan(seed: number): Plan {
       ...{ count: 2, depth: random.integer(1, 3), think_ms: random.spread(20, 200), patience_ms: 3_000 },
       ...{ ask_again: 0, query: 0, leave: 0, half_close: 0, long_values: false, reads: 0.2 },
       readers: random.below(2),
+      any_age: seed % 8 === 0,
     },
     ...(saves && { snapshots: { log_bytes, state_bytes: 100, failures: 0, save_ms } }),
     versions: {

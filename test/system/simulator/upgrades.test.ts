@@ -69,6 +69,12 @@ function hiddenActivation(seed: number, nodes: 2 | 3): Plan {
   };
 }
 
+/** The same, while readers accept any state. Even seeds run the application on every node. */
+function withStaleReads(seed: number): Plan {
+  const plan = hiddenActivation(seed, 3);
+  return { ...plan, clients: { ...plan.clients, readers: 6, any_age: true } };
+}
+
 describe('simulated stops and application upgrades', function () {
   this.timeout(1_200_000);
 
@@ -85,6 +91,8 @@ describe('simulated stops and application upgrades', function () {
   for (const [cluster, plan, mutant] of [
     ['three voters', hiddenActivation(2, 3), 'activation_stays_hidden'],
     ['a pair', hiddenActivation(2, 2), 'claim_ignores_activation'],
+    ['three voters with stale reads at the leader', withStaleReads(1), 'stale_reads_unguarded'],
+    ['three voters with stale reads at every node', withStaleReads(2), 'stale_reads_unguarded'],
   ] as const) {
     it(`an activation on one disk of ${cluster} cannot change a later response`, async () => {
       const { failure, counters } = await simulate(plan);

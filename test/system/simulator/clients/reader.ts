@@ -1,6 +1,7 @@
 import { clientId, entry as entryOf, requestNumber } from '../../../../src/core/types/ids.js';
 import { MessageType, type ClientRequest, type Message } from '../../../../src/core/types/message.js';
 import { textOf } from '../../../../src/core/types/value.js';
+import { ANY_AGE_MS } from '../../../../src/driver/staleness.js';
 import { encodeMessage } from '../../../../src/wire/codec/codec.js';
 import type { History, Operation } from '../checkers/history.js';
 import { SimulationFailure } from '../report/failure.js';
@@ -41,7 +42,7 @@ export class Reader extends SessionlessClient {
   #read(end: StreamEnd): void {
     const { schedule } = this.world;
     const no = ++this.#no;
-    const age_ms = this.random.chance(0.5) ? 0 : Math.floor(this.random.spread(1, 5_000));
+    const age_ms = this.random.chance(0.5) ? 0 : this.#drawAge();
     const value = `r${this.index} n${no}`;
     const after = age_ms === 0 ? undefined : this.history.completedBy(schedule.now_ms - age_ms);
     this.#open.set(no, this.history.begin(this.index, 0, no, value, true, after));
@@ -55,6 +56,10 @@ export class Reader extends SessionlessClient {
       ...(age_ms > 0 && { age_ms }),
     };
     end.send(encodeMessage(message, undefined));
+  }
+
+  #drawAge(): number {
+    return this.world.plan.clients.any_age === true ? ANY_AGE_MS : Math.floor(this.random.spread(1, 5_000));
   }
 
   protected onReply(message: Message, text: string): boolean {

@@ -64,7 +64,7 @@ export class ClusterMembers {
   readonly tiebreaker: Tiebreaker | undefined;
   readonly peers: Pick<
     Peers,
-    'peerState' | 'journalOf' | 'whyNotAll' | 'greetAll' | 'greeting_count' | 'command'
+    'peerState' | 'isConnected' | 'journalOf' | 'whyNotAll' | 'greetAll' | 'greeting_count' | 'command'
   >;
   readonly #greetings = new Map<AgentIndex, LastGreeting>();
 
@@ -79,6 +79,7 @@ export class ClusterMembers {
     const { now_ms } = ports.clock;
     const peers = {
       peerState: (peer: AgentIndex) => this.#peerState(peer),
+      isConnected: (peer: AgentIndex) => this.#peerState(peer).is_present,
       journalOf: (peer: AgentIndex) => this.#greetings.get(peer)?.journal ?? '',
       whyNotAll: (_format: number, isExempt?: (peer: AgentIndex) => boolean) => {
         const { older, counters } = process.world;

@@ -119,6 +119,10 @@ export class Incarnation implements Core {
       attachments: store,
       consumer:
         plan.attachments?.raise_ms !== undefined && plan.witness !== machine.index ? REPLICA : APPLICATION,
+      read_guard: {
+        mayRequest: (leader) => this.versioned?.read_guard.mayRequest(leader) ?? true,
+        mayReuse: () => this.versioned?.read_guard.mayReuse() ?? true,
+      },
       step: (event) => this.#step(event),
       ahead: (message) => this.time?.timekeeper.ahead(message),
       log,

@@ -16,6 +16,7 @@ import { ChildApplication } from '../../../../src/app/runtime/child-application.
 import { Comparison } from '../../../../src/app/runtime/divergence/comparison.js';
 import { sentDigests } from '../../../../src/app/runtime/divergence/digests.js';
 import { UnansweredIndex } from '../../../../src/app/upgrade/unanswered-index.js';
+import { ReadGuard } from '../../../../src/app/upgrade/read-guard.js';
 import { Skips } from '../../../../src/app/upgrade/skips.js';
 import { Versions } from '../../../../src/app/upgrade/versions.js';
 import { logSource } from '../../../../src/app/log-source.js';
@@ -89,6 +90,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
   #run: AppRun | undefined;
   readonly scheduler: Scheduler;
   readonly #versions: Versions;
+  readonly read_guard: ReadGuard;
   readonly skips: Skips;
   readonly #comparison: Comparison;
   readonly #recorder: ResponseRecorder;
@@ -107,6 +109,12 @@ export class VersionedApp implements NodeApp, ChangingApp {
     this.scheduler = this.#newScheduler();
     this.#recorder = new ResponseRecorder(state, stored.record, deps.now_ms, after);
     this.#comparison = this.#newComparison();
+    this.read_guard = new ReadGuard({
+      state,
+      note: stored.note,
+      peers: () => deps.members.peers,
+      log: deps.log,
+    });
     this.#versions = this.#newVersions();
     this.skips = this.#newSkips();
   }
@@ -216,6 +224,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
       },
       application: this.#application,
       unanswered_index: stored.unanswered_index,
+      read_guard: this.read_guard,
       fetchDigests: (member, end) => this.#comparison.fetchDigests(member, end),
       explain: () => Promise.resolve({}),
     });

@@ -171,6 +171,8 @@ export interface ClientPlan {
   readonly reads?: number;
   /** Number of sessionless readers. Default 0. */
   readonly readers?: number;
+  /** Whether their stale reads accept any age. */
+  readonly any_age?: boolean;
   /** Number of watchers. Default 0. */
   readonly watchers?: number;
   readonly half_close: number;
