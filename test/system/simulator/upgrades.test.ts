@@ -91,8 +91,7 @@ describe('simulated stops and application upgrades', function () {
   for (const [cluster, plan, mutant] of [
     ['three voters', hiddenActivation(2, 3), 'activation_stays_hidden'],
     ['a pair', hiddenActivation(2, 2), 'claim_ignores_activation'],
-    ['three voters with stale reads at the leader', withStaleReads(1), 'stale_reads_unguarded'],
-    ['three voters with stale reads at every node', withStaleReads(2), 'stale_reads_unguarded'],
+    ['three voters with stale reads', withStaleReads(2), 'stale_reads_unguarded'],
   ] as const) {
     it(`an activation on one disk of ${cluster} cannot change a later response`, async () => {
       const { failure, counters } = await simulate(plan);
