@@ -22,6 +22,7 @@ function nodeOf(
   databases: string[] = [],
   is_shared = false,
   patterns: string[] = [],
+  control = new ControlClient(directory, () => undefined),
 ): KeptDirectory {
   const log = (): void => undefined;
   return new KeptDirectory({
@@ -32,7 +33,7 @@ function nodeOf(
     patterns,
     has_adopt_flag: false,
     is_shared,
-    control: new ControlClient(directory, log),
+    control,
     cluster: () => ({ journal: 'j', entry: 0 }),
     isOwn: () => true,
     isAlone: () => false,
@@ -46,6 +47,21 @@ describe('keep, directory: the node', () => {
 
   it("reports its ignore patterns before it knows the cluster's, because a switchover may come first", () => {
     expect(nodeOf(newPair().primary, [], false, ['cache/']).reported_patterns).to.equal('["cache/"]');
+  });
+
+  it('reports that it has no ignore patterns while its store is still empty', async () => {
+    const { primary } = newPair();
+    const status = { ignore: [], is_ready: false, watches: 0, max_watches: null, in_use: [], costly: [] };
+    const control = Object.assign(new ControlClient(primary.replica_dir, () => undefined), {
+      request: () => Promise.resolve(status),
+    });
+    const node = nodeOf(primary, [], false, [], control);
+    node.noteEpochs({ ...NO_EPOCH, has_files: true, is_directory: true, has_tree: true });
+    await node.poll(false, () => []);
+    expect(node.reported_patterns).to.equal('[]');
+    status.is_ready = true;
+    await node.poll(false, () => []);
+    expect(node.reported_patterns).to.equal(undefined);
   });
 
   it('does not report a directory that it cannot read as empty', async function () {
@@ -208,12 +224,12 @@ describe('keep, directory: the node', () => {
     });
   }
 
-  it('requests no cuts from an idle directory, except for output', async () => {
+  it('requests no cuts from an idle directory, except for output and after the program has left', async () => {
     const pair = newPair();
     const { primary } = pair;
     await pair.promote();
     await pair.cut();
-    let [cuts, has_output] = [0, false];
+    let [cuts, has_output, has_left] = [0, false, false];
     const request = (_: string, cut: CutRequest): unknown => (cuts++, primary.service.cut(cut));
     const capture = new DirectoryCapture({
       control: Object.assign(primary.control, { request: request as ControlClient['request'] }),
@@ -224,7 +240,7 @@ describe('keep, directory: the node', () => {
         namespace_pid: undefined,
       },
       hasOutput: () => has_output,
-      hasLeft: () => false,
+      hasLeft: () => has_left,
       whyHeld: () => Promise.resolve(undefined),
       isReplicated: () => true,
       format: () => 5,
@@ -239,6 +255,11 @@ describe('keep, directory: the node', () => {
     await capture.poll();
     expect(cuts).to.equal(1);
     has_output = false;
+    await capture.poll();
+    [cuts, has_left] = [0, true];
+    await capture.poll();
+    expect(cuts, 'the last events may not have been reported yet').to.equal(1);
+    has_left = false;
     await capture.poll();
     fs.writeFileSync(primary.at('file'), 'written in the background');
     await primary.service.isLatest();

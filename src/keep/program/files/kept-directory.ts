@@ -542,10 +542,10 @@ export class KeptDirectory implements KeptData {
 
   /**
    * The `ignore` field of this node's report. A switchover can choose a node that has just started, before it
-   * knows the cluster's patterns.
+   * knows the cluster's patterns. Until its checkout is ready, they may be those of an empty store.
    */
   get reported_patterns(): string | undefined {
-    const knows_patterns = this.#is_replicated && this.#checkout.last !== undefined;
+    const knows_patterns = this.#is_replicated && this.#checkout.is_ready;
     if (knows_patterns && this.#other_patterns === undefined) return undefined;
     return forStatus(() => formatPatterns(this.patterns), undefined);
   }
