@@ -202,6 +202,7 @@ export abstract class Application {
     this.logged = logged;
     this.#version = this.#version_name;
     const onAttached = (first: Entry, reads: boolean, later: boolean): void => {
+      this.features = reads ? { serves_reads: true } : {};
       this.beginRun(first, later);
       driver.dispatch({ type: 'app-attached', first, reads });
     };

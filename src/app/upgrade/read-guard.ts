@@ -23,6 +23,20 @@ import type { Peers } from '../../cluster/members/peers.js';
 import type { ReadIndexGuard } from '../../driver/staleness.js';
 import type { ApplicationMetadata } from '../../journal/application-metadata.js';
 
+/** What a greeting says about its sender's application. */
+export interface ReportedApp {
+  readonly version: string | undefined;
+  readonly serves_reads?: boolean | undefined;
+}
+
+/**
+ * Whether a node's reads may show results of the active version. A node that reports no version has no
+ * application, or an unnamed one that counts as the active version.
+ */
+export function mayReadActive(active_version: string, { version, serves_reads }: ReportedApp): boolean {
+  return version === undefined ? serves_reads === true : version === active_version;
+}
+
 export interface ReadGuardOptions {
   readonly state: AgentState;
   readonly note: Pick<ApplicationMetadata, 'guarded_version_at' | 'keep'>;
@@ -52,19 +66,19 @@ export class ReadGuard implements ReadIndexGuard {
     return this.#guarded_at !== undefined && this.#guarded_at >= (active_version?.at ?? 0);
   }
 
-  #runsActive(version: string | undefined): boolean {
+  #runsActive(app: ReportedApp): boolean {
     const { config, learner } = this.#options.state;
     if (learner.active_version === undefined) return true;
-    return config.is_witness !== true && isActiveVersion(learner.active_version, version);
+    return config.is_witness !== true && mayReadActive(learner.active_version.version, app);
   }
 
   /**
-   * Call for each report of the local `version`, whether to peers or to this node itself. Returns true if the
+   * Call for each report of the local application, whether to peers or to this node itself. Returns true if the
    * report must not count for an activation.
    */
-  onReport(version: string | undefined): boolean {
+  onReport(app: ReportedApp): boolean {
     const { state, peers } = this.#options;
-    if (this.#runsActive(version)) {
+    if (this.#runsActive(app)) {
       this.#active_after_count ??= peers().greeting_count;
       return false;
     }
@@ -74,10 +88,10 @@ export class ReadGuard implements ReadIndexGuard {
   }
 
   /** Sets the guard if a leader may need the report. A rolling upgrade does not, so it leaves no guard behind. */
-  poll(version: string | undefined): void {
+  poll(app: ReportedApp): void {
     const { state } = this.#options;
     const { active_version } = state.learner;
-    if (active_version === undefined || this.#is_set || this.#is_writing || this.#runsActive(version)) return;
+    if (active_version === undefined || this.#is_set || this.#is_writing || this.#runsActive(app)) return;
     if (knownLeader(state) !== undefined && !this.#is_active_elsewhere) void this.#set(active_version.at);
   }
 

@@ -10,7 +10,7 @@ export type Remedy =
   | { readonly kind: 'upgrade-members'; readonly members: readonly number[] }
   /** `unless_crashed_at`: the version may be one that crashes at that entry. */
   | { readonly kind: 'start-old'; readonly version: string; readonly unless_crashed_at?: Entry }
-  | { readonly kind: 'declare-equal'; readonly version: string }
+  | { readonly kind: 'declare-equal'; readonly version: string; readonly last_skip_at?: Entry | undefined }
   | { readonly kind: 'rewrite'; readonly entry: Entry; readonly command: string };
 
 export interface Outage {
@@ -25,6 +25,8 @@ export interface Outage {
   readonly differs: boolean;
   /** Whether the active version is not known to have responded to `entry`. */
   readonly may_have_crashed: boolean;
+  /** The entry that recorded the last skip, if there was one. */
+  readonly last_skip_at: Entry | undefined;
   readonly command: CommandLine;
 }
 
@@ -34,7 +36,7 @@ export function remediesFor(outage: Outage): Remedy[] {
   if (outdated.length > 0) remedies.push({ kind: 'upgrade-members', members: outdated });
   remedies.push({ kind: 'start-old', version, ...(may_have_crashed && { unless_crashed_at: entry }) });
   // Under the old name, the same difference would only be detected again.
-  if (!differs) remedies.push({ kind: 'declare-equal', version });
+  if (!differs) remedies.push({ kind: 'declare-equal', version, last_skip_at: outage.last_skip_at });
   remedies.push({ kind: 'rewrite', entry, command: command(`rewrite ${entry}`) });
   return remedies;
 }
@@ -42,6 +44,15 @@ export function remediesFor(outage: Outage): Remedy[] {
 /** Completes a sentence that advises starting the active version. */
 export function crashProviso({ unless_crashed_at: entry }: Remedy & { readonly kind: 'start-old' }): string {
   return entry === undefined ? '' : `, unless it crashed at entry ${entry}`;
+}
+
+/**
+ * Precedes the advice to run another program under the name of the active version. A node that lacks a skip would
+ * execute the skipped request if that program survives it, and a stale read would show the result.
+ */
+export function skipProviso(last_skip_at: Entry | undefined): string {
+  if (last_skip_at === undefined) return '';
+  return `wait until every member has received the skip at entry ${last_skip_at}, and then `;
 }
 
 export function describeRemedy(remedy: Remedy): string {
@@ -53,7 +64,7 @@ export function describeRemedy(remedy: Remedy): string {
     case 'start-old':
       return `Start one member with version ${remedy.version}${crashProviso(remedy)}`;
     case 'declare-equal':
-      return `If this version handles all earlier requests like that one, restart all members with --app-version ${remedy.version}`;
+      return `If this version handles all earlier requests like that one, ${skipProviso(remedy.last_skip_at)}restart all members with --app-version ${remedy.version}`;
     case 'rewrite':
       return (
         `Let this version change the results from entry ${remedy.entry} on, without making ` +

@@ -6,7 +6,8 @@ import type { Rollout } from '../../cluster/members/rollout.js';
 import { countWitnesses, keepsOwnState, type VoterVersion } from './version-step.js';
 import type { Suggestion } from '../../cluster/conditions/condition.js';
 import type { CommandLine } from '../../cluster/members/commands.js';
-import { describeRemedies, remediesFor, type Remedy } from './remedies.js';
+import { mayReadActive } from './read-guard.js';
+import { describeRemedies, remediesFor, skipProviso, type Remedy } from './remedies.js';
 
 /**
  * How long a missing report of another member is awaited, which takes seconds on a busy machine. Suggesting
@@ -41,7 +42,9 @@ export interface RolloutInputs {
   readonly leader: AgentIndex | undefined;
   readonly voters: readonly VoterVersion[];
   /** The members without a vote whose reports are needed too. */
-  readonly non_voters: readonly Pick<VoterVersion, 'index' | 'is_here' | 'version'>[];
+  readonly non_voters: readonly Pick<VoterVersion, 'index' | 'is_here' | 'version' | 'serves_reads'>[];
+  /** The entry that recorded the last skip, if there was one. */
+  readonly last_skip_at?: Entry | undefined;
   /** Undefined while the application is not connected. */
   readonly run: StandbyProgress | undefined;
   /** How the application last failed, unless it has recovered. */
@@ -117,10 +120,10 @@ function mustReplay({ run, voters, active_version }: RolloutInputs): boolean {
   return run?.loads === false || voters.some((one) => one.version === active_version && one.lacks_save);
 }
 
-function replayAdvice({ active_version }: RolloutInputs): string {
+function replayAdvice({ active_version, last_skip_at }: RolloutInputs): string {
   return (
     'Both versions need save and load to change behaviour. To deploy a version that computes the same ' +
-    `state, such as one that only adds them, start it with --app-version ${active_version}`
+    `state, such as one that only adds them, ${skipProviso(last_skip_at)}start it with --app-version ${active_version}`
   );
 }
 
@@ -206,7 +209,7 @@ function awaitingOperator(inputs: RolloutInputs, cause: string, entry: Entry): R
     is_here ? [] : idOfAgent(index),
   );
   const outdated = non_voters
-    .filter(({ is_here, version }) => is_here && version === active_version)
+    .filter((member) => member.is_here && mayReadActive(active_version, member))
     .map(({ index }) => idOfAgent(index));
   const remedies = remediesFor({
     active_version,
@@ -216,6 +219,7 @@ function awaitingOperator(inputs: RolloutInputs, cause: string, entry: Entry): R
     command,
     differs: run?.differs_at !== undefined,
     may_have_crashed: is_unknown,
+    last_skip_at: inputs.last_skip_at,
   });
   const advice = { cause: `${cause}, and ${mismatch}${change === undefined ? '' : `. ${change}`}`, remedies };
   const reason = `${advice.cause}. ${describeRemedies(remedies)}`;

@@ -56,7 +56,7 @@ import {
   type RolloutState,
   type StandbyProgress,
 } from './rollout-state.js';
-import type { ReadGuard } from './read-guard.js';
+import { mayReadActive, type ReadGuard, type ReportedApp } from './read-guard.js';
 import { closeReport, nextVersion } from './state-machine.js';
 import type { View, Voter } from './state.js';
 import { SuccessorScan } from './successor-scan.js';
@@ -292,7 +292,8 @@ export class Versions {
       is_replaced: application.replaced_version === version,
       leader: is_current ? knownLeader(state) : undefined,
       voters: this.#voters,
-      non_voters: this.#consulted_non_voters.map((index) => this.#voterOf(index, peers.peerState(index))),
+      non_voters: this.#non_voters,
+      last_skip_at: state.learner.skips.at(-1)?.at,
       run: this.#run,
       failure: application.shared_files?.conflict ?? failureOf(application),
       startup: startup ?? (this.#reloader.is_due ? 'fetching the newest snapshot' : undefined),
@@ -347,7 +348,7 @@ export class Versions {
   }
 
   get #fingerprint(): string {
-    const members = this.#voters.map(({ is_here, version }) => is_here && version);
+    const members = [...this.#voters, ...this.#non_voters].map(({ is_here, version }) => is_here && version);
     return JSON.stringify([this.#run, members]);
   }
 
@@ -384,7 +385,7 @@ export class Versions {
 
   #poll(): void {
     const { application, peers, read_guard } = this.#options;
-    read_guard.poll(application.version);
+    read_guard.poll(this.#reported_app);
     if (application.is_standby) {
       application.standby.compare(this.unanswered_from);
       void this.#explain();
@@ -524,7 +525,7 @@ export class Versions {
       version: application.version ?? '',
       saved: snapshots.newest,
       silent_from: from === undefined ? 0 : from + 1,
-      ...(read_guard.onReport(application.version) && { is_unguarded: true }),
+      ...(read_guard.onReport(this.#reported_app) && { is_unguarded: true }),
       next_version: next?.version ?? '',
       next_state: next?.state === undefined ? 0 : next.state + 1,
       ...application.features,
@@ -533,6 +534,11 @@ export class Versions {
       ...(rollout && { rollout: { state: rollout.state, reason: rollout.advice?.cause ?? rollout.reason } }),
       ...(failure !== undefined && { cutover_failure: printable(failure.reason, MAX_ERROR_LENGTH) }),
     };
+  }
+
+  get #reported_app(): ReportedApp {
+    const { version, features } = this.#options.application;
+    return { version, serves_reads: features.serves_reads };
   }
 
   get #standby_report(): AppReport['standby'] {
@@ -625,33 +631,43 @@ export class Versions {
     return frontierOf([this.#own_report, ...others.map((member) => this.#reportOf(member))]);
   }
 
-  /** A member without a vote responds to no write, but its reads can reveal what a new version would change. */
+  /**
+   * A member without a vote responds to no write, but its reads can reveal what a new version would change. One
+   * that has no application now may have had one before.
+   */
   get #consulted_non_voters(): AgentIndex[] {
-    const { state, application, peers } = this.#options;
+    const { state, application } = this.#options;
     if (runsActiveVersion(state) || application.features.serves_reads !== true) return [];
-    const lacksApplication = ({ is_present, release, version, close }: PeerState): boolean =>
-      is_present && release !== undefined && version === undefined && close === undefined;
     return state.learner.membership.members
       .filter(({ role }) => role === 'learner' || role === 'joining')
       .map(indexOf)
-      .filter((member) => member !== state.config.self && !lacksApplication(peers.peerState(member)));
+      .filter((member) => member !== state.config.self);
+  }
+
+  get #non_voters(): Voter[] {
+    const { peers } = this.#options;
+    return this.#consulted_non_voters.map((index) => this.#voterOf(index, peers.peerState(index)));
   }
 
   get #own_report(): ResponseReport {
-    const { application, unanswered_index, read_guard } = this.#options;
+    const { unanswered_index, read_guard } = this.#options;
     return {
       unanswered_from: unanswered_index.from,
       is_reachable: true,
       is_current: true,
-      may_respond: read_guard.onReport(application.version),
+      may_respond: read_guard.onReport(this.#reported_app),
     };
   }
 
   #reportOf(member: AgentIndex): ResponseReport {
     const { state, peers } = this.#options;
-    const { active_version } = state.learner;
+    const { active_version, membership } = state.learner;
     const peer = peers.peerState(member);
-    const runs_active = peer.witness !== true && isActiveVersion(active_version, peer.version);
+    // A voter responds to writes even without an application.
+    const runs_active =
+      active_version === undefined || membership.voters.includes(member)
+        ? peer.witness !== true && isActiveVersion(active_version, peer.version)
+        : mayReadActive(active_version.version, peer);
     // A member that has not applied the last activation cannot tell whether it needs a guard.
     const knows_active = (peer.committed ?? 0) > (active_version?.at ?? -1);
     const is_guarded = knows_active && peer.is_unguarded !== true;

@@ -1,5 +1,5 @@
 /** The output of `paxosd cluster` when an edited application cannot become the active version. */
-import { crashProviso, describeRemedy, type Remedy } from '../../app/upgrade/remedies.js';
+import { crashProviso, describeRemedy, skipProviso, type Remedy } from '../../app/upgrade/remedies.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
 import type { NodePlan } from './cluster-layout.js';
 import type { VersionReport } from './supervised.js';
@@ -39,7 +39,7 @@ function stepOf(remedy: Remedy, command: readonly string[]): readonly [text: str
       ];
     case 'declare-equal':
       return [
-        'If this version handles all earlier requests like that one, press Ctrl-C and run:',
+        `If this version handles all earlier requests like that one, ${skipProviso(remedy.last_skip_at)}press Ctrl-C and run:`,
         startLine(command, remedy.version),
       ];
     case 'rewrite':

@@ -35,8 +35,8 @@ class Follower {
     this.guard = new ReadGuard({ state, note, peers: () => this.peers, log });
   }
 
-  async poll(version: string): Promise<void> {
-    this.guard.poll(version);
+  async poll(version: string | undefined): Promise<void> {
+    this.guard.poll({ version });
     await settled();
   }
 
@@ -65,24 +65,35 @@ describe('the read guard (spec.md, "Returning to the active version")', () => {
     follower.is_disk_full = true;
     await follower.poll('new');
     await follower.poll('new');
-    expect([guard.onReport('new'), follower.warnings]).to.eql([true, ['application-notes']]);
+    expect([guard.onReport({ version: 'new' }), follower.warnings]).to.eql([true, ['application-notes']]);
     follower.is_disk_full = false;
-    guard.poll('new');
-    expect(guard.onReport('new')).to.equal(true);
+    guard.poll({ version: 'new' });
+    expect(guard.onReport({ version: 'new' })).to.equal(true);
     await settled();
-    expect([guard.onReport('new'), follower.stored]).to.eql([false, 5]);
+    expect([guard.onReport({ version: 'new' }), follower.stored]).to.eql([false, 5]);
+  });
+
+  it('is set by a node without an application, until one serves reads there', async () => {
+    const follower = new Follower();
+    const { guard, peer, peers } = follower;
+    expect(guard.onReport({ version: undefined })).to.equal(true);
+    await follower.poll(undefined);
+    expect([guard.onReport({ version: undefined }), follower.stored]).to.eql([false, 5]);
+    guard.onReport({ version: undefined, serves_reads: true });
+    peer.heard = ++peers.greeting_count;
+    expect(guard.mayRequest(LEADER)).to.equal(true);
   });
 
   it('asks only a leader that has received a report of the active version', () => {
     const { guard, peer, peers } = new Follower(entry(5));
     peer.heard = 10;
     expect(guard.mayRequest(LEADER)).to.equal(false);
-    guard.onReport('old');
+    guard.onReport({ version: 'old' });
     peers.greeting_count = 12;
     expect(guard.mayRequest(LEADER)).to.equal(false);
     peer.heard = 11;
     expect(guard.mayRequest(LEADER)).to.equal(true);
-    guard.onReport('new');
+    guard.onReport({ version: 'new' });
     expect(guard.mayRequest(LEADER)).to.equal(false);
   });
 
@@ -92,8 +103,8 @@ describe('the read guard (spec.md, "Returning to the active version")', () => {
     expect(guard.mayReuse()).to.equal(false);
     follower.receiveReadIndex();
     expect(guard.mayReuse()).to.equal(true);
-    guard.onReport('new');
-    guard.onReport('old');
+    guard.onReport({ version: 'new' });
+    guard.onReport({ version: 'old' });
     expect(guard.mayReuse()).to.equal(false);
     follower.receiveReadIndex();
     expect(guard.mayReuse()).to.equal(true);

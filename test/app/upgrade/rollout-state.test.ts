@@ -54,6 +54,19 @@ const CASES: readonly [string, Partial<RolloutInputs>, RegExp][] = [
     { ...IN_DOUBT, non_voters: [{ index: agentIndex(3), is_here: true, version: 'old' }] },
     /^blocked: .*\(1\) Restart member 4 with this version; \(2\) Start one member/,
   ],
+  [
+    'an entry in doubt, and a learner whose external application serves reads',
+    {
+      ...IN_DOUBT,
+      non_voters: [{ index: agentIndex(3), is_here: true, version: undefined, serves_reads: true }],
+    },
+    /^blocked: .*\(1\) Restart member 4 with this version; \(2\) Start one member/,
+  ],
+  [
+    'a replay that diverges after a skip',
+    { run: { ...REPLAYS, differs_at: entry(5) }, last_skip_at: entry(3) },
+    /^veto: .*has received the skip at entry 3, and then start it with --app-version old$/,
+  ],
   ['the first upgraded node', {}, /^able: .* 1 more member runs it/],
   ['different responses, with a snapshot', { run: { ...LOADS, differs_at: entry(5) } }, /^able/],
   ['the last node of a rollout', { is_replaced: true }, /^able: version old has replaced it/],

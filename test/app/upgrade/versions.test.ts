@@ -124,6 +124,13 @@ class Harness {
     };
   }
 
+  addLearner(): void {
+    const { learner } = this.state;
+    const { members } = learner.membership;
+    const added = { ...members[0]!, id: memberId(4), role: 'learner' } as const;
+    learner.membership = { ...learner.membership, members: [...members, added] };
+  }
+
   /** Advances the clock, and returns the reason that the node cannot serve. */
   after(ms: number): string | undefined {
     this.#poll();
@@ -148,6 +155,25 @@ describe('a leader whose version is not active', () => {
     expect(harness.log).to.eql(['info rollout', 'warn obstacle']);
     harness.sent_digests.set(0, digestOf('mine'));
     expect(harness.after(0), 'a member has reported it').to.equal(COMPARING);
+  });
+
+  it('waits for reports again when a learner returns', () => {
+    const harness = new Harness();
+    harness.addLearner();
+    harness.features.serves_reads = true;
+    harness.unreachable.add(3);
+    harness.after(0);
+    expect(harness.after(10_000)).to.include('(1) Start member 4 again');
+    harness.unreachable.clear();
+    expect(harness.after(0)).to.equal(COMPARING);
+  });
+
+  it('advises the name of the active version only once all members have the last skip', () => {
+    const harness = new Harness();
+    harness.state.learner.skips = [{ entry: entry(7), at: entry(8) }];
+    expect(harness.after(10_000)).to.include(
+      'wait until every member has received the skip at entry 8, and then restart all members with --app-version old',
+    );
   });
 
   it('waits for a member that has yet to report its version', () => {
@@ -202,18 +228,26 @@ describe('the frontier of a leader whose version is not active', () => {
 
   it('includes the report of a learner only if the application serves reads', () => {
     const harness = reported();
-    const { learner } = harness.state;
-    const { members } = learner.membership;
-    const added = { ...members[0]!, id: memberId(4), role: 'learner' } as const;
-    learner.membership = { ...learner.membership, members: [...members, added] };
+    harness.addLearner();
     harness.reports.set(3, { ...REPORT, unanswered_from: entry(1) });
     expect(harness.versions.unanswered_from).to.equal(0);
     harness.features.serves_reads = true;
     expect(harness.versions.unanswered_from).to.equal(1);
-    harness.reports.set(3, { release: '1.0.0', version: undefined });
-    expect(harness.versions.unanswered_from, 'it has no application').to.equal(0);
     harness.unreachable.add(3);
     expect(harness.versions.unanswered_from).to.equal(undefined);
+  });
+
+  it('includes the report of a learner that no longer has an application', () => {
+    const harness = reported();
+    harness.addLearner();
+    harness.features.serves_reads = true;
+    const report = { ...REPORT, release: '1.0.0', version: undefined, unanswered_from: entry(1) };
+    harness.reports.set(3, report);
+    expect(harness.versions.unanswered_from).to.equal(1);
+    harness.reports.set(3, { ...report, is_unguarded: true });
+    expect(harness.versions.unanswered_from).to.equal(undefined);
+    harness.reports.set(3, { ...report, serves_reads: true });
+    expect(harness.versions.unanswered_from, 'an external application serves reads').to.equal(undefined);
   });
 });
 
