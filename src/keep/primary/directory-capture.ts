@@ -175,9 +175,7 @@ export class DirectoryCapture {
       if (finding !== undefined) return await this.#skipCut(finding);
       const held = await whyHeld();
       const now_ms = performance.now();
-      // No cut follows the final one, so it cannot rely on an event being reported first.
-      const is_awaited = hasOutput() || hasLeft();
-      const is_quiet = held === undefined && this.#suspended_pids === undefined && !is_awaited;
+      const is_quiet = held === undefined && this.#suspended_pids === undefined && !hasOutput();
       const is_idle = !control.has_changes && now_ms - this.#idle_ms < IDLE_CUT_MS;
       if (is_quiet && (is_idle || now_ms < this.#rest_end_ms)) return 0;
       this.#began_ms ??= now_ms;

@@ -224,12 +224,12 @@ describe('keep, directory: the node', () => {
     });
   }
 
-  it('requests no cuts from an idle directory, except for output and after the program has left', async () => {
+  it('requests no cuts from an idle directory, except for output', async () => {
     const pair = newPair();
     const { primary } = pair;
     await pair.promote();
     await pair.cut();
-    let [cuts, has_output, has_left] = [0, false, false];
+    let [cuts, has_output] = [0, false];
     const request = (_: string, cut: CutRequest): unknown => (cuts++, primary.service.cut(cut));
     const capture = new DirectoryCapture({
       control: Object.assign(primary.control, { request: request as ControlClient['request'] }),
@@ -240,7 +240,7 @@ describe('keep, directory: the node', () => {
         namespace_pid: undefined,
       },
       hasOutput: () => has_output,
-      hasLeft: () => has_left,
+      hasLeft: () => false,
       whyHeld: () => Promise.resolve(undefined),
       isReplicated: () => true,
       format: () => 5,
@@ -255,11 +255,6 @@ describe('keep, directory: the node', () => {
     await capture.poll();
     expect(cuts).to.equal(1);
     has_output = false;
-    await capture.poll();
-    [cuts, has_left] = [0, true];
-    await capture.poll();
-    expect(cuts, 'the last events may not have been reported yet').to.equal(1);
-    has_left = false;
     await capture.poll();
     fs.writeFileSync(primary.at('file'), 'written in the background');
     await primary.service.isLatest();
