@@ -18,6 +18,7 @@ export type Request =
   | { readonly op: 'order'; readonly id: string }
   | { readonly op: 'forget'; readonly ids: readonly string[] }
   | { readonly op: 'work'; readonly padding: string }
+  | { readonly op: 'echo'; readonly value: string }
   | { readonly op: 'orders' | 'work-done' | 'digest' };
 
 interface State {
@@ -44,8 +45,9 @@ function read(text: string): string {
 }
 
 function handle(text: string, { call }: TimedRequest): string {
-  block(WRITE_MS);
   const request = JSON.parse(text) as Request;
+  if (request.op === 'echo') return request.value;
+  block(WRITE_MS);
   switch (request.op) {
     case 'put':
       state.values[request.key] = request.value;

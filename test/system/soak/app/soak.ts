@@ -78,6 +78,7 @@ class Soak {
     while (isBefore(FAULT_SHARE)) await this.#periodOfFaults();
     const work_before_backup = Number(await read(this.#clients[0]!, 'work-done'));
     await this.#period('one-off backup', () => takeOneOffBackup(this.cluster));
+    await this.#traffic.fillResponseCache();
     await this.#checkLevels(() => isBefore(1));
     await this.#checkBackups(work_before_backup);
     this.report.print(`totals: ${JSON.stringify(this.#totals())}`);

@@ -1,6 +1,7 @@
 /** The clients that send orders and work, and the audit of their requests. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { RequestError, type Client } from '../../../../clients/typescript/index.js';
+import { ANSWER_OVERHEAD_LENGTH, RETAINED_ANSWER_LENGTH } from '../../../../src/core/types/limits.js';
 import type { Cluster } from '../../../support/cluster.js';
 import { poll, WAIT_TIMEOUT_MS } from '../../../support/process.js';
 import type { CallService } from './call-service.js';
@@ -20,6 +21,10 @@ const REQUEST_TIMEOUT_MS = 10_000;
 
 /** Makes the log grow, so that every period has snapshots. */
 const WORK: Request = { op: 'work', padding: '.'.repeat(2_000) };
+
+/** About as long as the average response of the soak test. */
+const TYPICAL_RESPONSE = '.'.repeat(16);
+const ECHO_BATCH = 1_000;
 
 const AUDIT_POLL_MS = 500;
 
@@ -76,6 +81,15 @@ export class Traffic {
       await pause(BURST_PAUSE_MS);
     }
     await Promise.all(requests);
+  }
+
+  /** At the application's usual speed, the response cache would grow for two hours, which looks like a leak. */
+  async fillResponseCache(): Promise<void> {
+    const capacity = RETAINED_ANSWER_LENGTH / (ANSWER_OVERHEAD_LENGTH + TYPICAL_RESPONSE.length);
+    const echo = JSON.stringify({ op: 'echo', value: TYPICAL_RESPONSE } satisfies Request);
+    for (let sent = 0; sent < capacity; sent += ECHO_BATCH) {
+      await Promise.all(Array.from({ length: ECHO_BATCH }, () => this.#client.request(echo)));
+    }
   }
 
   /** Waits for the pending calls, returns the problems, and deletes the orders. No request may be in progress. */
