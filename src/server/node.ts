@@ -695,6 +695,7 @@ export class Node implements StatusSource {
       handover,
       unanswered_index,
       read_guard: this.#read_guard,
+      pollTime: () => this.#scheduler.time.poll(),
       explain,
       hasTiebreaker: () => this.#tiebreaker?.report.problem === '',
       fetchDigests: (member, end) => this.#comparison.fetchDigests(member, end),

@@ -108,6 +108,8 @@ export interface VersionsOptions extends Omit<UpgradeRunnerOptions, 'view' | 'co
   readonly read_guard: Pick<ReadGuard, 'onReport' | 'poll'>;
   /** Fetches the request at an entry and the response that clients received. */
   readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
+  /** Lets the leader log the first time entry. A standby waits for it, but causes no event that would. */
+  readonly pollTime: () => void;
   /** The timer of the periodic poll. Defaults to `after`. */
   readonly atNextTick?: After;
 }
@@ -384,9 +386,10 @@ export class Versions {
   }
 
   #poll(): void {
-    const { application, peers, read_guard } = this.#options;
+    const { application, peers, read_guard, pollTime } = this.#options;
     read_guard.poll(this.#reported_app);
     if (application.is_standby) {
+      pollTime();
       application.standby.compare(this.unanswered_from);
       void this.#explain();
     }

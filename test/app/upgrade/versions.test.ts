@@ -98,6 +98,7 @@ class Harness {
       unanswered_index: new UnansweredIndex(state, unanswered_from),
       read_guard: { onReport: () => this.is_unguarded, poll: () => undefined },
       explain: () => Promise.resolve({}),
+      pollTime: () => undefined,
       driver: { dispatch: (event) => one.step(event) },
       randomHex: () => '00',
       after: (_ms, run) => {

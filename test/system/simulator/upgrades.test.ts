@@ -17,6 +17,7 @@ const REGRESSIONS = {
   'the snapshot test starts no new files under the old name': 252,
   'a snapshot that a killed process has received is flushed before the journal is compacted': 209,
   'a second crashing request, logged before the skip of the first, has a remedy': 1682,
+  'an idle single node logs the first time entry for a new version': 3935,
 };
 
 const SEEDS = EVERY ? 200 : 4;

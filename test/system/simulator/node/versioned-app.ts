@@ -225,6 +225,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
       application: this.#application,
       unanswered_index: stored.unanswered_index,
       read_guard: this.read_guard,
+      pollTime: () => this.scheduler.time.poll(),
       fetchDigests: (member, end) => this.#comparison.fetchDigests(member, end),
       explain: () => Promise.resolve({}),
     });
