@@ -36,7 +36,7 @@ export class UnansweredIndex {
 
   /** The fields to store at shutdown. */
   get stored(): { readonly silent_from: Entry | undefined; readonly voters: readonly AgentIndex[] } {
-    return { silent_from: this.from, voters: this.#voters };
+    return { silent_from: this.#leads ? this.#index_after_term : this.from, voters: this.#voters };
   }
 
   /** The unanswered index; undefined if unknown. */
@@ -61,6 +61,11 @@ export class UnansweredIndex {
   get #leader_index(): Entry {
     this.#trackAnswered();
     return entryOf(Math.max(this.#from ?? this.#term_from, this.#answered));
+  }
+
+  /** Only a leader's report must wait for the inherited entries, because others adopt its commit index. */
+  get #index_after_term(): Entry | undefined {
+    return this.#from === undefined && !this.#has_read_all ? undefined : this.#leader_index;
   }
 
   /** Call after each batch of events, before the responses are sent. */
@@ -96,7 +101,7 @@ export class UnansweredIndex {
   }
 
   follow(): void {
-    this.#from = this.#from === undefined && !this.#has_read_all ? undefined : this.#leader_index;
+    this.#from = this.#index_after_term;
   }
 
   /**

@@ -18,6 +18,7 @@ const REGRESSIONS = {
   'a snapshot that a killed process has received is flushed before the journal is compacted': 209,
   'a second crashing request, logged before the skip of the first, has a remedy': 1682,
   'an idle single node logs the first time entry for a new version': 3935,
+  'a leader that stops at the start of its term leaves no request in doubt': 2052,
 };
 
 const SEEDS = EVERY ? 200 : 4;
