@@ -63,7 +63,10 @@ export class UnansweredIndex {
     return entryOf(Math.max(this.#from ?? this.#term_from, this.#answered));
   }
 
-  /** Only a leader's report must wait for the inherited entries, because others adopt its commit index. */
+  /**
+   * The index that a leader retains when it steps down or stops. Unlike `from`, which peers rely on, a known
+   * index does not wait for the inherited entries to be committed.
+   */
   get #index_after_term(): Entry | undefined {
     return this.#from === undefined && !this.#has_read_all ? undefined : this.#leader_index;
   }
