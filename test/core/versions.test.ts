@@ -92,6 +92,14 @@ describe('core, application versions', () => {
     ]);
   });
 
+  it('activates no version during a leadership transfer, even if the leader is a standby', () => {
+    const one = leaderOnOldVersion().step({ type: 'app-version', version: 'new' });
+    one.step({ type: 'hand-over', successor: agent(1) });
+    expect(log(one, activation(2, 'new', 1))).to.equal(false);
+    expect(one.timer('hand-over').of('handed-over')).to.deep.equal([{ type: 'handed-over', leader: 0 }]);
+    expect(log(one, activation(2, 'new', 1)), 'after the transfer has failed').to.equal(true);
+  });
+
   it('proposes queued requests when the pause is cancelled', () => {
     const one = leaderOnOldVersion();
     expect(proposedMeanwhile(one)).to.equal(0);

@@ -93,10 +93,13 @@ function beginWithoutActive(state: UpgradeState, view: View, attempt: CutoverAtt
   return transition(state, { phase: { purpose: 'cutover', name: 'distributing', attempt, from: own.state } });
 }
 
-/** The report of the local standby, if that could execute the next request. */
-function readyStandby({ voters, self, committed, app }: View): StandbyReport | undefined {
+/**
+ * The report of the local standby, if that could execute the next request. A leadership transfer must end first,
+ * because the core would discard the activation.
+ */
+function readyStandby({ voters, self, committed, app, is_transferring }: View): StandbyReport | undefined {
   const own = voters.find(({ index }) => index === self)?.standby;
-  if (own === undefined || !app.may_activate) return undefined;
+  if (own === undefined || !app.may_activate || is_transferring) return undefined;
   return keepsOwnState(own) || own.agreed >= committed ? own : undefined;
 }
 

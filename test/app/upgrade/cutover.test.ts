@@ -177,6 +177,19 @@ describe('the cutover to another version', () => {
     expect(limits_s).to.deep.equal([60, 120, 240, 1920]);
   });
 
+  it('does not begin at a standby until its leadership transfer has ended', () => {
+    const standby = { state: entry(1), agreed: entry(1), is_alike: true, loads: true, is_fresh: false };
+    const view = {
+      ...{ now_ms: 0, self: 0, committed: 1, voters: [{ index: 0, standby }] },
+      ...{ active: { version: 'old' }, app: { version: 'new', may_activate: true } },
+    } as unknown as View;
+    const phases = [true, false].map(
+      (is_transferring) =>
+        beginCutover(INITIAL_STATE, { ...view, is_transferring }, 'new', 1).state.phase.name,
+    );
+    expect(phases).to.deep.equal(['serving', 'distributing']);
+  });
+
   it("completes when a majority has loaded the old version's final snapshot", async () => {
     expect(await takeOver()).to.deep.equal(['old', 'new']);
   });

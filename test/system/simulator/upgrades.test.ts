@@ -19,6 +19,7 @@ const REGRESSIONS = {
   'a second crashing request, logged before the skip of the first, has a remedy': 1682,
   'an idle single node logs the first time entry for a new version': 3935,
   'a leader that stops at the start of its term leaves no request in doubt': 2052,
+  'a standby that is transferring leadership activates no version': 5413,
 };
 
 const SEEDS = EVERY ? 200 : 4;
