@@ -10,11 +10,8 @@ import type { Member } from '../../core/types/membership.js';
  */
 export class UnansweredIndex {
   #from: Entry | undefined;
-  /**
-   * The first new entry of the last leadership term. All responses of earlier leaders are for entries below
-   * it.
-   */
-  #term_from = entryOf(0);
+  /** `#term_from` when the term began. It is still needed when the core has ended that term. */
+  #last_term_from: Entry | undefined;
   /** Clients may have seen the local application's results for the entries below this one. */
   #answered = entryOf(0);
   #voters: readonly AgentIndex[];
@@ -53,14 +50,24 @@ export class UnansweredIndex {
     return ownRound(this.state) !== undefined;
   }
 
+  /**
+   * The first new entry of this node's leadership term; undefined if unknown. All responses of earlier leaders
+   * are for entries below it. A fatal error can prevent the call of `lead`, so the core's state takes precedence.
+   */
+  get #term_from(): Entry | undefined {
+    const { term } = this.state.proposer;
+    return term === undefined ? this.#last_term_from : entryOf(term.gap + term.inherited.length);
+  }
+
   get #has_read_all(): boolean {
-    return this.state.learner.committed >= this.#term_from;
+    return this.state.learner.committed >= (this.#term_from ?? Infinity);
   }
 
   /** A leader sends only responses that its application has produced: none if it crashes or is a standby. */
-  get #leader_index(): Entry {
+  get #leader_index(): Entry | undefined {
     this.#trackAnswered();
-    return entryOf(Math.max(this.#from ?? this.#term_from, this.#answered));
+    const from = this.#from ?? this.#term_from;
+    return from === undefined ? undefined : entryOf(Math.max(from, this.#answered));
   }
 
   /**
@@ -99,12 +106,12 @@ export class UnansweredIndex {
   }
 
   lead(): void {
-    const { term } = this.state.proposer;
-    if (term !== undefined) this.#term_from = entryOf(term.gap + term.inherited.length);
+    this.#last_term_from = this.state.proposer.term && this.#term_from;
   }
 
   follow(): void {
     this.#from = this.#index_after_term;
+    this.#last_term_from = undefined;
   }
 
   /**

@@ -81,6 +81,21 @@ describe("a node's index of unanswered entries", () => {
     expect(restarted([0, 1, 2, 3])).to.deep.equal({ silent_from: 2, voters: [0, 1, 2] });
   });
 
+  it('stays unknown if the node fails between its election and the start of its term', () => {
+    const one = new OneAgent(0, 3, { has_app: true });
+    const unanswered = new UnansweredIndex(one.state, undefined);
+    one.lead();
+    one.state.proposer.term = { ...one.state.proposer.term!, gap: entry(5) };
+    expect(unanswered.stored.silent_from).to.equal(undefined);
+  });
+
+  it('stays unknown after a term that has ended before the node noticed it', () => {
+    const unanswered = new UnansweredIndex(new OneAgent(0, 3, { has_app: true }).state, undefined);
+    unanswered.lead();
+    unanswered.follow();
+    expect(unanswered.from).to.equal(undefined);
+  });
+
   it('starts at the first commit index that a leader reports, if the node has stored none', () => {
     const unanswered = new UnansweredIndex(new OneAgent(1).state, undefined);
     expect(unanswered.from).to.equal(undefined);
