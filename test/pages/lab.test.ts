@@ -28,6 +28,9 @@ declare const document: {
 /** Exceeds the number of steps in any lesson. */
 const MAX_STEPS = 30;
 
+const DESKTOP = { width: 1366, height: 768 };
+const PHONE = { width: 390, height: 844 };
+
 /** The lessons of release 0.7.0, whose ids are in shared links. */
 const EARLIER_LESSONS = [
   'normal-case',
@@ -70,8 +73,8 @@ describePages('pages: laboratory', function () {
     for (const server of [served, ...servers]) await server.close();
   });
 
-  async function open(url = served.url): Promise<Page> {
-    const page = await browser.newPage({ reducedMotion: 'reduce', viewport: { width: 1366, height: 768 } });
+  async function open(url = served.url, viewport = DESKTOP): Promise<Page> {
+    const page = await browser.newPage({ reducedMotion: 'reduce', viewport });
     page.on('console', (line) => errors.push(line.text()));
     page.on('pageerror', (error) => errors.push(error.message));
     page.on('request', (request) => {
@@ -228,8 +231,7 @@ describePages('pages: laboratory', function () {
   });
 
   it('shows each prediction together with the nodes on a phone', async () => {
-    const phone = await open();
-    await phone.setViewportSize({ width: 390, height: 844 });
+    const phone = await open(served.url, PHONE);
     const names = await phone
       .getByLabel('Lesson')
       .locator('optgroup:not(:last-child) option')
@@ -243,6 +245,20 @@ describePages('pages: laboratory', function () {
       expect(await overflowOf(phone), name).to.equal(0);
     }
     await phone.close();
+  });
+
+  it('adapts the diagram to a window that is resized while the page starts', async () => {
+    const own = await browser.newPage({ viewport: DESKTOP });
+    // The page subscribes to changes of the window only after its first frame.
+    await own.clock.install({ time: 0 });
+    await own.clock.pauseAt(3_600_000);
+    await own.goto(served.url);
+    await own.setViewportSize(PHONE);
+    // A screenshot renders a frame, in which the browser reports the change.
+    await own.screenshot();
+    await own.clock.resume();
+    await own.locator('.links[viewBox^="0 0 448 "]').waitFor({ state: 'attached' });
+    await own.close();
   });
 
   it('opens the lesson links of release 0.7.0, at any position', async () => {

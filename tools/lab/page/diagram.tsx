@@ -79,6 +79,8 @@ function useIsNarrow(): boolean {
   useEffect(() => {
     const update = (): void => setNarrow(NARROW.matches);
     NARROW.addEventListener('change', update);
+    // The window may have been resized since the first render.
+    update();
     return () => NARROW.removeEventListener('change', update);
   }, []);
   return is_narrow;
