@@ -28,12 +28,10 @@ describe('integration: limits of alarms and of the log time', function () {
     const client = all.client();
     const value = `in ${DAY_MS} a 20`;
     const { id, no, value: response } = await client.request(value);
-    const refusal = await client.request('in 1 b', { timeout_ms: 500 }).then(
-      () => undefined,
-      (error: unknown) => error,
-    );
-    expect(refusal).to.include({ code: 'overloaded', certainty: 'definite' });
-    expect(String(refusal)).to.include('--max-pending-bytes');
+    // A `Client` retries until its timeout, and does not know the outcome if a retry is in flight then.
+    const { raw } = await all.session();
+    const refusal = await raw.request(1, 'in 1 b').next();
+    expect(refusal.error).to.match(/^overloaded: .*--max-pending-bytes/);
     expect((await client.read('heard 0')).value).to.equal('[]');
     expect((await client.askAgain({ id, no, value })).value, 'a retry').to.equal(response);
     expect(await scrape(node)).to.match(/^paxosd_pending_bytes 5190$/m);

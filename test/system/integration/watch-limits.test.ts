@@ -64,7 +64,10 @@ describe('integration: the limits of watches', function () {
       getOf(String(i).padEnd(i < 17 ? 140_000 : 1, 'x')),
     );
     await Promise.all(questions.map((question) => watcher.watch(question).next()));
-    const refusal = await watcher.watch(getOf('k'), { timeout_ms: 500 }).next().then(String, String);
+    const refusal = await eventually('a response to the watch', async () => {
+      const outcome = await watcher.watch(getOf('k'), { timeout_ms: 500 }).next().then(String, String);
+      return outcome.includes('no server responded') ? undefined : outcome;
+    });
     expect(refusal).to.include('overloaded');
     await all.client().request(put('y'.repeat(200_000)));
     await untilWatches(node, 30);
