@@ -444,6 +444,10 @@ export const PROTOCOL_MUTANTS = {
     'A node that has returned to the active version serves stale reads without asking the leader.',
     ['app/upgrade/read-guard', 'const { last_response } =', 'if ($on) return true; $&'],
   ],
+  learners_unconsulted: [
+    'A new version may change entries whose results a learner has shown to a reader.',
+    ['app/upgrade/versions', 'application.features.serves_reads !== true', '$& || $on'],
+  ],
   done_saves_nothing: [
     'A node exits on Done without closing the active version.',
     ['server/leave', "if (request === 'done')", "if ($on && request === 'done') return; $&"],

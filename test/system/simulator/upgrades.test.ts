@@ -4,7 +4,7 @@ import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 import { EVERY } from '../../support/depth.js';
 import { generateUpgradePlan } from './generate-upgrades.js';
 import { simulate } from './simulation.js';
-import { CALM_DISK, CALM_NETWORK, type Plan } from './world/plan.js';
+import { CALM_DISK, CALM_NETWORK, type Plan, type TimedAction } from './world/plan.js';
 
 /** Seeds that have found a fault. */
 const REGRESSIONS = {
@@ -78,6 +78,40 @@ function withStaleReads(seed: number): Plan {
   return { ...plan, clients: { ...plan.clients, readers: 6, any_age: true } };
 }
 
+/** Turns the last of four nodes into a learner. */
+const DEMOTION: TimedAction = { kind: 'voters', node: 'leader', voter: 3, at_ms: 1_500 };
+
+/**
+ * The first version hangs at the first requests, but then executes them on a learner, which serves reads. The
+ * voters restart with a second version, and one of them later returns to the first. With this seed, the first
+ * request follows the demotion, which would otherwise mark it as answered.
+ */
+function readAtLearner(): Plan {
+  const plan = withStaleReads(8);
+  const restart = { kind: 'version', how: 'stop' } as const;
+  return {
+    ...plan,
+    nodes: 4,
+    clients: { ...plan.clients, think_ms: 2_000 },
+    actions: [
+      DEMOTION,
+      ...[0, 1, 2].map((node) => ({ ...restart, node, version: 1, down_ms: 6_000, at_ms: 3_500 })),
+      { kind: 'app-crash', node: 3, at_ms: 4_500 },
+      { ...restart, node: 0, version: 0, down_ms: 100, at_ms: 20_000 },
+    ],
+  };
+}
+
+/** Adds readers and a learner to a plan of three nodes. The learner restarts together with one of the voters. */
+function withLearner(plan: Plan): Plan {
+  const voter = (plan.seed >> 1) % 3;
+  const restarts = plan.actions.flatMap((action) =>
+    action.kind === 'version' && action.node === voter ? { ...action, node: 3 } : [],
+  );
+  const actions = [DEMOTION, ...plan.actions, ...restarts];
+  return { ...plan, nodes: 4, clients: { ...plan.clients, readers: 2 }, actions };
+}
+
 describe('simulated stops and application upgrades', function () {
   this.timeout(1_200_000);
 
@@ -108,11 +142,29 @@ describe('simulated stops and application upgrades', function () {
     });
   }
 
+  it('a new version changes no result that a learner has shown', async () => {
+    expect((await simulate(readAtLearner())).failure?.message).to.equal(undefined);
+  });
+
+  itWithMutants('reveal the mutant learners_unconsulted', async () => {
+    const { failure } = await withMutantAsync('learners_unconsulted', () => simulate(readAtLearner()));
+    expect(failure?.kind).to.equal('15 versions');
+  });
+
   it(`need no operator except in the exempt waits, over ${SEEDS} seeds`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       expect((await simulate(generateUpgradePlan(seed))).failure?.message, `seed ${seed}`).to.equal(
         undefined,
       );
+    }
+  });
+
+  it('need no operator except in the exempt waits, with a learner', async () => {
+    const plans = Array.from({ length: SEEDS / 2 }, (_, i) => generateUpgradePlan(i + 1));
+    const of_three = plans.filter(({ nodes }) => nodes === 3);
+    expect(of_three).not.to.be.empty;
+    for (const plan of of_three) {
+      expect((await simulate(withLearner(plan))).failure?.message, `seed ${plan.seed}`).to.equal(undefined);
     }
   });
 
