@@ -14,7 +14,7 @@ import {
 } from './clients/clients.js';
 import { onClientClosed, onClientEnded } from './clients/connections.js';
 import { proposeSystemEntry } from './clients/system-entries.js';
-import { onReadIndexRequest, requestOwnCheck } from './clients/read-index.js';
+import { onReadIndexRequest, requestOwnCheck, requestOwnReadIndex } from './clients/read-index.js';
 import * as reads from './clients/reads.js';
 import * as handover from './handover.js';
 import {
@@ -164,6 +164,8 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
       return onTransportStatus(agent, out, event.refusal);
     case 'check-leadership':
       return requestOwnCheck(agent);
+    case 'request-read-index':
+      return requestOwnReadIndex(agent, out);
     case 'saving':
       return out.persistCommitted();
     case 'compacted':

@@ -511,11 +511,12 @@ export class Driver {
     else port.send(message);
   }
 
-  /** Whether this is a read index request that must not be sent yet. A leader's response has the same field. */
+  /** Whether this is a read index request for reads that must wait. A leader's response has the same field. */
   #isGuarded(to: AgentIndex, { question }: Heartbeat): boolean {
     const { state, read_guard } = this.#options;
-    const is_request = question !== undefined && question === state.clients.reads.read_index_request?.no;
-    return is_request && read_guard?.mayRequest(to) === false;
+    const request = state.clients.reads.read_index_request;
+    const is_for_reads = request !== undefined && request.no === question && request.is_own !== true;
+    return is_for_reads && read_guard?.mayRequest(to) === false;
   }
 
   #execute(effect: Effect): void {

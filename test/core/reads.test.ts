@@ -331,6 +331,16 @@ describe('core, reads (spec.md, "Reads")', () => {
       expect(readIndexRequests(one)).to.be.empty;
     });
 
+    it('requests a read index for the node itself, which no read uses', () => {
+      const one = follower().step({ type: 'request-read-index' });
+      expect(readIndexRequests(one)).to.deep.equal([8]);
+      expect(readIndexRequests(one.step({ type: 'request-read-index' }))).to.be.empty;
+      one.client(1, sessionlessRead(1, 'k')).message(0, beat(3, 8));
+      expect([submitted(one), readIndexRequests(one)]).to.deep.equal([[], [9]]);
+      const { first_index, last_response } = one.state.clients.reads;
+      expect([first_index, last_response]).to.deep.equal([3, undefined]);
+    });
+
     it('confirms pending reads itself after becoming leader', () => {
       const one = follower().client(1, sessionlessRead(1, 'k'));
       one.timer('leader').timer('election');

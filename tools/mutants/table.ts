@@ -444,6 +444,14 @@ export const PROTOCOL_MUTANTS = {
     'A node that has returned to the active version serves stale reads without asking the leader.',
     ['app/upgrade/read-guard', 'const { last_response } =', 'if ($on) return true; $&'],
   ],
+  candidate_index_adopted: [
+    'A node that has crashed takes its unanswered index from the greeting of a candidate.',
+    [
+      'app/upgrade/versions',
+      'const may_request =',
+      'if ($on && from === state.election.leader && unanswered_from !== undefined) state.clients.reads.first_index ??= peer.committed; $&',
+    ],
+  ],
   learners_unconsulted: [
     'A new version may change entries whose results a learner has shown to a reader.',
     ['app/upgrade/versions', 'application.features.serves_reads !== true', '$& || $on'],

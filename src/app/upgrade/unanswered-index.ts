@@ -41,8 +41,8 @@ export class UnansweredIndex {
     if (!this.#leads) {
       return this.#from === undefined ? undefined : entryOf(Math.max(this.#from, this.#answered));
     }
-    // A node that does not know its own index adopts the leader's commit index, which must therefore cover
-    // the responses of all earlier leaders.
+    // In releases up to 0.8.0, a node that does not know its own index adopts the commit index of a leader that
+    // reports one. That must therefore cover the responses of all earlier leaders.
     return this.#has_read_all ? this.#leader_index : undefined;
   }
 
@@ -80,10 +80,22 @@ export class UnansweredIndex {
 
   /** Call after each batch of events, before the responses are sent. */
   handled(): void {
+    if (this.#from === undefined) this.#adoptReadIndex();
     // A read at a follower reveals the entries that its application has executed.
     if (this.#leads || servesReads(this.state)) this.#trackAnswered();
     const { voters, members } = this.state.learner.membership;
     if (voters !== this.#voters || members !== this.#members) this.#inherit();
+  }
+
+  /**
+   * A read index covers every response of this node's earlier incarnations. The commit index in a greeting does
+   * not, because its sender may be only a candidate, or a deposed leader. The local commit index covers the
+   * members that were removed meanwhile.
+   */
+  #adoptReadIndex(): void {
+    const { clients, learner } = this.state;
+    const { first_index } = clients.reads;
+    if (first_index !== undefined) this.#from = entryOf(Math.max(first_index, learner.committed));
   }
 
   /**
@@ -112,13 +124,5 @@ export class UnansweredIndex {
   follow(): void {
     this.#from = this.#index_after_term;
     this.#last_term_from = undefined;
-  }
-
-  /**
-   * Adopts the commit index of a leader that knows its own index. It covers every response from earlier
-   * incarnations of this node.
-   */
-  onCommitted(committed: Entry): void {
-    if (!this.#leads) this.#from ??= committed;
   }
 }

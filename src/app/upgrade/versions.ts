@@ -466,11 +466,12 @@ export class Versions {
 
   /** Call after each greeting from a member. */
   onGreeting(from: AgentIndex): void {
-    const { state, peers, unanswered_index, application } = this.#options;
+    const { state, peers, driver, unanswered_index, application } = this.#options;
     const peer = peers.peerState(from);
-    const { unanswered_from, committed, version, standby, ineligible, close } = peer;
-    const knows = unanswered_from !== undefined && committed !== undefined;
-    if (from === state.election.leader && knows) unanswered_index.onCommitted(committed);
+    const { unanswered_from, version, standby, ineligible, close } = peer;
+    // Every release that reports an unanswered index also responds to read index requests.
+    const may_request = from === state.election.leader && unanswered_from !== undefined;
+    if (may_request && unanswered_index.from === undefined) driver.dispatch({ type: 'request-read-index' });
     // A stopping follower is no successor, so it need not start a standby.
     if (this.#stop_count === undefined) this.successor_scan.onGreeting(peer, from === state.election.leader);
     const is_stopping = ineligible?.code === 'stopping';

@@ -39,6 +39,15 @@ export function requestReadIndex(agent: ReadIndexContext, out: Outbox): void {
   sendReadIndexRequest(agent, out, reads.read_index_request);
 }
 
+/** Requests a read index without a read, if another agent leads and no request is in flight. */
+export function requestOwnReadIndex(agent: ReadIndexContext, out: Outbox): void {
+  const { reads } = agent.clients;
+  if (reads.read_index_request !== undefined || agent.proposer.term !== undefined) return;
+  if (knownLeader(agent) === undefined) return;
+  reads.read_index_request = { no: ++reads.read_index_requests, reads: [], is_own: true, sent: 0 };
+  sendReadIndexRequest(agent, out, reads.read_index_request);
+}
+
 /**
  * Retransmits the request. Reusing its number is safe, because any response to it was produced after the
  * reads arrived.

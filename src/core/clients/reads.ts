@@ -295,8 +295,10 @@ export function onReadIndexResponse(
   const { read_index_request: index_request } = reads;
   if (index_request === undefined || index_request.no !== no) return;
   reads.read_index_request = undefined;
-  reads.last_response = { request_no: no, index: committed };
+  reads.first_index ??= committed;
   out.clearTimer('probe');
+  if (index_request.is_own === true) return;
+  reads.last_response = { request_no: no, index: committed };
   confirm(agent, out, committed, index_request.reads);
 }
 

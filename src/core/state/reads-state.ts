@@ -29,6 +29,8 @@ export interface ReadsState {
   /** This follower's read index request in flight, and (`last_response`) the last response. */
   read_index_request: ReadIndexRequest | undefined;
   last_response: { readonly request_no: number; readonly index: Entry } | undefined;
+  /** The first read index that a leader has sent. Earlier incarnations knew no chosen entry from there on. */
+  first_index?: Entry;
   /** The number of the last read index request. */
   read_index_requests: number;
   /** Counters that give each check and each read of this incarnation a unique number. */
@@ -74,6 +76,8 @@ export interface LeadershipCheck {
 export interface ReadIndexRequest {
   readonly no: number;
   reads: readonly Read[];
+  /** Set if the node has requested it for itself. No read may use the response, not even a stale one. */
+  readonly is_own?: true;
   /** Number of times it was sent. */
   sent: number;
 }

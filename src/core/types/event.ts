@@ -89,6 +89,8 @@ export type Event =
   | { readonly type: 'large-value-transport'; readonly refusal: string | undefined }
   /** The node needs a leadership check without a read, to prove that its commit index is current. */
   | { readonly type: 'check-leadership' }
+  /** A follower needs a read index without a read; see `ReadsState.first_index`. */
+  | { readonly type: 'request-read-index' }
   /** A snapshot is being taken at the commit index, which must be journaled first. */
   | { readonly type: 'saving' }
   /** A local snapshot is durable, and the entries below `first` are about to be removed from the journal. */

@@ -1,6 +1,8 @@
 import { expect } from 'chai';
 import { agentIndex, entry, memberId } from '../../../src/core/types/ids.js';
+import { MessageType } from '../../../src/core/types/message.js';
 import { UnansweredIndex } from '../../../src/app/upgrade/unanswered-index.js';
+import { heartbeat } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
 
 describe("a node's index of unanswered entries", () => {
@@ -96,11 +98,16 @@ describe("a node's index of unanswered entries", () => {
     expect(unanswered.from).to.equal(undefined);
   });
 
-  it('starts at the first commit index that a leader reports, if the node has stored none', () => {
-    const unanswered = new UnansweredIndex(new OneAgent(1).state, undefined);
-    expect(unanswered.from).to.equal(undefined);
-    unanswered.onCommitted(entry(7));
-    unanswered.onCommitted(entry(9));
-    expect(unanswered.from).to.equal(7);
+  it('starts at the first read index that a leader sends, if the node has stored none', () => {
+    const one = new OneAgent(1, 3, { has_app: true }).message(0, heartbeat(0, 0, 3));
+    const unanswered = new UnansweredIndex(one.state, undefined);
+    unanswered.handled();
+    expect(unanswered.from, 'a commit index may be outdated').to.equal(undefined);
+    for (const index of [7, 9]) {
+      const [request] = one.step({ type: 'request-read-index' }).sent(MessageType.Heartbeat);
+      one.message(0, { ...heartbeat(0, 0, index), question: request!.question! });
+      unanswered.handled();
+      expect(unanswered.from).to.equal(7);
+    }
   });
 });

@@ -78,6 +78,22 @@ function withStaleReads(seed: number): Plan {
   return { ...plan, clients: { ...plan.clients, readers: 6, any_age: true } };
 }
 
+/** A node stops and misses writes. It is already campaigning when the others return from a power failure. */
+const LAGGING_CANDIDATE: Plan = {
+  ...{ seed: 2, nodes: 3, has_app: true, prehistory: 0, duration_ms: 12_000, timers_first: 0, skew: 0 },
+  ...{ network: CALM_NETWORK, disk: { least_ms: 20, most_ms: 50 } },
+  actions: [
+    { kind: 'version', node: 2, version: 0, how: 'stop', down_ms: 3_000, at_ms: 3_000 },
+    { kind: 'version', node: 0, version: 0, how: 'power', down_ms: 3_000, at_ms: 5_500 },
+    { kind: 'version', node: 1, version: 0, how: 'power', down_ms: 3_000, at_ms: 5_500 },
+  ],
+  clients: {
+    ...{ count: 2, depth: 1, think_ms: 200, patience_ms: 3_000, reads: 0 },
+    ...{ ask_again: 0, query: 0, leave: 0, half_close: 0, long_values: false },
+  },
+  versions: { rules: [{ salt: 0, one_of: 1 }], deaths: 0, heals_all: true },
+};
+
 /** Turns the last of four nodes into a learner. */
 const DEMOTION: TimedAction = { kind: 'voters', node: 'leader', voter: 3, at_ms: 1_500 };
 
@@ -141,6 +157,15 @@ describe('simulated stops and application upgrades', function () {
       expect(failure?.kind).to.equal('15 open activation');
     });
   }
+
+  it('a node that has crashed does not take its unanswered index from a lagging candidate', async () => {
+    expect((await simulate(LAGGING_CANDIDATE)).failure?.message).to.equal(undefined);
+  });
+
+  itWithMutants('reveal the mutant candidate_index_adopted', async () => {
+    const { failure } = await withMutantAsync('candidate_index_adopted', () => simulate(LAGGING_CANDIDATE));
+    expect(failure?.kind).to.equal('15 unanswered');
+  });
 
   it('a new version changes no result that a learner has shown', async () => {
     expect((await simulate(readAtLearner())).failure?.message).to.equal(undefined);

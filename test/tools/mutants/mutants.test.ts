@@ -224,6 +224,7 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   activation_stays_hidden: 'test/system/simulator/upgrades.test.ts',
   claim_ignores_activation: 'test/system/simulator/upgrades.test.ts',
   stale_reads_unguarded: 'test/system/simulator/upgrades.test.ts',
+  candidate_index_adopted: 'test/system/simulator/upgrades.test.ts',
   learners_unconsulted: 'test/system/simulator/upgrades.test.ts',
   done_saves_nothing: 'test/system/simulator/upgrades.test.ts',
   named_files_unscanned: 'test/system/simulator/upgrades.test.ts',

@@ -57,6 +57,8 @@ export class Checker {
   #is_agreed = false;
   /** Changes of voters counted so far. */
   #generation = 0;
+  /** Node → the last entry whose result it has shown to a client, in any incarnation. */
+  readonly #revealed = new Map<number, number>();
 
   /** `nodes` of the `machines` are voters initially. */
   readonly calls = new ExpectedCalls();
@@ -456,10 +458,10 @@ export class Checker {
     // The client that sent a read checks it against the history.
     if (message.read === true) {
       const seen = this.model.responses.recordRead(value);
-      if (seen !== undefined) this.#mustBeFinal(node, seen, 'state');
+      if (seen !== undefined) this.#onRevealed(node, seen, 'state');
       return;
     }
-    this.#mustBeFinal(node, entry, 'response');
+    this.#onRevealed(node, entry, 'response');
     const response = this.model.responseTo(entry);
     this.#mustBeActiveVersion(node, entry, value);
     this.model.responses.recordResponse(entry, value);
@@ -476,8 +478,9 @@ export class Checker {
    * No activation that may still be chosen can change what a client receives (15). Few runs would go on to
    * choose such an entry, so the possibility is the violation.
    */
-  #mustBeFinal(node: number, entry: number, revealed: 'response' | 'state'): void {
+  #onRevealed(node: number, entry: number, revealed: 'response' | 'state'): void {
     const { responses, length } = this.model;
+    this.#revealed.set(node, Math.max(entry, this.#revealed.get(node) ?? -1));
     if (responses.version === undefined) return;
     for (const decree of this.votes.openDecrees(length)) {
       const change = configurationOf(decree)?.app;
@@ -488,6 +491,17 @@ export class Checker {
           `node ${node} reveals the ${revealed} of entry ${entry}, which ${change?.version ?? ''} may change`,
       );
     }
+  }
+
+  /** A node's report of unanswered entries must be true (15), even if no activation relies on it in this run. */
+  onUnansweredReport(node: number, from: Entry | undefined): void {
+    const revealed = this.#revealed.get(node) ?? -1;
+    mustHold(
+      from === undefined || from > revealed,
+      '15 unanswered',
+      () =>
+        `node ${node} reports no response from entry ${from ?? ''} on, but has revealed entry ${revealed}`,
+    );
   }
 
   /** A response must come from the version that is active for its entry (15). */

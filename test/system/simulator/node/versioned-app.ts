@@ -382,6 +382,8 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   get peerState(): AppReport {
+    const { world, machine } = this.process;
+    world.checker.onUnansweredReport(machine.index, this.deps.stored.unanswered_index.from);
     return { ...this.#versions.app_report, ...this.scheduler.time.greeting };
   }
 
