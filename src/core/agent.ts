@@ -33,6 +33,7 @@ import {
   renewLeadership,
   startElection,
 } from './leadership.js';
+import type { ConfigurationEntry } from './types/configuration.js';
 import type { Effect } from './types/effect.js';
 import * as election from './liveness/election.js';
 import type { Event, TimerName, NotReadyReason } from './types/event.js';
@@ -141,8 +142,7 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
     case 'message':
       return onMessage(agent, out, event);
     case 'durable':
-      agent.journal.durable = event.position;
-      return proposer.onDurable(agent);
+      return onDurable(agent, event);
     case 'timer':
       return onTimer(agent, out, event.timer);
     case 'fetched':
@@ -154,8 +154,7 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
     case 'installed':
       return onInstalled(agent, out, event.snapshot);
     case 'configure':
-      if (!handover.mayConfigure(agent, event.configuration)) return;
-      return proposer.configure(agent, out, event.configuration);
+      return configure(agent, out, event.configuration);
     case 'claim':
       return campaignAlone(agent, out, event.generation);
     case 'system-entry':
@@ -205,6 +204,15 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
     case 'loaded':
       return onLoaded(agent, out, event);
   }
+}
+
+function onDurable(agent: AgentState, event: Event & { type: 'durable' }): void {
+  agent.journal.durable = event.position;
+  proposer.onDurable(agent);
+}
+
+function configure(agent: AgentState, out: Outbox, configuration: ConfigurationEntry): void {
+  if (handover.mayConfigure(agent, configuration)) proposer.configure(agent, out, configuration);
 }
 
 /** Handles an event again, now with the entries that it needed from the journal. */
@@ -537,7 +545,7 @@ function afterEvent(agent: AgentState, out: Outbox): void {
   application.onLogged(agent, out, { active_version, skips });
   catchup.settleFetch(agent, out);
   const skip = proposer.takeDeferredSkip(agent);
-  if (skip !== undefined && handover.mayConfigure(agent, skip)) proposer.configure(agent, out, skip);
+  if (skip !== undefined) configure(agent, out, skip);
   drainQueue(agent, out);
   releaseWaiting(agent, out);
   reads.advanceReads(agent, out);
