@@ -174,7 +174,10 @@ export class Operator {
     const isSaved = ({ disk }: Node): boolean =>
       disk.durableSnapshots.some(({ entry }) => entry === crashed_at);
     if (crashed_at !== undefined && !nodes.some(isSaved)) return true;
-    return this.#isPoisoned(reason) && nodes.some(({ retired }) => retired);
+    // No process has a response to a poison request, and a lost or crashed member cannot deny having sent one.
+    const mayHaveResponded = ({ retired, recovered_ms }: Node): boolean =>
+      retired || recovered_ms > this.#served_ms;
+    return this.#isPoisoned(reason) && nodes.some(mayHaveResponded);
   }
 
   /** Whether the active version crashes at the entry that the message names. */

@@ -20,6 +20,7 @@ const REGRESSIONS = {
   'an idle single node logs the first time entry for a new version': 3935,
   'a leader that stops at the start of its term leaves no request in doubt': 2052,
   'a standby that is transferring leadership activates no version': 5413,
+  'a crashing request has a remedy if a member recovers from a crash after it': 3780,
 };
 
 const SEEDS = EVERY ? 200 : 4;

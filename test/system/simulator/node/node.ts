@@ -67,6 +67,8 @@ export class Node implements Listener, Machine, CheckedNode {
   snapshot_damaged = false;
   /** It has detected damage in its journal and no longer takes part. */
   refused = false;
+  /** When the node last started after a crash. It cannot know which responses it has sent until then. */
+  recovered_ms = -Infinity;
   /** The version of the application's installed files. */
   app_version = 0;
   given_version: number | undefined;
@@ -87,6 +89,8 @@ export class Node implements Listener, Machine, CheckedNode {
   /** How long the node stays down after a disk fault. */
   #fault_down_ms = 0;
   #death = { power: false, down_ms: 0 };
+  /** Whether a crash has ended the last process. */
+  #has_crashed = false;
   readonly #host: DiskHost = {
     flush: (over) => this.#flush(over),
     arrive: (handler) => this.#arrive(handler),
@@ -247,6 +251,8 @@ export class Node implements Listener, Machine, CheckedNode {
     boot.session.dies_at_share = this.#random.next();
     this.dies_after = undefined;
     this.#boot = boot;
+    if (this.#has_crashed) this.recovered_ms = this.world.schedule.now_ms;
+    this.#has_crashed = false;
     this.world.stir();
     this.#recover(boot)
       .then((journal) => this.#attach(boot, journal))
@@ -374,7 +380,9 @@ export class Node implements Listener, Machine, CheckedNode {
 
   /** Kills the process. */
   crash(power: boolean): void {
-    if (this.#boot !== undefined) this.world.disturb();
+    if (this.#boot === undefined) return;
+    this.world.disturb();
+    this.#has_crashed = true;
     this.#end(power);
   }
 
