@@ -432,7 +432,9 @@ export class Versions {
     // Retried, because no leader may be known yet or it may not have the response.
     if (first === undefined || first.told !== undefined || now_ms() < this.#explains_from_ms) return;
     this.#explains_from_ms = now_ms() + RETRY_MS;
-    application.standby.explain(first.entry, await explain(first.entry));
+    // The entry may have been compacted. The divergence is then displayed without its details.
+    const details = await explain(first.entry).catch(() => ({}));
+    application.standby.explain(first.entry, details);
   }
 
   /** The last report of the leader, if another node leads. */

@@ -1,9 +1,10 @@
 import { expect } from 'chai';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { AgentState } from '../../../src/core/state/state.js';
 import { entry, memberId } from '../../../src/core/types/ids.js';
 import type { AgentIndex, Entry } from '../../../src/core/types/ids.js';
 import { UnansweredIndex } from '../../../src/app/upgrade/unanswered-index.js';
-import { Standby } from '../../../src/app/runtime/divergence/standby.js';
+import { Standby, type Divergence } from '../../../src/app/runtime/divergence/standby.js';
 import { Versions } from '../../../src/app/upgrade/versions.js';
 import { NOTHING_REPORTED, type PeerState } from '../../../src/cluster/members/peer-state.js';
 import { digestOf } from '../../../src/app/runtime/divergence/digests.js';
@@ -30,6 +31,7 @@ class Harness {
   readonly kept: Entry[] = [];
   readonly standby = new Standby({ get: (at) => this.sent_digests.get(at) ?? 0 });
   reloads = 0;
+  explain = (): Promise<Pick<Divergence, 'asked' | 'told'>> => Promise.resolve({});
   readonly state: AgentState;
   readonly versions: Versions;
   readonly #poll: () => void;
@@ -97,7 +99,7 @@ class Harness {
       fetchDigests: () => Promise.resolve(),
       unanswered_index: new UnansweredIndex(state, unanswered_from),
       read_guard: { onReport: () => this.is_unguarded, poll: () => undefined },
-      explain: () => Promise.resolve({}),
+      explain: () => this.explain(),
       pollTime: () => undefined,
       driver: { dispatch: (event) => one.step(event) },
       randomHex: () => '00',
@@ -183,6 +185,25 @@ describe('a leader whose version is not active', () => {
     harness.unreported.add(2);
     expect(harness.after(9_000)).to.equal(COMPARING);
     expect(harness.after(1_000)).to.match(/no majority runs this version/);
+  });
+
+  it('survives a failure to read the request of a divergence, and tries again', async () => {
+    const harness = new Harness();
+    harness.sent_digests.set(0, digestOf('another'));
+    harness.explain = () => Promise.reject(new Error('the entry is compacted'));
+    // A node exits at an unhandled rejection, but Mocha ignores it.
+    const unhandled: unknown[] = [];
+    const record = (error: unknown): number => unhandled.push(error);
+    process.on('unhandledRejection', record);
+    harness.after(0);
+    await nextTurn();
+    process.off('unhandledRejection', record);
+    expect(unhandled).to.eql([]);
+    expect(harness.standby.seen.first).to.include({ entry: 0 }).and.not.have.property('asked');
+    harness.explain = () => Promise.resolve({ asked: 'request', told: 'another' });
+    harness.after(1_000);
+    await nextTurn();
+    expect(harness.standby.seen.first).to.include({ asked: 'request', told: 'another' });
   });
 
   it('reports a divergence immediately if all members are reachable', () => {
