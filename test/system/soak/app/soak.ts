@@ -113,10 +113,14 @@ class Soak {
       await action();
       await this.#operator.untilHealthy();
     };
-    await Promise.all([this.#traffic.sendUntil(end.signal), actAndHeal().finally(() => end.abort())]);
-    await load.stop();
+    try {
+      await Promise.all([this.#traffic.sendUntil(end.signal), actAndHeal().finally(() => end.abort())]);
+      await load.stop();
+    } finally {
+      // An unexpected exit also makes a fault or a wait fail, whose error would hide the cause.
+      this.#world.expectNoDeaths();
+    }
 
-    this.#world.expectNoDeaths();
     for (const problem of await this.#traffic.audit()) this.report.violation(problem);
     // The keys of the previous period must have survived this one.
     for (const one of [this.#previous_load ?? [], load].flat()) {
