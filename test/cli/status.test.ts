@@ -100,6 +100,15 @@ describe('the status summary', () => {
     );
   });
 
+  it('attributes the active version only to a command that runs it', () => {
+    const active = { ...STATUS, deciding: 'old' };
+    expect(summaryOf({}, [active])).to.include('Application: kvapp (version old)\n');
+    const standby = { ...active, rollout: { state: 'blocked', reason: 'it diverges' } } as const;
+    expect(summaryOf({}, [standby])).to.include(
+      'Application: kvapp (not the active version, which is old)\n',
+    );
+  });
+
   it('shows a proxy port as a URL only in HTTP mode', () => {
     const listen = { address: '127.0.0.1', port: '1883' };
     const shown = (is_http: boolean, public_url?: string): string => {

@@ -52,7 +52,7 @@ export function crashProviso({ unless_crashed_at: entry }: Remedy & { readonly k
  */
 export function skipProviso(last_skip_at: Entry | undefined): string {
   if (last_skip_at === undefined) return '';
-  return `wait until every member has received the skip at entry ${last_skip_at}, and then `;
+  return `wait until every member has received entry ${last_skip_at}, which records the last skip, and then `;
 }
 
 export function describeRemedy(remedy: Remedy): string {

@@ -89,10 +89,16 @@ function programFields(kept: KeptView): Field[] {
 
 function applicationFields(nodes: readonly AgentStatus[]): Field[] {
   return nodes
-    .flatMap(({ app, deciding }): Field[] =>
-      'command' in app ? [['Application', `${app.command}${deciding ? ` (version ${deciding})` : ''}`]] : [],
+    .flatMap((node): Field[] =>
+      'command' in node.app ? [['Application', `${node.app.command}${versionNote(node)}`]] : [],
     )
     .slice(0, 1);
+}
+
+/** During a rollout, the node's command may start another version than the active one. */
+function versionNote({ deciding, rollout }: AgentStatus): string {
+  if (!deciding) return '';
+  return rollout === undefined ? ` (version ${deciding})` : ` (not the active version, which is ${deciding})`;
 }
 
 /** The command has a line of its own, and is not wrapped. */

@@ -377,7 +377,14 @@ function notReady({ id, address, behind }: MemberStatus, inputs: ProblemInputs):
   return [{ text, advice: notReadyAdvice(report, id === leader), ...command }];
 }
 
-function notReadyAdvice({ reason_code, kept }: SelfReport, is_leader: boolean): string {
+function notReadyAdvice({ reason_code, kept, suggestion }: SelfReport, is_leader: boolean): string {
+  // The command is shown apart from its remedy, and must not read as the next step in every case.
+  if (suggestion?.command.startsWith('rewrite ') === true) {
+    return (
+      'Use the first remedy that applies. The command below is only for the last one, and can change ' +
+      'results that clients have received.'
+    );
+  }
   if (reason_code === 'connection-limit') {
     const flags = kept
       ? '--front-max-connections (for the node port, --max-connections)'

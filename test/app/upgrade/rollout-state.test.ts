@@ -65,7 +65,7 @@ const CASES: readonly [string, Partial<RolloutInputs>, RegExp][] = [
   [
     'a replay that diverges after a skip',
     { run: { ...REPLAYS, differs_at: entry(5) }, last_skip_at: entry(3) },
-    /^veto: .*has received the skip at entry 3, and then start it with --app-version old$/,
+    /^veto: .*has received entry 3, which records the last skip, and then start it with --app-version old$/,
   ],
   ['the first upgraded node', {}, /^able: .* 1 more member runs it/],
   ['different responses, with a snapshot', { run: { ...LOADS, differs_at: entry(5) } }, /^able/],

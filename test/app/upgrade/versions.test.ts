@@ -175,7 +175,7 @@ describe('a leader whose version is not active', () => {
     const harness = new Harness();
     harness.state.learner.skips = [{ entry: entry(7), at: entry(8) }];
     expect(harness.after(10_000)).to.include(
-      'wait until every member has received the skip at entry 8, and then restart all members with --app-version old',
+      'wait until every member has received entry 8, which records the last skip, and then restart all members with --app-version old',
     );
   });
 

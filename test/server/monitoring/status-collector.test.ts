@@ -319,6 +319,7 @@ describe('monitoring: StatusCollector', () => {
     expect(first?.text).to.match(
       /^Node 2 cannot serve requests: .* Start one member with the old program\.$/,
     );
+    expect(first?.advice).to.match(/only for the last one, and can change results/);
     expect(first?.command).to.equal(`paxosd rewrite 7 --ask ${formatAddress(ADDRESSES[1]!)}`);
   });
 
