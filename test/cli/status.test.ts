@@ -155,6 +155,7 @@ describe('the status summary', () => {
       [{}, 'Yes|Yes|Yes'],
       [{ may_fail: 0 }, 'Yes|No|Yes'],
       [{ kept: { ...kept, member: null } }, 'Yes|Unknown|Yes'],
+      [{ members: [memberOf(1, { report: { ...REPORT, ready: false } })] }, 'Yes|Unknown|Yes'],
       [{ voters: 1, may_fail: 0 }, 'No|No|Yes'],
       [{ kept: { ...kept, bytes: 0 } }, 'Nothing yet|Yes|Yes'],
       [{ kept: { ...KEPT, member: 1 } }, 'See the notes|Yes|Yes'],
@@ -197,7 +198,9 @@ describe('the status summary', () => {
       'The program is not running',
       'The leader cannot serve requests',
     ]);
-    expect(summaryOf({ kept })).to.include('3 of 3 voters are reachable.').and.not.include('tolerates');
+    for (const outage of [{ kept }, { members }]) {
+      expect(summaryOf(outage)).to.include('3 of 3 voters are reachable.').and.not.include('tolerates');
+    }
   });
 
   it('shows the role, state and lag of every kind of member', () => {

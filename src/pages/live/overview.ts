@@ -3,6 +3,7 @@ import { quorumSize } from '../../core/types/quorum.js';
 import type { BackupPlacement } from '../../server/backup/status.js';
 import type { ClusterView, KeptView, MemberView } from '../../server/monitoring/cluster-view.js';
 import type { Plots } from '../../server/monitoring/self-report.js';
+import { isLeaderBlocked } from './verdict.js';
 
 /** A node of an earlier release omits `kept` or `backup_state`. */
 type OverviewInputs = Pick<ClusterView, 'voters' | 'may_fail' | 'members' | 'troubles' | 'plots'> &
@@ -96,6 +97,9 @@ function assessFailover(view: OverviewInputs): Assessment {
   }
   if (kept?.member === null) {
     return { severity: 'fair', answer: 'Unknown', detail: 'The program is not running on any node.' };
+  }
+  if (isLeaderBlocked(members)) {
+    return { severity: 'fair', answer: 'Unknown', detail: 'The leader is not ready.' };
   }
   const tolerance = `The service survives the loss of ${may_fail === 1 ? 'any one node' : `any ${may_fail} nodes`}`;
   const together = mostVotersOnOneHost(members);

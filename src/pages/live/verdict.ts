@@ -37,15 +37,18 @@ function outageOf({ leader, may_fail, kept, members }: VerdictInputs): string | 
   if (may_fail < 0) return 'The cluster has no quorum';
   if (leader === null) return 'A leader is being elected';
   if (kept?.member === null) return `The program is ${kept.health === 'paused' ? 'paused' : 'not running'}`;
-  const is_leader_blocked = members.some(({ leads, report }) => leads && report?.ready === false);
-  return is_leader_blocked ? 'The leader cannot serve requests' : undefined;
+  return isLeaderBlocked(members) ? 'The leader cannot serve requests' : undefined;
 }
 
-function summaryOf({ leader, voters, answering, may_fail, kept }: VerdictInputs): string {
+export function isLeaderBlocked(members: ClusterView['members']): boolean {
+  return members.some(({ leads, report }) => leads && report?.ready === false);
+}
+
+function summaryOf({ leader, voters, answering, may_fail, kept, members }: VerdictInputs): string {
   const leads = leader === null ? '' : `Node ${leader} is the leader. `;
   const reachable = `${leads}${answering} of ${voters} voters ${answering === 1 ? 'is' : 'are'} reachable`;
-  // A program that does not run has shown no tolerance for failures.
-  if (may_fail >= 0 && kept?.member === null) return `${reachable}.`;
+  // A service that is down has shown no tolerance for failures.
+  if (may_fail >= 0 && (kept?.member === null || isLeaderBlocked(members))) return `${reachable}.`;
   const spare =
     may_fail < 0
       ? 'no quorum'

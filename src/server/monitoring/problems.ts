@@ -385,6 +385,9 @@ function notReadyAdvice({ reason_code, kept, suggestion }: SelfReport, is_leader
       'results that clients have received.'
     );
   }
+  if (suggestion?.command.startsWith('skip ') === true) {
+    return 'Alternatively, the command below discards that request permanently. Its client receives an error.';
+  }
   if (reason_code === 'connection-limit') {
     const flags = kept
       ? '--front-max-connections (for the node port, --max-connections)'

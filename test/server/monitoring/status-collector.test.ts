@@ -323,6 +323,14 @@ describe('monitoring: StatusCollector', () => {
     expect(first?.command).to.equal(`paxosd rewrite 7 --ask ${formatAddress(ADDRESSES[1]!)}`);
   });
 
+  it('explains the command that skips an entry', async () => {
+    const reason = 'the application crashes at entry 7. Fix it or roll it back, or type: paxosd skip 7';
+    const crashing = collectorWith({ 2: JSON.stringify(reportOf(2, { ready: false, reason })) });
+    const [first] = (await crashing.collect()).troubles;
+    expect(first?.advice).to.match(/^Alternatively, the command below discards that request/);
+    expect(first?.command).to.equal(`paxosd skip 7 --ask ${formatAddress(ADDRESSES[1]!)}`);
+  });
+
   it('reports clocks that differ from the majority', async () => {
     const clocks = [300, 86_400_000, -5_400_000];
     const members = ADDRESSES.map((address, i) => ({
