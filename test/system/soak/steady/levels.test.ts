@@ -14,7 +14,15 @@ describe('the resource check of the steady load test', () => {
     expect(failures('memory_mib', [50, 80, 95, 100, 101, 100, 102, 150, 101])).to.eql([]);
   });
 
+  it('accepts memory that alternates between two sizes', () => {
+    const mostly_low = [170, 195, 170, 195, 170, 195, 170];
+    const mostly_high = [195, 170, 195, 170, 195, 170, 195];
+    expect(failures('memory_mib', [...mostly_low, ...mostly_low, ...mostly_high])).to.eql([]);
+  });
+
   it('detects continued growth', () => {
+    const leaking = Array.from({ length: 21 }, (_, i) => 170 + 25 * (i % 2) + 4 * i);
+    expect(failures('memory_mib', leaking)).to.have.length(1);
     expect(failures('descriptors', [100, 110, 120])).to.eql(['node: descriptors 110, then 120']);
   });
 

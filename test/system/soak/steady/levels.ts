@@ -24,7 +24,18 @@ export interface Measurement {
 export type Reading = readonly Measurement[];
 
 /**
- * Compares the medians of the second and the last third of a run. In the first third, the heaps, the caches and the
+ * Memory alternates between sizes as garbage is collected, and a median would jump from one to another. It is
+ * therefore averaged, without the lowest and the highest reading.
+ */
+function levelOf(resource: Measurement['resource'], measurements: readonly Measurement[]): number {
+  if (resource !== 'memory_mib' || measurements.length < 3) return median(measurements, ({ value }) => value);
+  const values = measurements.map(({ value }) => value).toSorted((a, b) => a - b);
+  const inner = values.slice(1, -1);
+  return inner.reduce((sum, value) => sum + value, 0) / inner.length;
+}
+
+/**
+ * Compares the levels of the second and the last third of a run. In the first third, the heaps, the caches and the
  * log reach their usual sizes.
  */
 export function compareThirds(readings: readonly Reading[]): Comparison[] {
@@ -39,8 +50,8 @@ export function compareThirds(readings: readonly Reading[]): Comparison[] {
     const later = end.flat().filter(isSame);
     // A restart would hide a leak.
     if (later.length < length) return { text: `${subject} has exited`, is_level: false };
-    const before = median(earlier, ({ value }) => value);
-    const after = median(later, ({ value }) => value);
+    const before = levelOf(resource, earlier);
+    const after = levelOf(resource, later);
     const { factor, amount } = TOLERANCES[resource];
     return {
       text: `${subject}: ${resource} ${figure(before)}, then ${figure(after)}`,
