@@ -6,7 +6,7 @@
 
   <groupId>paxosd</groupId>
   <artifactId>paxosd-client</artifactId>
-  <version>1.0.0</version>
+  <version>1.1.0</version>
   <name>paxosd client</name>
   <description>Client library and application SDK for paxosd</description>
   <licenses>

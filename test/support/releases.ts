@@ -21,6 +21,7 @@ export const RELEASES = {
   '0.6.0': '8ba8635e',
   '0.7.0': '638eb4e5',
   '0.8.0': '90f353b7',
+  '1.0.0': 'fdf0bb83',
 } as const;
 
 export type Release = keyof typeof RELEASES;

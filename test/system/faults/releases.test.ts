@@ -126,7 +126,7 @@ describeWithReleases('faults: clusters restored by earlier releases (needs the G
     },
   );
 
-  for (const release of ['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0'] as const) {
+  for (const release of ['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '1.0.0'] as const) {
     itSlow(`take a one-off backup with ${release} that this release restores`, async () => {
       const all = await cluster({ nodes: 0, app: 'kvapp' });
       const backup = await backUp(all, await restoredBy(all, release));

@@ -185,7 +185,7 @@ describeRows(
   MINIO === undefined ? 'needs minio' : undefined,
 );
 
-for (const release of ['0.5.0', '0.6.0', '0.7.0', '0.8.0'] as const) {
+for (const release of ['0.5.0', '0.6.0', '0.7.0', '0.8.0', '1.0.0'] as const) {
   describe(`integration: data written by release ${release} (test/journal/released/README.md)`, function () {
     this.timeout(TEST_TIMEOUT_MS);
     needsPython();

@@ -103,6 +103,7 @@ export const DIRECTORIES: readonly Procedure[] = [
   installDirectoryRelease('0.6.0'),
   installDirectoryRelease('0.7.0'),
   installDirectoryRelease('0.8.0'),
+  installDirectoryRelease('1.0.0'),
   installDirectoryWithWitness,
   uploadLargeFiles,
   migrateToDirectory,
