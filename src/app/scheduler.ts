@@ -3,7 +3,6 @@ import type { AgentState } from '../core/state/state.js';
 import type { Event } from '../core/types/event.js';
 import { entry as entryOf, type Entry } from '../core/types/ids.js';
 import { entryOfKey } from '../core/types/pending-action.js';
-import { type After, afterTimeout, randomHex as systemRandomHex } from '../common/platform.js';
 import type { Clock } from '../driver/clock.js';
 import type { Identity } from '../journal/identity.js';
 import type { ResponseDigests } from '../journal/response-digests.js';
@@ -20,6 +19,7 @@ import { MAX_PENDING_BYTES } from './time/pending-limit.js';
 import { limitedLog, type Log } from '../common/logging.js';
 import { Timekeeper } from './time/timekeeper.js';
 import { whyVersionsUnsupported } from './upgrade/format-support.js';
+import type { Time } from '../common/time.js';
 
 export interface SchedulerOptions {
   readonly options: Pick<AgentOptions, 'max_pending_bytes'>;
@@ -36,14 +36,16 @@ export interface SchedulerOptions {
   readonly log: Log;
 }
 
-/** The system services that time, alarms and calls need. */
-export interface SchedulerHost extends Pick<CallsOptions, 'run'> {
-  readonly after: After;
-  readonly wall_ms: () => number;
+/** The other components, and the system services, that time, alarms and calls need. */
+export interface SchedulerHost {
+  readonly peers: Pick<Peers, 'peerState' | 'whyNotAll'>;
+  readonly unansweredFrom: () => Entry | undefined;
+  readonly dispatch: (event: Event) => void;
+  /** The monotonic time comes from the driver's `Clock` instead, which is cheaper within a batch. */
+  readonly time: Pick<Time, 'after' | 'wall_ms'>;
   readonly randomHex: (bytes: number) => string;
+  readonly runCall: CallsOptions['run'];
 }
-
-const SYSTEM: SchedulerHost = { after: afterTimeout, wall_ms: Date.now, randomHex: systemRandomHex };
 
 /**
  * Provides the cluster time, alarms and outbound calls to an application that requests them (spec.md, "Time"
@@ -59,10 +61,7 @@ export class Scheduler {
 
   constructor(
     { options, state, identity, application, programs, record, earlier, clock, log }: SchedulerOptions,
-    peers: () => Pick<Peers, 'peerState' | 'whyNotAll'>,
-    unansweredFrom: () => Entry | undefined,
-    dispatch: (event: Event) => void,
-    { after, wall_ms, randomHex, run }: SchedulerHost = SYSTEM,
+    { peers, unansweredFrom, dispatch, time: { after, wall_ms }, randomHex, runCall }: SchedulerHost,
   ) {
     const { now_ms } = clock;
     this.#max_pending_bytes = options.max_pending_bytes ?? MAX_PENDING_BYTES;
@@ -74,7 +73,7 @@ export class Scheduler {
       log,
       dispatch,
       isWanted: () => application.wants_time,
-      whyUnsupported: () => whyVersionsUnsupported(state, peers()),
+      whyUnsupported: () => whyVersionsUnsupported(state, peers),
       answered: () => entryOf(Math.max(earlier, record.end)),
       unansweredFrom,
     });
@@ -91,7 +90,7 @@ export class Scheduler {
       programs,
       now_ms,
       after,
-      ...(run && { run }),
+      run: runCall,
       log,
       round: () => ownRound(state),
       open: () => {

@@ -2,10 +2,10 @@
  * A running node. It connects the recovered state to the network, the application and monitoring, and leaves
  * the decisions to these components:
  *
- *     AgentSocket, Peers, Members, Tiebreaker    messages from peers; whose votes count; membership
+ *     AgentSocket, Peers, ClusterComponents      messages from peers; whose votes count; membership
  *     ClientListener, Watches                    clients and readers of the log
  *     Driver                                     passes events to the core, and executes its effects
- *     Application, Versions, Scheduler           the log's consumer; its upgrades, alarms and calls
+ *     Application, AppComponents                 the log's consumer; its upgrades, alarms and calls
  *     NodeSnapshots, NodeBackup, Monitor         snapshots, the continuous backup and status reports
  *
  * Most work starts with an event that `Driver` passes to the core. `#driverCallbacks` then notifies the other
@@ -34,12 +34,11 @@
  * - Datagrams are dropped until `begin`, and a peer's message reaches the core only if `Peers` accepts it.
  * - After `halt`, the core receives no event, so a node whose disk has failed casts no further vote.
  */
-import { isBehind, target } from '../core/liveness/catchup.js';
+import { target } from '../core/liveness/catchup.js';
 import type { LearnerState } from '../core/state/learner-state.js';
 import { formatAddress, nameOf, type Address } from '../core/types/address.js';
 import { idOfAgent, type AgentIndex, type Entry } from '../core/types/ids.js';
 import { addressAt, indexOf } from '../core/types/membership.js';
-import { textOf } from '../core/types/value.js';
 import { Driver, type DriverCallbacks } from '../driver/driver.js';
 import { LargeValueTransport } from '../driver/large-value-transport.js';
 import { Watches } from '../driver/watches.js';
@@ -52,17 +51,12 @@ import { AttachmentServer } from '../net/log/attachment-server.js';
 import { Counters } from '../common/counters.js';
 import { isLoopback } from '../net/common/hosts.js';
 import { limitedLog } from '../common/logging.js';
-import { ResponseRecorder } from '../app/runtime/divergence/response-recorder.js';
-import { Comparison } from '../app/runtime/divergence/comparison.js';
-import { Skips } from '../app/upgrade/skips.js';
-import { ReadGuard } from '../app/upgrade/read-guard.js';
-import { Versions } from '../app/upgrade/versions.js';
 import { NodeBackup } from './backup/node-backup.js';
 import { successorSearchOf } from './backup/successor-process.js';
 import { leave, type StopRequest } from './leave.js';
 import { newClientPort } from './client-port.js';
 import { logSource } from '../app/log-source.js';
-import { clientServers, configuredAddress, peerAddress } from '../cluster/endpoint/listening.js';
+import { clientServers, configuredAddress } from '../cluster/endpoint/listening.js';
 import { afterTimeout, randomHex } from '../common/platform.js';
 import { shareDescriptors } from '../options/descriptors.js';
 import { limitSnapshotTransfers } from '../cluster/snapshots/snapshot-transfer-limit.js';
@@ -72,13 +66,10 @@ import { openHttp } from './http/open.js';
 import { NodeCredentials } from './http/requests/node-credentials.js';
 import { ReplicationPeers } from '../cluster/program/node/replication-peers.js';
 import { removalOf, type RemovedError } from '../cluster/members/commands.js';
-import type { EntryDecisions } from '../cluster/member-requests.js';
 import { pairText } from '../cluster/members/member-list.js';
-import { Members } from '../cluster/members/members.js';
 import { mayStartFirstElection } from '../cluster/members/first-election.js';
 import { Peers } from '../cluster/members/peers.js';
 import { nextConfiguration } from '../cluster/members/plan.js';
-import { Scheduler } from '../app/scheduler.js';
 import { nodePorts } from './node-ports.js';
 import type { StatusSource, Recovered } from './recovery.js';
 import { SNAPSHOT_LOG_BYTES } from '../cluster/snapshots/snapshot-scheduler.js';
@@ -88,13 +79,11 @@ import { stepDownText } from './monitoring/step-down-text.js';
 import { Monitor } from './monitoring/monitor.js';
 import { openTiebreakerStore } from '../cluster/tiebreaker/open-store.js';
 import { backupCopyText } from '../cluster/tiebreaker/pair-status.js';
-import { Tiebreaker } from '../cluster/tiebreaker/tiebreaker.js';
 import { requireOtherLeader } from '../cluster/members/witness.js';
 import { openBackupSync, type BackupSync } from '../cluster/tiebreaker/backup-sync.js';
-import { lacksApplication, missingApplication, whyNotReady } from './monitoring/conditions.js';
-import { replacementCondition } from '../app/runtime/app-summary.js';
+import { missingApplication, whyNotReady } from './monitoring/conditions.js';
 import type { BlockingCondition, Condition } from '../cluster/conditions/condition.js';
-import { atEveryTick, atNextTick } from '../common/ticks.js';
+import { atEveryTick } from '../common/ticks.js';
 import { AddressWatch } from '../cluster/endpoint/address-watch.js';
 import { watchActivity } from '../process/activity.js';
 import { FLUSHES_PER_TEST, PaceMonitor } from '../cluster/members/pace-monitor.js';
@@ -102,6 +91,9 @@ import { flushRepeatedly } from '../common/probe-file.js';
 import { WorkWatch } from '../process/work-watch.js';
 import { journalPath } from '../journal/segment.js';
 import { FlushTimes } from '../cluster/members/flush-times.js';
+import { AppComponents } from '../app/components.js';
+import { ClusterComponents, type TiebreakerParts } from '../cluster/components.js';
+import { SYSTEM_TIME } from '../common/time.js';
 
 /** The period of the work on the data directory that must not depend on commits. */
 const MAINTENANCE_MS = 1_000;
@@ -131,13 +123,8 @@ export class Node implements StatusSource {
   readonly #driver: Driver;
   readonly #watches: Watches;
   readonly #large_values: LargeValueTransport;
-  readonly #members: Members;
-  readonly #tiebreaker: Tiebreaker | undefined;
-  readonly #responses: ResponseRecorder;
-  readonly #comparison: Comparison;
-  readonly #versions: Versions;
-  readonly #read_guard: ReadGuard;
-  readonly #scheduler: Scheduler;
+  readonly #cluster: ClusterComponents;
+  readonly #app: AppComponents;
   readonly #backup: NodeBackup;
   readonly #backup_sync: BackupSync | undefined;
   /** The state that members exchange about a managed program. */
@@ -156,25 +143,15 @@ export class Node implements StatusSource {
     this.#pace = this.#newPaceMonitor();
     this.#peers = this.#newPeers();
     this.#monitor = this.#newMonitor();
-    this.#scheduler = new Scheduler(
-      recovered,
-      () => this.#peers,
-      () => this.#versions.unanswered_from,
-      (event) => this.#driver.dispatch(event),
-    );
     this.#backup = this.#newBackup();
     this.#backup_sync = openBackupSync(recovered, this.#backup, {
       peerState: (peer) => this.#peers.peerState(peer),
     });
-    this.#read_guard = new ReadGuard({ ...recovered, peers: () => this.#peers });
     this.#driver = this.#newDriver();
     this.#watches = this.#newWatches();
     this.#large_values = this.#newLargeValues();
-    this.#members = this.#newMembers();
-    this.#tiebreaker = this.#newTiebreaker();
-    this.#responses = new ResponseRecorder(recovered.state, recovered.record);
-    this.#comparison = this.#newComparison();
-    this.#versions = this.#newVersions();
+    this.#cluster = this.#newClusterComponents();
+    this.#app = this.#newAppComponents();
     this.replication = this.#newReplicationPeers();
     this.#listener = this.#newListener();
     this.#address_watch = this.#newAddressWatch();
@@ -203,7 +180,7 @@ export class Node implements StatusSource {
       entries,
       app: application.summary,
       kept: this.replication.copy_status,
-      rollout: this.#versions.rollout,
+      rollout: this.#app.versions.rollout,
     };
   }
 
@@ -228,15 +205,15 @@ export class Node implements StatusSource {
     this.#status_sources ??= {
       ...this.#recovered,
       peers: this.#peers,
-      comparison: this.#comparison,
-      versions: this.#versions,
+      comparison: this.#app.comparison,
+      versions: this.#app.versions,
       monitor: this.#monitor,
-      list: () => this.#members.list(),
+      list: () => this.#cluster.members.list(),
       listener: this.#listener,
       watches: this.#watches,
       replication: this.replication,
-      due: this.#scheduler,
-      calls: this.#scheduler.calls,
+      due: this.#app.scheduler,
+      calls: this.#app.scheduler.calls,
       backup: this.#backup,
       backup_sync: this.#backup_sync,
       refused: this.#refused,
@@ -246,18 +223,16 @@ export class Node implements StatusSource {
 
   /** Binds the ports and attaches the application to the log. Registers every resource with `cleanup`. */
   async open(cleanup: CleanupStack): Promise<void> {
-    const { options, log, state, application, snapshots, security, flight_recorder } = this.#recovered;
+    const { options, log, state, snapshots, security, flight_recorder } = this.#recovered;
     requireOtherLeader(state);
-    cleanup.add(() => this.#tiebreaker?.stop());
-    await this.#tiebreaker?.open();
+    cleanup.add(() => this.#cluster.tiebreaker?.stop());
+    await this.#cluster.tiebreaker?.open();
     cleanup.add(() => this.#socket.close());
     await this.#socket.bind();
     cleanup.add(() => this.#peers.stop());
     cleanup.add(() => this.#listener.close());
     cleanup.add(() => snapshots.stop());
-    cleanup.add(() => this.#comparison.stop());
-    cleanup.add(() => this.#versions.stop());
-    cleanup.add(() => application.end());
+    cleanup.add(() => this.#app.stop());
     await this.#backup.open();
     cleanup.add(() => this.#backup_sync?.stop());
     cleanup.add(() => this.#backup.stop());
@@ -265,7 +240,7 @@ export class Node implements StatusSource {
     const { http_connections: max_connections, warning } = shareDescriptors(options);
     if (warning !== undefined) log('warn', 'few-descriptors', warning);
     await this.#listener.listen();
-    this.#members.reserveSlots();
+    this.#cluster.members.reserveSlots();
     if (options.listen !== undefined) await saveListenAddress(disk, options.data_dir, options.listen);
     const http = await openHttp({
       options,
@@ -298,18 +273,7 @@ export class Node implements StatusSource {
       allKnow: (format) => this.#peers.whyNotAll(format) === undefined,
       newestOf: (member) => this.#peers.peerState(member).saved,
     });
-    const openForPeer = limitSnapshotTransfers((...wanted) => snapshots.openForPeer(...wanted));
-    application.attach(
-      {
-        ...logSource(state, journal, openForPeer),
-        time: this.#scheduler.time,
-        firstIntact: () => snapshots.first_intact,
-      },
-      this.#driver,
-      () => (isBehind(state) ? target(state) : state.learner.committed),
-      state.learner,
-      () => state.proposer.term?.next ?? state.acceptor.length,
-    );
+    this.#app.attach(limitSnapshotTransfers((...wanted) => snapshots.openForPeer(...wanted)));
   }
 
   /** Starts participating in the cluster. */
@@ -317,14 +281,11 @@ export class Node implements StatusSource {
     this.#has_started = true;
     this.#peers.start();
     this.#driver.dispatch({ type: 'start' });
-    this.#driver.dispatch({ type: 'app-version', version: this.#recovered.application.version });
-    this.#recovered.application.start();
+    this.#app.start();
     void this.#recovered.snapshots.attachments.verify();
-    this.#comparison.start();
-    this.#versions.start();
     this.#backup.start();
     this.#monitor.start();
-    this.#tiebreaker?.start();
+    this.#cluster.tiebreaker?.start();
     this.#stopMaintenance = atEveryTick(MAINTENANCE_MS, () => this.#maintain());
   }
 
@@ -338,19 +299,23 @@ export class Node implements StatusSource {
 
   /** See `Versions.closes`. */
   get closes(): boolean {
-    return this.#versions.closes;
+    return this.#app.versions.closes;
   }
 
   /** See `leave`. `hasEnded` reports whether the node has failed in the meantime. */
   leave(request: StopRequest, hasEnded: () => boolean): Promise<void> {
     const { state, application, programs } = this.#recovered;
-    const parts = { versions: this.#versions, backup: this.#backup, tiebreaker: this.#tiebreaker };
+    const parts = {
+      versions: this.#app.versions,
+      backup: this.#backup,
+      tiebreaker: this.#cluster.tiebreaker,
+    };
     return leave({ state, application, hasEnded, makes_calls: programs.size > 0, ...parts }, request);
   }
 
   /** Cancels all waits for membership changes. */
   endChanges(): void {
-    this.#members.stop();
+    this.#cluster.members.stop();
   }
 
   /** Fails all pending client requests, then halts. */
@@ -365,8 +330,8 @@ export class Node implements StatusSource {
   /** Stops processing events and sending messages. */
   halt(): void {
     this.#stopMaintenance?.();
-    this.#tiebreaker?.stop();
-    this.#scheduler.stop();
+    this.#cluster.tiebreaker?.stop();
+    this.#app.scheduler.stop();
     this.#driver.stop();
   }
 
@@ -388,12 +353,10 @@ export class Node implements StatusSource {
       },
       onGreeting: (from, greeting) => {
         this.#peers.greeted(from, greeting);
-        if (this.#peers.refusal(from) === undefined) this.#scheduler.time.onGreeting(from, greeting);
-        this.#members.onGreeting(from);
-        this.#tiebreaker?.poll();
+        this.#cluster.onGreeting(from);
         if (this.#peers.refusal(from) === undefined) this.#backup.greeted(from, greeting);
         this.#backup_sync?.poll();
-        this.#versions.onGreeting(from);
+        this.#app.onGreeting(from, greeting);
         this.replication.onReport(from, greeting.keeps);
         if (mayStartFirstElection(state, (peer) => this.#peers.isConnected(peer))) this.#driver.campaignNow();
       },
@@ -441,24 +404,23 @@ export class Node implements StatusSource {
       here: security.here,
       trust: security.trust,
       lookup: options.lookup,
-      onMoved: () => this.#members.reserveSlots(),
+      onMoved: () => this.#cluster.members.reserveSlots(),
       conditions: () => this.#conditions,
-      ineligible: () => this.#members.handover.ineligible,
+      ineligible: () => this.#cluster.members.handover.ineligible,
       appCondition: () =>
         application.divergence_condition ??
         missingApplication(state, application.summary, (peer) => this.#peers.peerState(peer)),
       application: () => ({
         keeps: this.replication.own,
-        ...this.#versions.app_report,
-        ...this.#scheduler.time.greeting,
+        ...this.#app.report,
         ...this.#backup.greeting,
         ...(state.config.is_witness === true && { witness: true }),
-        ...(this.#tiebreaker && { tiebreaker: this.#tiebreaker.report }),
+        ...(this.#cluster.tiebreaker && { tiebreaker: this.#cluster.tiebreaker.report }),
       }),
       probeTunnel: (peer, onSuccess) => this.replication.probeTunnel(peer, onSuccess),
       proxyWait_ms: () => this.replication.proxy_wait_ms,
       takeClientTransfer_ms: () => this.#listener.takeLongestTransfer_ms(),
-      whyNoFailover: () => pairText(this.#tiebreaker?.status, 'waiting'),
+      whyNoFailover: () => pairText(this.#cluster.tiebreaker?.status, 'waiting'),
       onBlocked: (not_ready) => this.#driver.dispatch({ type: 'not-ready', not_ready }),
       onOlder: (members) => this.#driver.dispatch({ type: 'older', members }),
       onOutdated: (peer, committed) => this.#driver.dispatch({ type: 'outdated', peer, committed }),
@@ -486,12 +448,11 @@ export class Node implements StatusSource {
 
   #newBackup(): NodeBackup {
     const { state, journal, clock } = this.#recovered;
-    const { time } = this.#scheduler;
     return new NodeBackup({
       ...this.#recovered,
       entries: logSource(state, journal),
       dispatch: (event) => this.#driver.dispatch(event),
-      time_ms: () => time.clock.agreed_ms ?? Date.now(),
+      time_ms: () => this.#app.scheduler.time.clock.agreed_ms ?? Date.now(),
       now_ms: clock.now_ms,
     });
   }
@@ -508,9 +469,9 @@ export class Node implements StatusSource {
       whyNotReady: () => this.#not_ready,
       here: security.here,
       peers: this.#peers,
-      list: () => this.#members.list(),
+      list: () => this.#cluster.members.list(),
       kept: () => this.replication.report,
-      alarmDelay: () => this.#scheduler.due.delay,
+      alarmDelay: () => this.#app.scheduler.due.delay,
     });
   }
 
@@ -527,8 +488,11 @@ export class Node implements StatusSource {
       ports: nodePorts({ state, here: security.here, clock, socket: this.#socket, peers: this.#peers }),
       watch: this.#monitor.stopwatch,
       replies: this.#backup_sync,
-      read_guard: this.#read_guard,
-      ahead: (message) => this.#backup.ahead(message, this.#scheduler.time.ahead(message)),
+      read_guard: {
+        mayRequest: (leader) => this.#app.read_guard.mayRequest(leader),
+        mayReuse: () => this.#app.read_guard.mayReuse(),
+      },
+      ahead: (message) => this.#backup.ahead(message, this.#app.scheduler.time.ahead(message)),
       step: recorder && ((event) => recorder.step(event)),
       log,
       limited_log: limitedLog(log, clock.now_ms),
@@ -541,28 +505,23 @@ export class Node implements StatusSource {
     const { options, identity, state, application, snapshots, log } = this.#recovered;
     return {
       onTermStart: () => {
-        this.#recovered.unanswered_index.lead();
-        application.lead();
-        this.#tiebreaker?.poll();
+        this.#app.lead();
+        this.#cluster.lead();
       },
       onStepDown: (reason) => {
-        const level = this.#members.handover.is_in_progress || application.is_standby ? 'info' : 'warn';
+        const level =
+          this.#cluster.members.handover.is_in_progress || application.is_standby ? 'info' : 'warn';
         log(level, 'abdicated', `stepped down as leader: ${stepDownText(reason)}`);
         this.#monitor.steppedDown(reason);
-        this.#recovered.unanswered_index.follow();
-        application.follow();
+        this.#app.follow();
       },
       onFollow: (leader) => this.#onFollow(leader),
-      onFinished: () => this.#versions.finished(),
-      onHandedOver: (leader) => this.#members.handover.over(leader),
-      onMembers: () => {
-        this.#members.follow();
-        this.#tiebreaker?.poll();
-      },
+      onFinished: () => this.#app.versions.finished(),
+      onHandedOver: (leader) => this.#cluster.members.handover.over(leader),
+      onMembers: () => this.#cluster.onMembers(),
       onRemoved: () => this.#callbacks.onRemoved(removalOf(state, identity, options)),
       onCommitted: (committed) => {
-        application.wake();
-        this.#versions.committed();
+        this.#app.wake();
         this.#backup.committed();
         this.#backup_sync?.poll();
         snapshots.poll();
@@ -573,9 +532,7 @@ export class Node implements StatusSource {
       onRead: (index, reads) => application.read(index, reads),
       onHandled: () => {
         this.#watches.poll();
-        this.#recovered.unanswered_index.handled();
-        this.#responses.soon();
-        this.#scheduler.poll();
+        this.#app.handled();
         this.#listener.wake();
       },
       onFatal: (error) => this.#fail(error),
@@ -610,103 +567,59 @@ export class Node implements StatusSource {
     });
   }
 
-  #newMembers(): Members {
+  #newClusterComponents(): ClusterComponents {
     const { identity, state, log } = this.#recovered;
-    return new Members({
+    return new ClusterComponents({
       state,
+      log,
+      randomHex,
+      time: SYSTEM_TIME,
       journal: identity.journal,
       peers: this.#peers,
       driver: this.#driver,
-      log,
+      app: () => this.#app,
+      tiebreaker: this.#tiebreakerParts(),
       reserve: (hosts, slots) => this.#listener.reserve(hosts, slots),
       notifyClients: () => {
         this.#driver.notifyMembers();
         this.#watches.notifyMembers();
       },
       conditions: () => this.#conditions,
-      drainCalls: (onDrained) => this.#scheduler.calls.drain(onDrained),
-      scanSuccessors: () => this.#versions.successor_scan.complete(),
-      clockAhead_ms: (member) => this.#scheduler.time.ahead_ms(member),
-      pair: () => this.#tiebreaker?.status,
-      whyNotReadmit: (member) => this.#tiebreaker?.whyNotReadmit(member),
     });
   }
 
-  #newTiebreaker(): Tiebreaker | undefined {
-    const { options, identity, state, application, log } = this.#recovered;
+  #tiebreakerParts(): TiebreakerParts | undefined {
+    const { options } = this.#recovered;
     if (options.tiebreaker === undefined) return undefined;
-    return new Tiebreaker({
-      state,
+    return {
       store: openTiebreakerStore(options.tiebreaker, options.backup?.url),
       readmit_ms: options.readmit_ms,
-      journal: identity.journal,
-      peers: this.#peers,
-      dispatch: (event) => this.#driver.dispatch(event),
-      // The comparison of responses needs a leader, so it cannot be a condition here.
-      isFit: () =>
-        this.replication.own?.is_failing !== true &&
-        !lacksApplication(state, application.summary) &&
-        (this.#versions.app_report.standby !== undefined ||
-          replacementCondition(application, true) === undefined),
+      isProgramFailing: () => this.replication.own?.is_failing === true,
       isSlow: () => this.#pace.is_in_doubt,
       sharedFlush_ms: () => this.#peers.flush_ms(1),
       isRetained: (member) => this.replication.isRetained(member),
       backup: () => backupCopyText(this.#backup.status, this.#backup.is_sync),
       syncProblem: () => this.#backup.sync_problem,
       findSuccessor: successorSearchOf(this.#recovered),
-      command: this.#peers.command,
-      randomHex,
-      after: afterTimeout,
-      now_ms: () => performance.now(),
-      time_ms: Date.now,
-      log,
-    });
-  }
-
-  #newComparison(): Comparison {
-    const { state, application, record, snapshots, security } = this.#recovered;
-    return new Comparison({
-      state,
-      here: security.here,
-      app: application,
-      check: application.answers,
-      record,
-      query: queryDigests,
-      recorder: this.#responses,
-      verifies_entries: application.consumer.verifies_entries,
-      newestSnapshotEntry: () => snapshots.newest,
-    });
-  }
-
-  #newVersions(): Versions {
-    const { state, journal, application, snapshots, unanswered_index, security, log } = this.#recovered;
-    const { handover } = this.#members;
-    const explain = async (entry: Entry): Promise<{ asked: string; told: string | undefined }> => {
-      const { leader } = state.election;
-      const peer = leader === undefined ? undefined : peerAddress(state, security.here, leader);
-      const sent = peer && (await queryResponse(security.here, peer, entry));
-      return { asked: textOf((await journal.read(entry)).decree.value), told: sent };
     };
-    return new Versions({
-      state,
-      application,
-      snapshots,
+  }
+
+  #newAppComponents(): AppComponents {
+    const { members, hasTiebreaker } = this.#cluster;
+    const neighbours = {
+      driver: this.#driver,
       peers: this.#peers,
-      handover,
-      unanswered_index,
-      read_guard: this.#read_guard,
-      pollTime: () => this.#scheduler.time.poll(),
-      explain,
-      hasTiebreaker: () => this.#tiebreaker?.report.problem === '',
-      fetchDigests: (member, end) => this.#comparison.fetchDigests(member, end),
+      handover: members.handover,
+      hasTiebreaker,
+    };
+    return new AppComponents(this.#recovered, neighbours, {
+      time: SYSTEM_TIME,
+      randomHex,
+      here: this.#recovered.security.here,
+      queries: { queryDigests, queryResponse, hasAnswered },
+      runCall: undefined,
       // The application writes a snapshot, and this process verifies and flushes it.
       watchProgress: () => watchActivity(process.pid),
-      driver: this.#driver,
-      log,
-      randomHex,
-      after: afterTimeout,
-      atNextTick,
-      now_ms: () => performance.now(),
     });
   }
 
@@ -720,7 +633,7 @@ export class Node implements StatusSource {
       state,
       driver: this.#driver,
       peers: this.#peers,
-      handover: this.#members.handover,
+      handover: this.#cluster.members.handover,
       attachments: this.#recovered.snapshots.attachments,
       journal: identity.journal,
       applied: () => {
@@ -737,30 +650,6 @@ export class Node implements StatusSource {
     });
   }
 
-  /** Implements the operator commands `rewrite` and `skip`. */
-  #newDecisions(): EntryDecisions {
-    const { state, application, record: sent_responses, security } = this.#recovered;
-    const hasProcessed = async (member: AgentIndex, entry: Entry): Promise<boolean | undefined> => {
-      const peer = peerAddress(state, security.here, member);
-      return peer && hasAnswered(security.here, peer, entry);
-    };
-    const skips = new Skips({
-      state,
-      application,
-      sent_responses,
-      hasProcessed,
-      peers: this.#peers,
-      driver: this.#driver,
-      randomHex,
-      after: afterTimeout,
-      now_ms: () => performance.now(),
-    });
-    return {
-      rewrite: (entry) => this.#versions.rewrite(entry),
-      skip: (entry) => skips.skip(entry),
-    };
-  }
-
   #newListener(): ClientListener {
     const { options, identity, state, application, record: sent_responses, security, log } = this.#recovered;
     return newClientPort({
@@ -773,8 +662,11 @@ export class Node implements StatusSource {
       driver: this.#driver,
       watches: this.#watches,
       attachments: new AttachmentServer((name) => this.#recovered.snapshots.attachments.pieces(name)),
-      members: this.#members,
-      decisions: this.#newDecisions(),
+      members: this.#cluster.members,
+      decisions: {
+        rewrite: (entry) => this.#app.versions.rewrite(entry),
+        skip: (entry) => this.#app.skips.skip(entry),
+      },
       peers: this.#peers,
       socket: this.#socket,
       replication: this.replication,
@@ -783,7 +675,7 @@ export class Node implements StatusSource {
       limits: shareDescriptors(options).listener,
       self: nameOf(identity.agents, state.config.self),
       refused: this.#refused,
-      whyFull: () => this.#scheduler.why_full,
+      whyFull: () => this.#app.scheduler.why_full,
       report: () => this.#monitor.report,
       onDone: (client) => this.#callbacks.onDone(client),
     });
@@ -796,7 +688,7 @@ export class Node implements StatusSource {
     const is_self = leader === state.config.self;
     this.#monitor.follow(leader);
     this.replication.onLeader();
-    this.#versions.onLeader();
+    this.#app.versions.onLeader();
     if (!is_self) {
       log('info', 'follow', name === undefined ? 'no leader is known' : `following leader ${name}`);
     }

@@ -1,6 +1,7 @@
 import { Ticks } from '../../src/common/ticks.js';
 import type { After } from '../../src/common/platform.js';
 import { Schedule } from '../system/simulator/world/schedule.js';
+import type { Time } from '../../src/common/time.js';
 
 /** Timers and ticks in virtual time. */
 export class VirtualTicks {
@@ -27,6 +28,14 @@ export class VirtualTicks {
   };
 
   readonly ticks = new Ticks({ now_ms: () => this.now_ms, after: this.after });
+
+  /** The wall clock equals the monotonic one. */
+  readonly time: Time = {
+    now_ms: () => this.now_ms,
+    wall_ms: () => this.now_ms,
+    after: this.after,
+    atNextTick: this.ticks.next,
+  };
 
   runUntil(end_ms: number): void {
     while (this.#schedule.step(end_ms));

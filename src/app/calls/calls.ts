@@ -76,7 +76,7 @@ export interface CallsOptions {
   readonly after: After;
   readonly log: Log;
   /** Replaces processes and connections in tests. */
-  readonly run?: (target: CallTarget, options: AttemptOptions) => RunningAttempt;
+  readonly run?: ((target: CallTarget, options: AttemptOptions) => RunningAttempt) | undefined;
 }
 
 /** Summary of the pending calls with one name. */

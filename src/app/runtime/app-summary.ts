@@ -5,6 +5,7 @@ import type { LogReaders } from '../stream/app-readers.js';
 import type { Comparisons } from './divergence/standby.js';
 import { suggesting, type Condition } from '../../cluster/conditions/condition.js';
 import type { Consumer } from '../../options/consumer.js';
+import type { AgentState } from '../../core/state/state.js';
 
 /**
  * The state of a node's application: none, one that connected on its own, or the process started by `--app`.
@@ -215,4 +216,17 @@ export function failureOf(local: Pick<LocalApp, 'summary' | 'consumer'>): string
   return state === 'restarting' || (is_down && app.has_failed === true)
     ? `${local.consumer.subject} ${last_end}`
     : undefined;
+}
+
+/**
+ * Whether the log has an active application version, and this node has neither `--app` nor a connected
+ * application.
+ */
+export function lacksApplication({ config, learner }: AgentState, app: AppSummary): boolean {
+  return (
+    !config.has_app &&
+    config.is_witness !== true &&
+    learner.active_version !== undefined &&
+    app.state === 'none'
+  );
 }

@@ -14,10 +14,8 @@ export const FINAL_SNAPSHOT_MS = 30_000;
 const STALL_MS = 4_500;
 
 export interface FinalSnapshotOptions {
-  /**
-   * Returns a function that reports whether there was progress since its last call. By default there is none.
-   */
-  readonly watchProgress?: () => () => boolean;
+  /** Returns a function that reports whether there was progress since its last call. */
+  readonly watchProgress: () => () => boolean;
   readonly after: After;
   readonly now_ms: () => number;
   readonly log: Log;
@@ -33,11 +31,11 @@ export function awaitSnapshot(
   until_ms: number,
   { watchProgress, after, now_ms, log }: FinalSnapshotOptions,
 ): Promise<boolean> {
-  const hasProgressed = watchProgress?.();
+  const hasProgressed = watchProgress();
   return new Promise((resolve) => {
     const schedule = (): (() => void) => after(Math.max(0, Math.min(STALL_MS, until_ms - now_ms())), check);
     const check = (): void => {
-      if (now_ms() >= until_ms || hasProgressed?.() !== true) return resolve(false);
+      if (now_ms() >= until_ms || !hasProgressed()) return resolve(false);
       const left_s = Math.ceil((until_ms - now_ms()) / 1000);
       log('info', 'snapshot-wait', `waiting up to ${left_s} s for the final snapshot`);
       cancel = schedule();

@@ -103,15 +103,15 @@ export interface VersionsOptions extends Omit<UpgradeRunnerOptions, 'view' | 'co
   readonly handover: UpgradeRunnerOptions['handover'] &
     Pick<Handover, 'is_in_progress' | 'isEligible' | 'announceStop'>;
   /** Whether a tiebreaker lets one of two voters continue alone. */
-  readonly hasTiebreaker?: () => boolean;
+  readonly hasTiebreaker: () => boolean;
   readonly unanswered_index: UnansweredIndex;
   readonly read_guard: Pick<ReadGuard, 'onReport' | 'poll'>;
   /** Fetches the request at an entry and the response that clients received. */
   readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
   /** Lets the leader log the first time entry. A standby waits for it, but causes no event that would. */
   readonly pollTime: () => void;
-  /** The timer of the periodic poll. Defaults to `after`. */
-  readonly atNextTick?: After;
+  /** The timer of the periodic poll. */
+  readonly atNextTick: After;
 }
 
 export class Versions {
@@ -158,7 +158,7 @@ export class Versions {
   }
 
   start(): void {
-    const { state, application, after, atNextTick = after } = this.#options;
+    const { state, application, atNextTick } = this.#options;
     const { phase, stop } = this.#runner.state;
     const is_soon = phase.purpose === 'cutover' || stop !== undefined || this.#next !== undefined;
     const is_steady = runsActiveVersion(state) && !application.is_standby && phase.name === 'serving';
@@ -205,7 +205,7 @@ export class Versions {
     return {
       self: config.self,
       voters,
-      needed_voters: voters.length === 2 && hasTiebreaker?.() === true ? 1 : quorumSize(voters.length),
+      needed_voters: voters.length === 2 && hasTiebreaker() ? 1 : quorumSize(voters.length),
       leader: knownLeader(state),
       leader_timeout_ms: config.leader_timeout_ms,
       request_timeout_ms: config.request_timeout_ms,

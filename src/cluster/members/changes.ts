@@ -63,7 +63,7 @@ export interface MembershipChangesOptions {
    */
   readonly handOver: () => Promise<boolean>;
   /** Why a demoted member is not promoted yet; undefined if it may be. */
-  readonly whyNotReadmit?: ((member: Member) => string | undefined) | undefined;
+  readonly whyNotReadmit: (member: Member) => string | undefined;
   /** Returns `bytes` random bytes in hexadecimal. */
   readonly randomHex: (bytes: number) => string;
   readonly after: After;
@@ -133,7 +133,7 @@ export class MembershipChanges {
       answers,
       is_unreachable: !is_present,
       is_witness: witness === true,
-      on_hold: ineligible?.code === 'disk-full' ? ineligible.text : this.#options.whyNotReadmit?.(member),
+      on_hold: ineligible?.code === 'disk-full' ? ineligible.text : this.#options.whyNotReadmit(member),
       journal: peers.journalOf(index),
       too_old: answers ? this.#whyIncompatible(index) : undefined,
     };

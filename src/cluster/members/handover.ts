@@ -40,9 +40,9 @@ export interface HandoverOptions {
    * `Calls.drain`: a planned transfer waits for the running outbound calls. Its result ends the wait and
    * resumes them.
    */
-  readonly drainCalls?: ((onDrained: () => void) => () => void) | undefined;
+  readonly drainCalls: (onDrained: () => void) => () => void;
   /** `SuccessorScan.complete`: a requested transfer waits until the followers' versions are current. */
-  readonly scanSuccessors?: (() => Promise<unknown> | undefined) | undefined;
+  readonly scanSuccessors: () => Promise<unknown> | undefined;
 }
 
 /** The new leader, or the reason why the transfer failed. */
@@ -110,7 +110,7 @@ export class Handover {
   async transfer(to: AgentIndex | undefined): Promise<Outcome> {
     const { self, leader_timeout_ms } = this.#options.state.config;
     if (to === self) return { ok: true, leader: self };
-    const scanning = this.#options.scanSuccessors?.();
+    const scanning = this.#options.scanSuccessors();
     if (scanning !== undefined) await scanning;
     if (this.is_in_progress) {
       return refused('a leadership transfer is already in progress; try again when it has finished');
@@ -138,7 +138,7 @@ export class Handover {
 
   /** Prepares any planned change of leader; see `HandoverOptions.drainCalls`. */
   drainCalls(onDrained: () => void): () => void {
-    return (this.#options.drainCalls ?? drainNothing)(onDrained);
+    return this.#options.drainCalls(onDrained);
   }
 
   /** Called when the core has finished the transfer. */
@@ -168,10 +168,7 @@ export class Handover {
     this.#attempt?.end(undefined);
   }
 
-  #handOver(
-    to: AgentIndex,
-    drain = this.#options.drainCalls ?? drainNothing,
-  ): Promise<AgentIndex | undefined> {
+  #handOver(to: AgentIndex, drain = this.#options.drainCalls): Promise<AgentIndex | undefined> {
     const { driver, after, state } = this.#options;
     // Three steps take up to one leader timeout each: draining requests, the successor's election and its
     // announcement.

@@ -11,26 +11,34 @@ import { PendingAddressChanges } from './pending-address-changes.js';
 import type { Peers } from './peers.js';
 import { votersOf } from './plan.js';
 import { list } from '../../common/english-list.js';
-import { afterTimeout, randomHex } from '../../common/platform.js';
+import type { Time } from '../../common/time.js';
+
+/** The part of `Peers` that decides on membership changes and leadership transfers, or appears in the list. */
+export type MemberPeers = HandoverOptions['peers'] &
+  MembershipChangesOptions['peers'] &
+  Pick<Peers, 'command' | 'follow' | 'hosts' | 'foreign_nodes' | 'version' | 'standby' | 'keeps'> &
+  Pick<Peers, 'unanswered' | 'broken_links' | 'slow_members' | 'delayed_members'>;
 
 export interface MembersOptions {
   readonly state: AgentState;
   /** The ID of this node's journal. */
   readonly journal: string;
-  readonly peers: Peers;
-  readonly driver: Driver;
+  readonly peers: MemberPeers;
+  readonly driver: Pick<Driver, 'dispatch'>;
   /** Reserves connection slots for the given hosts. */
   readonly reserve: ClientListener['reserve'];
   readonly conditions: HandoverOptions['conditions'];
   /** Offset of a member's clock from the cluster time; undefined if unknown or if the time is not in use. */
-  readonly clockAhead_ms: MemberListExtras['clockAhead_ms'];
-  readonly drainCalls?: HandoverOptions['drainCalls'];
-  readonly scanSuccessors?: HandoverOptions['scanSuccessors'];
+  readonly clockAhead_ms: (member: AgentIndex) => number | undefined;
+  readonly drainCalls: HandoverOptions['drainCalls'];
+  readonly scanSuccessors: HandoverOptions['scanSuccessors'];
   /** The state of the tiebreaker, if it is in use. */
-  readonly pair?: () => PairStatus | undefined;
-  readonly whyNotReadmit?: MembershipChangesOptions['whyNotReadmit'];
+  readonly pair: () => PairStatus | undefined;
+  readonly whyNotReadmit: MembershipChangesOptions['whyNotReadmit'];
   /** Sends the current member addresses to clients. */
   readonly notifyClients: () => void;
+  readonly time: Time;
+  readonly randomHex: (bytes: number) => string;
   readonly log: Log;
 }
 
@@ -47,7 +55,8 @@ export class Members {
   #addresses: string | undefined;
 
   constructor(private readonly options: MembersOptions) {
-    const { state, journal, peers, driver, conditions } = options;
+    const { state, journal, peers, driver, conditions, randomHex } = options;
+    const { after, now_ms } = options.time;
     this.handover = new Handover({
       state,
       peers,
@@ -55,14 +64,12 @@ export class Members {
       conditions,
       drainCalls: options.drainCalls,
       scanSuccessors: options.scanSuccessors,
-      after: afterTimeout,
-      now_ms: () => performance.now(),
+      after,
+      now_ms,
     });
     this.#members_json = JSON.stringify(state.learner.membership.members);
     this.#addresses = newAddresses(state.learner.membership, state.config.agents);
-    this.#address_changes = new PendingAddressChanges(state.config.self, state.learner.membership, () =>
-      performance.now(),
-    );
+    this.#address_changes = new PendingAddressChanges(state.config.self, state.learner.membership, now_ms);
     this.changes = new MembershipChanges({
       state,
       journal,
@@ -72,8 +79,8 @@ export class Members {
       whyNotReadmit: options.whyNotReadmit,
       handOver: async () => !this.handover.is_in_progress && (await this.handover.transfer(undefined)).ok,
       randomHex,
-      after: afterTimeout,
-      now_ms: () => performance.now(),
+      after,
+      now_ms,
     });
   }
 
@@ -88,7 +95,7 @@ export class Members {
     const { foreign_nodes, version, standby, keeps, unanswered } = peers;
     const around: MemberListExtras = {
       ...change,
-      pair: this.options.pair?.(),
+      pair: this.options.pair(),
       broken_links: peers.broken_links,
       slow_members: peers.slow_members,
       delayed_members: peers.delayed_members,

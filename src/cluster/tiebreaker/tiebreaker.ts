@@ -74,20 +74,20 @@ export interface TiebreakerOptions {
   /** Whether this node's application or replica could serve clients. */
   readonly isFit: () => boolean;
   /** Whether its latest writes were slow. */
-  readonly isSlow?: () => boolean;
+  readonly isSlow: () => boolean;
   /** The time of a flush on the faster of the two voters; 0 if its disk is fast. */
-  readonly sharedFlush_ms?: () => number;
+  readonly sharedFlush_ms: () => number;
   /**
    * Whether a member is the primary of the managed program, and must not be replaced yet. Its demotion would
    * do that.
    */
-  readonly isRetained?: (member: number) => boolean;
+  readonly isRetained: (member: number) => boolean;
   /** See `PairInputs.backup`. */
   readonly backup: () => string;
   /** See `PairInputs.sync_problem`. */
-  readonly syncProblem?: () => string | undefined;
+  readonly syncProblem: () => string | undefined;
   /** Undefined if the node has no continuous backup. */
-  readonly findSuccessor?: FindSuccessor | undefined;
+  readonly findSuccessor: FindSuccessor | undefined;
   readonly command: CommandLine;
   readonly randomHex: (bytes: number) => string;
   readonly after: After;
@@ -220,7 +220,7 @@ export class Tiebreaker {
       is_peer_current:
         this.#applied.no === this.#membership.no && (peer.committed ?? 0) >= this.#applied.committed,
       backup: backup(),
-      sync_problem: this.#options.syncProblem?.(),
+      sync_problem: this.#options.syncProblem(),
       successor: this.#watch.successor,
       command,
     });
@@ -324,8 +324,8 @@ export class Tiebreaker {
   #tick(): void {
     const { state, peers, sharedFlush_ms, isRetained, now_ms, log } = this.#options;
     const other = this.#other;
-    const is_peer_retained = other !== undefined && isRetained?.(other.id) === true;
-    this.#detector.tick(this.#peer, { flush_ms: sharedFlush_ms?.(), is_peer_retained });
+    const is_peer_retained = other !== undefined && isRetained(other.id);
+    this.#detector.tick(this.#peer, { flush_ms: sharedFlush_ms(), is_peer_retained });
     const other_of_pair = this.#other_of_pair;
     this.#watch.tick(other_of_pair !== undefined && !peers.peerState(indexOf(other_of_pair)).is_present);
     const demoted = this.#membership.members.find(({ demoted_ms }) => demoted_ms !== undefined);
@@ -402,7 +402,7 @@ export class Tiebreaker {
       other.leaving !== undefined || this.#membership.members.some(({ leaving }) => leaving === true);
     if (is_leaving || isContested(peer)) return undefined;
     // The leadership moves to the primary, which then renews the claim without a restart of the program.
-    if (this.#options.isRetained?.(other.id) === true) return undefined;
+    if (this.#options.isRetained(other.id)) return undefined;
     if (this.#isSpent(peer)) return 'the claim must be renewed';
     return this.#new_marker === undefined ? undefined : 'the tiebreaker is being replaced';
   }
@@ -452,7 +452,7 @@ export class Tiebreaker {
     if (this.#watch.successor !== undefined) return false;
     // Once the claim is taken, the peer cannot continue alone, so waiting for it would only prolong the
     // outage.
-    return !state.catchup.installs && (this.#findings.outcome === 'won' || isRetained?.(peer) !== true);
+    return !state.catchup.installs && (this.#findings.outcome === 'won' || !isRetained(peer));
   }
 
   #claim(): void {
@@ -461,7 +461,7 @@ export class Tiebreaker {
     const findings = this.#findings;
     const target = this.#target;
     const peer = this.#peer;
-    if (target === undefined || peer === undefined || !this.#detector.isDue(peer, isFit(), isSlow?.())) {
+    if (target === undefined || peer === undefined || !this.#detector.isDue(peer, isFit(), isSlow())) {
       return;
     }
     if (!this.#mayClaim(target)) return;

@@ -13,7 +13,12 @@ import { hasReadyApp, knownLeader } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
 import { runsActiveVersion } from '../../core/state/versions.js';
 import { memberAt } from '../../core/types/membership.js';
-import { replacementCondition, type AppSummary, type LocalApp } from '../../app/runtime/app-summary.js';
+import {
+  lacksApplication,
+  replacementCondition,
+  type AppSummary,
+  type LocalApp,
+} from '../../app/runtime/app-summary.js';
 import {
   blocking,
   isExclusion,
@@ -171,19 +176,6 @@ const PUBLIC_CODES: ReadonlySet<ConditionCode> = new Set([
 /** Returns the text that a node with a key shows to an unauthenticated client. */
 export function publicText({ code, text }: Condition): string {
   return PUBLIC_CODES.has(code) ? text : 'the reason requires a token: "paxosd status --as FILE"';
-}
-
-/**
- * Whether the log has an active application version, and this node has neither `--app` nor a connected
- * application.
- */
-export function lacksApplication({ config, learner }: AgentState, app: AppSummary): boolean {
-  return (
-    !config.has_app &&
-    config.is_witness !== true &&
-    learner.active_version !== undefined &&
-    app.state === 'none'
-  );
 }
 
 /** A node without the cluster's application must not lead while a voter that has it is reachable. */

@@ -35,6 +35,7 @@ class Harness {
     this.#one.step({ type: 'app-version', version: 'old' }).lead();
     const { state } = this.#one;
     this.#runner = new UpgradeRunner({
+      watchProgress: () => () => false,
       state,
       view: () => this.#view,
       driver: { dispatch: (event) => this.#dispatch(event) },

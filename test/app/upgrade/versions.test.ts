@@ -11,6 +11,7 @@ import { digestOf } from '../../../src/app/runtime/divergence/digests.js';
 import { OneAgent } from '../../support/one-agent.js';
 import { conditionsOf, whyNotReady } from '../../../src/server/monitoring/conditions.js';
 import { APPLICATION } from '../../../src/options/consumer.js';
+import { VirtualTicks } from '../../support/virtual-ticks.js';
 
 const CONNECTED = { state: 'connected', next: 1, done: 1, unanswered: 0, hanging_entry: null } as const;
 
@@ -103,7 +104,10 @@ class Harness {
       pollTime: () => undefined,
       driver: { dispatch: (event) => one.step(event) },
       randomHex: () => '00',
-      after: (_ms, run) => {
+      hasTiebreaker: () => false,
+      watchProgress: () => () => false,
+      after: new VirtualTicks().after,
+      atNextTick: (_ms, run) => {
         poll = run;
         return () => undefined;
       },

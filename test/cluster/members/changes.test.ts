@@ -24,6 +24,7 @@ function changesOf(
   now_ms = (): number => 0,
 ): MembershipChanges {
   return new MembershipChanges({
+    whyNotReadmit: () => undefined,
     state,
     journal: 'j0',
     peers: {

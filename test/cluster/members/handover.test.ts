@@ -3,6 +3,7 @@ import { agentIndex, entry } from '../../../src/core/types/ids.js';
 import { Handover } from '../../../src/cluster/members/handover.js';
 import { OneAgent } from '../../support/one-agent.js';
 import { readCondition } from '../../../src/cluster/conditions/peer-condition.js';
+import { NO_APPLICATION } from '../../support/no-application.js';
 
 describe('a leader whose application cannot respond', () => {
   /** Returns the successors named after `ms`, given the reason that each peer reports for being ineligible. */
@@ -15,6 +16,7 @@ describe('a leader whose application cannot respond', () => {
     let now_ms = 0;
     const { state } = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead();
     const handover = new Handover({
+      ...NO_APPLICATION,
       state,
       peers: {
         peerState: (peer) => ({
@@ -68,6 +70,7 @@ describe('a planned leadership transfer', () => {
         release: '0.7.0',
       };
       const handover: Handover = new Handover({
+        ...NO_APPLICATION,
         state,
         peers: {
           peerState: (peer) => ({ ...eligible, idle_ms: peer, version: versions[peer - 1] }),
@@ -97,6 +100,7 @@ describe('a planned leadership transfer', () => {
     const { state } = new OneAgent(0, 3).lead();
     const peer = { refusal: undefined, is_present: true, idle_ms: 0, behind: 0, release: '0.3.0' };
     const handover = new Handover({
+      ...NO_APPLICATION,
       state,
       peers: {
         peerState: () => ({ ...peer, ineligible: undefined, version: undefined }),

@@ -29,6 +29,11 @@ export function armedLeader(peer: PeerState, options: Partial<TiebreakerOptions>
   };
   const world = { peer, now_ms: 0, suspended_ms: 0, timer: { ms: 0, done: (): void => undefined } };
   const tiebreaker = new Tiebreaker({
+    isSlow: () => false,
+    sharedFlush_ms: () => 0,
+    isRetained: () => false,
+    syncProblem: () => undefined,
+    findSuccessor: undefined,
     state,
     store,
     journal: 'journal',

@@ -10,6 +10,7 @@ import { importReworded } from '../../support/reworded.js';
 import * as original from './decisions.js';
 import { heartbeat } from '../../support/make.js';
 import { APPLICATION, REPLICA, type Consumer } from '../../../src/options/consumer.js';
+import { NO_APPLICATION } from '../../support/no-application.js';
 
 type Release = typeof original;
 
@@ -74,6 +75,7 @@ function decideLocally(release: Release, given: Case) {
   const inputs = { app: appOf(release, given), is_compared: true, ...given.inputs };
   const conditions = release.conditionsOf(state, inputs);
   const handover = new release.Handover({
+    ...NO_APPLICATION,
     state,
     conditions: () => conditions,
     peers: { peerState: () => ({ ...PRESENT, is_present: false }), greetAll: () => undefined },

@@ -66,7 +66,7 @@ export class Operator {
     const advised = /paxosd skip (\d+)/.exec(versioned?.condition_inputs.app.condition?.text ?? '')?.[1];
     if (leader === undefined || versioned === undefined || advised === undefined) return;
     world.stir();
-    void versioned.skips.skip(entryOf(Number(advised))).then((outcome) =>
+    void versioned.components.skips.skip(entryOf(Number(advised))).then((outcome) =>
       world.enter(() => {
         world.trace.note('skip', leader.index, advised, JSON.stringify(outcome));
         if (typeof outcome === 'object' && 'entry' in outcome) this.acted_ms = world.schedule.now_ms;

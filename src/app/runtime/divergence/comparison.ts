@@ -22,7 +22,7 @@ import type { ResponseRecorder } from './response-recorder.js';
 import { differenceAt, type ResponseCheck, type Difference } from './response-check.js';
 import { digestsOf, MAX_DIGESTS, readDigests } from './digests.js';
 import { peerAddress } from '../../../cluster/endpoint/listening.js';
-import { atNextTick } from '../../../common/ticks.js';
+import type { Time } from '../../../common/time.js';
 
 /** A node that lags further skips entries, and returns to them if a later response differs. */
 const MAX_LAG_ENTRIES = 16 * MAX_DIGESTS;
@@ -67,7 +67,8 @@ export interface ComparisonOptions {
   /** Returns the entry of the newest snapshot. */
   readonly newestSnapshotEntry: () => Entry;
   /** See `Consumer`. */
-  readonly verifies_entries?: boolean;
+  readonly verifies_entries: boolean;
+  readonly time: Pick<Time, 'atNextTick'>;
   readonly query: typeof queryDigests;
   /** Records the responses while this node leads. */
   readonly recorder: Pick<ResponseRecorder, 'start' | 'stop'>;
@@ -119,13 +120,13 @@ export class Comparison {
 
   #wait(pause_ms: number): void {
     if (this.#stopped) return;
-    this.#cancelWait = atNextTick(pause_ms, () => {
+    this.#cancelWait = this.#options.time.atNextTick(pause_ms, () => {
       void this.poll().then((is_more) => {
         const is_waited_for = this.#suspect !== undefined || (is_more && !this.is_over);
         const { committed } = this.#options.state.learner;
         const is_busy =
           this.is_over &&
-          (this.#options.verifies_entries === true || committed - this.#paused_at > MANY_PER_MS * pause_ms);
+          (this.#options.verifies_entries || committed - this.#paused_at > MANY_PER_MS * pause_ms);
         this.#paused_at = committed;
         this.#wait(is_waited_for ? SEARCH_PAUSE_MS : is_busy ? BUSY_PAUSE_MS : PAUSE_MS);
       });

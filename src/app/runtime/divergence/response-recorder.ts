@@ -2,8 +2,8 @@ import { hasReadVersion } from '../../../core/clients/application.js';
 import type { AgentState } from '../../../core/state/state.js';
 import { entry as entryOf } from '../../../core/types/ids.js';
 import type { ResponseDigests } from '../../../journal/response-digests.js';
-import { type After, afterTimeout } from '../../../common/platform.js';
 import { digestAt } from './digests.js';
+import type { Time } from '../../../common/time.js';
 
 /**
  * Delay before responses are recorded. If the process is killed under load, the digests of this interval are
@@ -41,8 +41,7 @@ export class ResponseRecorder {
       ResponseDigests,
       'get' | 'set' | 'prepare' | 'write' | 'writeNow' | 'close' | 'onChange'
     >,
-    private readonly now_ms = (): number => performance.now(),
-    private readonly after: After = afterTimeout,
+    private readonly time: Pick<Time, 'now_ms' | 'after'>,
   ) {}
 
   start(): void {
@@ -52,7 +51,7 @@ export class ResponseRecorder {
 
   /** Schedules recording and writing. */
   #wake(): void {
-    this.#cancel ??= this.after(RECORD_DELAY_MS, () => {
+    this.#cancel ??= this.time.after(RECORD_DELAY_MS, () => {
       this.recordUpTo(MAX_AT_ONCE);
       void this.record.write();
       this.#cancel = undefined;
@@ -66,7 +65,7 @@ export class ResponseRecorder {
     const { to } = this.state.clients.answers.cache;
     if (leads ? to > this.#next : this.#led) this.#wake();
     if (to <= this.#next || to - this.#next > MAX_SYNC_RESPONSES || !leads) return;
-    const now_ms = this.now_ms();
+    const now_ms = this.time.now_ms();
     if (this.#next_sync_ms > now_ms) return;
     this.#next_sync_ms =
       Math.max(this.#next_sync_ms, now_ms - SYNC_BURST * SYNC_INTERVAL_MS) + SYNC_INTERVAL_MS;

@@ -7,6 +7,7 @@ import { Comparison } from '../../../../src/app/runtime/divergence/comparison.js
 import { digestOf, digestsOf, MAX_DIGESTS } from '../../../../src/app/runtime/divergence/digests.js';
 import { config } from '../../../support/make.js';
 import { MemoryRecord } from '../memory-record.js';
+import { VirtualTicks } from '../../../support/virtual-ticks.js';
 
 /** Returns a node whose application has responded to `count` entries, except where `responseTo` returns undefined. */
 function nodeWithResponses(
@@ -48,6 +49,8 @@ class Fixture {
   ) {
     own.election.leader = agentIndex(1);
     this.comparison = new Comparison({
+      verifies_entries: false,
+      time: new VirtualTicks().time,
       ...{ state: own, app: this.app, check: this.check, record: this.record },
       recorder: { start: () => undefined, stop: () => Promise.resolve() },
       here: { address: '127.0.0.1', port: '7001' },

@@ -26,7 +26,7 @@ function leader() {
     timers.push(act);
     return () => undefined;
   };
-  const recorder = new ResponseRecorder(one.state, record, () => clock.now_ms, after);
+  const recorder = new ResponseRecorder(one.state, record, { now_ms: () => clock.now_ms, after });
   recorder.start();
   const respond = (i: number): void => {
     one.log(`${i}`, i + 1).step({ type: 'app-response', entry: entry(i), value: `${i}` });

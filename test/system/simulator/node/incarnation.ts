@@ -120,8 +120,8 @@ export class Incarnation implements Core {
       consumer:
         plan.attachments?.raise_ms !== undefined && plan.witness !== machine.index ? REPLICA : APPLICATION,
       read_guard: {
-        mayRequest: (leader) => this.versioned?.read_guard.mayRequest(leader) ?? true,
-        mayReuse: () => this.versioned?.read_guard.mayReuse() ?? true,
+        mayRequest: (leader) => this.versioned?.components.read_guard.mayRequest(leader) ?? true,
+        mayReuse: () => this.versioned?.components.read_guard.mayReuse() ?? true,
       },
       step: (event) => this.#step(event),
       ahead: (message) => this.time?.timekeeper.ahead(message),
@@ -136,7 +136,7 @@ export class Incarnation implements Core {
       this.members = new ClusterMembers(
         this.#process,
         this,
-        this.#ports,
+        this.#ports.time,
         () => this.#randomHex(),
         () => this.versioned,
       );
@@ -148,7 +148,9 @@ export class Incarnation implements Core {
   }
 
   get time(): Pick<ProcessTime, 'timekeeper'> | undefined {
-    return this.versioned === undefined ? this.steady_time : { timekeeper: this.versioned.scheduler.time };
+    return this.versioned === undefined
+      ? this.steady_time
+      : { timekeeper: this.versioned.components.scheduler.time };
   }
 
   #replay(records: readonly JournalRecord[], store: NodeSnapshots['attachments'] | undefined): void {
@@ -166,7 +168,7 @@ export class Incarnation implements Core {
     snapshots: NodeSnapshots,
     members: ClusterMembers,
   ): VersionedApp {
-    const { after, clock } = this.#ports;
+    const { time, clock } = this.#ports;
     return new VersionedApp(this.#process, {
       core: this,
       records: this.#records,
@@ -174,9 +176,8 @@ export class Incarnation implements Core {
       stored,
       snapshots,
       members,
-      after,
+      time,
       clock,
-      now_ms: clock.now_ms,
       randomHex: () => this.#randomHex(),
       log: (level, code, text) => {
         this.#world.trace.note('application', this.machine.index, code, text);
@@ -459,13 +460,14 @@ export class Incarnation implements Core {
         checker.onTermStart(index, this.state);
         mustHold(index !== this.#world.plan.witness, '19 witness', () => `node ${index} leads`);
         this.#app.lead();
+        this.members?.lead();
       },
       onStepDown: (reason) => this.#onStepDown(reason),
       onFollow: (leader) => {
         trace.note('follow', index, leader);
         this.versioned?.versions.onLeader();
       },
-      onFinished: () => this.versioned?.finished(),
+      onFinished: () => this.versioned?.versions.finished(),
       onHandedOver: (leader) => this.#onHandedOver(leader),
       onRead: (first, reads) => this.#app.read(first, reads),
       onOpenTransport: () => {
@@ -476,11 +478,11 @@ export class Incarnation implements Core {
         });
       },
       onInstalled: (snapshot) => this.#onInstalled(snapshot),
-      onMembers: () => this.members?.poll(),
+      onMembers: () => this.members?.onMembers(),
       onRemoved: () => this.machine.leave(),
       onHandled: () => {
         this.watches.poll();
-        this.versioned?.handled();
+        this.versioned?.components.handled();
         this.steady_time?.poll();
         this.#ports.flush();
       },

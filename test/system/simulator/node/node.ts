@@ -523,6 +523,10 @@ export class Node implements Listener, Machine, CheckedNode {
     return this.incarnation?.paused === false ? this.incarnation.versioned?.digests(first, count) : undefined;
   }
 
+  responseTo(entry: Entry): string | undefined {
+    return this.incarnation?.paused === false ? this.incarnation.versioned?.responseTo(entry) : undefined;
+  }
+
   hasResponded(entry: Entry): boolean | undefined {
     return this.incarnation?.paused === false ? this.incarnation.versioned?.hasResponded(entry) : undefined;
   }

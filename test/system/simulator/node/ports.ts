@@ -9,6 +9,9 @@ import { joined, MessageWriter, sizeOf } from '../../../../src/wire/bytes/messag
 import type { StreamEnd } from '../world/network.js';
 import { LogStream } from './log-transfer.js';
 import type { Process } from './process.js';
+import type { After } from '../../../../src/common/platform.js';
+import { Ticks } from '../../../../src/common/ticks.js';
+import type { Time } from '../../../../src/common/time.js';
 
 /** Probability that probing a dead process gives no result, as if its host were down too. */
 const UNKNOWN = 0.5;
@@ -22,6 +25,7 @@ const SHORTEST_WAIT_MS = 0.001;
  */
 export class SimulatedPorts implements Ports {
   readonly clock: Clock;
+  readonly time: Time;
   readonly #writer: MessageWriter;
   readonly #packers = new Map<AgentIndex, DatagramPacker>();
 
@@ -32,6 +36,15 @@ export class SimulatedPorts implements Ports {
   ) {
     const { machine, world } = process;
     this.clock = new Clock(() => world.schedule.now_ms / machine.timerSpeed);
+    const { now_ms } = this.clock;
+    // The callbacks of these timers may settle promises.
+    const after: After = (ms, done) =>
+      this.after(ms, () => {
+        world.stir();
+        done();
+      });
+    const wall_ms = (): number => world.time_ms + (world.clocks.get(machine.index) ?? 0);
+    this.time = { now_ms, wall_ms, after, atNextTick: new Ticks({ now_ms, after }).next };
     this.#writer = new MessageWriter(machine.address);
   }
 

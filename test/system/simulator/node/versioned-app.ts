@@ -1,33 +1,21 @@
 import type { Log } from '../../../../src/common/logging.js';
 import type { AppRead } from '../../../../src/core/types/effect.js';
 import type { PendingAction } from '../../../../src/core/types/pending-action.js';
-import { entry as entryOf, type AgentIndex, type Entry } from '../../../../src/core/types/ids.js';
-import { isBehind, target } from '../../../../src/core/liveness/catchup.js';
-import { indexOfAddress } from '../../../../src/core/types/address.js';
-import type { After } from '../../../../src/common/platform.js';
+import { entry as entryOf, type Entry } from '../../../../src/core/types/ids.js';
 import { ResponseDigests } from '../../../../src/journal/response-digests.js';
 import { ApplicationMetadata } from '../../../../src/journal/application-metadata.js';
 import type { Journal } from '../../../../src/journal/journal.js';
 import type { Storage } from '../../../../src/journal/storage.js';
-import type { queryDigests } from '../../../../src/net/agents/queries.js';
-import { ResponseRecorder } from '../../../../src/app/runtime/divergence/response-recorder.js';
 import type { Application } from '../../../../src/app/runtime/application.js';
 import { ChildApplication } from '../../../../src/app/runtime/child-application.js';
-import { Comparison } from '../../../../src/app/runtime/divergence/comparison.js';
 import { sentDigests } from '../../../../src/app/runtime/divergence/digests.js';
 import { UnansweredIndex } from '../../../../src/app/upgrade/unanswered-index.js';
-import { ReadGuard } from '../../../../src/app/upgrade/read-guard.js';
-import { Skips } from '../../../../src/app/upgrade/skips.js';
-import { Versions } from '../../../../src/app/upgrade/versions.js';
-import { logSource } from '../../../../src/app/log-source.js';
 import type { AppReport } from '../../../../src/cluster/members/peer-state.js';
 import type { NodeSnapshots } from '../../../../src/cluster/snapshots/node-snapshots.js';
 import type { AgentState } from '../../../../src/core/state/state.js';
 import { DIRECTORY } from '../world/disk.js';
-import type { Listener } from '../world/network.js';
 import { versionName } from '../world/plan.js';
 import { AppProcess as Supervisor } from '../../../../src/app/runtime/runner/app-process.js';
-import { Scheduler } from '../../../../src/app/scheduler.js';
 import type { Clock } from '../../../../src/driver/clock.js';
 import { leave, type StopRequest } from '../../../../src/server/leave.js';
 import { CALL_NAME, type AppProcess } from './app-process.js';
@@ -39,10 +27,11 @@ import type { Core, Process } from './process.js';
 import type { Records } from './records.js';
 import { BacklogWatch, sampleBacklog } from '../../../../src/server/monitoring/backlog-watch.js';
 import type { ConditionInputs } from '../../../../src/server/monitoring/conditions.js';
-
-/** Interval at which responses are compared. */
-const COMPARE_MS = 200;
-const SEARCH_MS = 10;
+import { AppComponents, type AppEnvironment, type RecoveredApp } from '../../../../src/app/components.js';
+import type { Versions } from '../../../../src/app/upgrade/versions.js';
+import type { Time } from '../../../../src/common/time.js';
+import { textOf } from '../../../../src/core/types/value.js';
+import { simulatedQueries } from './queries.js';
 
 /** The interval of a real node's monitor. */
 const BACKLOG_SAMPLE_MS = 1_000;
@@ -73,29 +62,22 @@ interface VersionedAppDeps {
   readonly stored: StoredResponses;
   readonly snapshots: NodeSnapshots;
   readonly members: ClusterMembers;
-  readonly after: After;
+  readonly time: Time;
   readonly clock: Clock;
-  readonly now_ms: () => number;
   readonly randomHex: () => string;
   readonly log: Log;
 }
 
 /**
- * An application whose version changes. The real code selects the active version; only the program is
- * simulated.
+ * An application whose version changes. It runs the node's `AppComponents`; only the program and the
+ * environment are simulated.
  */
 export class VersionedApp implements NodeApp, ChangingApp {
   readonly #application: Application;
+  readonly components: AppComponents;
   /** The latest start of the program. */
   #run: AppRun | undefined;
-  readonly scheduler: Scheduler;
-  readonly #versions: Versions;
-  readonly read_guard: ReadGuard;
-  readonly skips: Skips;
-  readonly #comparison: Comparison;
-  readonly #recorder: ResponseRecorder;
   readonly #backlog_watch = new BacklogWatch();
-  #next_sample_ms = 0;
   /** The last warning that a snapshot was not saved, which the operator reads. */
   unsaved_warning: string | undefined;
 
@@ -103,25 +85,14 @@ export class VersionedApp implements NodeApp, ChangingApp {
     private readonly process: Process,
     private readonly deps: VersionedAppDeps,
   ) {
-    const { core, stored, after } = deps;
-    const { state } = core;
     this.#application = this.#newApplication();
-    this.scheduler = this.#newScheduler();
-    this.#recorder = new ResponseRecorder(state, stored.record, deps.now_ms, after);
-    this.#comparison = this.#newComparison();
-    this.read_guard = new ReadGuard({
-      state,
-      note: stored.note,
-      peers: () => deps.members.peers,
-      log: deps.log,
-    });
-    this.#versions = this.#newVersions();
-    this.skips = this.#newSkips();
+    this.components = this.#newComponents();
   }
 
   #newApplication(): Application {
     const { process } = this;
-    const { core, records, stored, snapshots, after, now_ms, log } = this.deps;
+    const { core, records, stored, snapshots, log } = this.deps;
+    const { after, now_ms } = this.deps.time;
     const { machine, world } = process;
     const { is_named = false, leaves_file_open = false } = world.plan.versions ?? {};
     const given = machine.given_version ?? (is_named ? machine.app_version : undefined);
@@ -155,115 +126,57 @@ export class VersionedApp implements NodeApp, ChangingApp {
     return !this.#application.is_standby && this.#application.answers.difference === undefined;
   }
 
-  #newScheduler(): Scheduler {
-    const { core, stored, members, clock, after, randomHex, log } = this.deps;
+  #newComponents(): AppComponents {
+    const { core, stored, snapshots, journal, members, clock, log } = this.deps;
+    const target = { name: CALL_NAME, is_once: false, file: '', args: [], env: {} };
+    const recovered: RecoveredApp = {
+      ...stored,
+      snapshots,
+      journal,
+      clock,
+      state: core.state,
+      application: this.#application,
+      programs: new Map([[CALL_NAME, target]]),
+      options: {},
+      identity: {},
+      earlier: entryOf(0),
+      log: (level, code, text, fields) => {
+        if (code === 'state-not-saved') this.unsaved_warning = text;
+        log(level, code, text, fields);
+      },
+    };
+    const { peers, handover } = members;
+    const neighbours = {
+      driver: core.driver,
+      peers,
+      handover,
+      hasTiebreaker: members.components.hasTiebreaker,
+    };
+    return new AppComponents(recovered, neighbours, this.#environment);
+  }
+
+  get #environment(): AppEnvironment {
+    const { time, randomHex } = this.deps;
     const { world, machine } = this.process;
     const { call_ms = CALL_MS } = world.plan.versions ?? {};
-    const target = { name: CALL_NAME, is_once: false, file: '', args: [], env: {} };
-    const options = { options: {}, identity: {}, earlier: entryOf(0), record: stored.record, clock, log };
-    return new Scheduler(
-      {
-        ...options,
-        state: core.state,
-        application: this.#application,
-        programs: new Map([[CALL_NAME, target]]),
+    return {
+      time,
+      randomHex,
+      here: machine.place,
+      queries: simulatedQueries(this.process, time.after),
+      runCall: (_target, { key, onOver }) => {
+        world.checker.calls.onMade(Number(key.split('.').at(-2)));
+        world.counters.add('calls made');
+        const outcome = { outcome: 'done', answer: '', reason: '', has_started: true } as const;
+        return { end: time.after(call_ms, () => onOver(outcome)) };
       },
-      () => members.peers,
-      () => this.#versions.unanswered_from,
-      (event) => core.driver.dispatch(event),
-      {
-        after,
-        randomHex,
-        wall_ms: () => world.time_ms + (world.clocks.get(machine.index) ?? 0),
-        run: (_target, { key, onOver }) => {
-          world.checker.calls.onMade(Number(key.split('.').at(-2)));
-          world.counters.add('calls made');
-          return {
-            end: after(call_ms, () => onOver({ outcome: 'done', answer: '', reason: '', has_started: true })),
-          };
-        },
-      },
-    );
+      watchProgress: () => () => this.program?.is_idle === false,
+    };
   }
 
   /** The name of the version that the node reports. */
   get version(): string | undefined {
     return this.#application.version;
-  }
-
-  #newComparison(): Comparison {
-    const { core, stored, snapshots } = this.deps;
-    return new Comparison({
-      state: core.state,
-      here: this.process.machine.place,
-      record: stored.record,
-      recorder: this.#recorder,
-      app: this.#application,
-      check: this.#application.answers,
-      query: this.#queryDigests,
-      newestSnapshotEntry: () => snapshots.newest,
-    });
-  }
-
-  #newVersions(): Versions {
-    const { core, stored, snapshots, members, after, now_ms, randomHex, log } = this.deps;
-    const { state, driver } = core;
-    const { peers, handover } = members;
-    return new Versions({
-      state,
-      driver,
-      snapshots,
-      peers,
-      handover,
-      after,
-      now_ms,
-      randomHex,
-      log: (level, code, text, fields) => {
-        if (code === 'state-not-saved') this.unsaved_warning = text;
-        log(level, code, text, fields);
-      },
-      application: this.#application,
-      unanswered_index: stored.unanswered_index,
-      read_guard: this.read_guard,
-      pollTime: () => this.scheduler.time.poll(),
-      fetchDigests: (member, end) => this.#comparison.fetchDigests(member, end),
-      explain: () => Promise.resolve({}),
-    });
-  }
-
-  #newSkips(): Skips {
-    const { core, stored, members, after, now_ms, randomHex } = this.deps;
-    const { state, driver } = core;
-    return new Skips({
-      state,
-      driver,
-      application: this.#application,
-      sent_responses: stored.record,
-      after,
-      now_ms,
-      randomHex,
-      peers: members.peers,
-      hasProcessed: (member, entry) =>
-        new Promise((resolve) => {
-          this.#reach(member, (there) => resolve(there?.hasResponded(entry)));
-        }),
-    });
-  }
-
-  /** Queries another node over the simulated network. */
-  readonly #queryDigests: typeof queryDigests = (_here, peer, { entry, digests }, onResponse) =>
-    this.#reach(indexOfAddress(this.process.world.addresses, peer) ?? 0, (there) =>
-      onResponse(there?.digests(entry, digests)),
-    );
-
-  /** `query` receives undefined if the node is unreachable. */
-  #reach(there: number, query: (there: Listener | undefined) => void): () => void {
-    const { world, machine } = this.process;
-    const { network } = world;
-    return this.deps.after(2 * network.delay_ms(), () => {
-      const reaches = !network.isCut(machine.index, there) && !network.isCut(there, machine.index);
-      query(reaches ? network.machines[there] : undefined);
-    });
   }
 
   /** The response digests reported to peers. */
@@ -272,10 +185,15 @@ export class VersionedApp implements NodeApp, ChangingApp {
     return sentDigests(core.state, first, count, stored.record);
   }
 
+  /** The cached response to an entry, as reported to peers. */
+  responseTo(entry: Entry): string | undefined {
+    const response = this.deps.core.state.clients.answers.cache.get(entry);
+    return response === undefined ? undefined : textOf(response);
+  }
+
   /** Whether the application has responded to this entry or a later one, as reported to peers. */
   hasResponded(entry: Entry): boolean {
-    const { cache } = this.deps.core.state.clients.answers;
-    return this.digests(entry, 1) !== '' || cache.get(entry) !== undefined;
+    return this.digests(entry, 1) !== '' || this.responseTo(entry) !== undefined;
   }
 
   /** The entry at which it crashes repeatedly, if any. */
@@ -290,79 +208,37 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   get versions(): Versions {
-    return this.#versions;
+    return this.components.versions;
   }
 
   /** Called once the journal is open. */
   async attach(): Promise<void> {
     await this.#application.check();
-    const { core, journal } = this.deps;
-    const { state, driver } = core;
-    const known = (): Entry => (isBehind(state) ? target(state) : state.learner.committed);
-    this.#application.attach(
-      { ...logSource(state, journal), time: this.scheduler.time },
-      driver,
-      known,
-      state.learner,
-    );
-    driver.dispatch({ type: 'app-version', version: this.#application.version });
+    // `Connections` serves the peers.
+    this.components.attach(undefined);
   }
 
   begin(): void {
-    this.#application.start();
-    this.#compareIn(COMPARE_MS);
-    void this.deps.stored.record.prepare();
-    this.#recorder.start();
-    this.#versions.start();
+    this.components.start();
+    this.#sampleBacklog();
   }
 
-  /** Called after each batch of events, before responses are sent. */
-  handled(): void {
-    this.deps.stored.unanswered_index.handled();
-    this.#recorder.soon();
-    this.scheduler.poll();
-  }
-
-  #compareIn(ms: number): void {
-    this.deps.after(ms, () => {
-      this.#sampleBacklog();
-      void this.#comparison.poll().then((is_more) => {
-        const is_waited_for = is_more && !this.#comparison.is_over;
-        this.process.world.enter(() => this.#compareIn(is_waited_for ? SEARCH_MS : COMPARE_MS));
-      });
-    });
-  }
-
-  /** This has no timer of its own, which would change the runs of the stored plans. */
   #sampleBacklog(): void {
-    const { core, now_ms } = this.deps;
-    if (now_ms() < this.#next_sample_ms) return;
-    this.#next_sample_ms = now_ms() + BACKLOG_SAMPLE_MS;
+    const { core, time } = this.deps;
     this.#backlog_watch.add(sampleBacklog(core.state, this.#application));
+    time.atNextTick(BACKLOG_SAMPLE_MS, () => this.#sampleBacklog());
   }
 
   lead(): void {
-    this.deps.stored.unanswered_index.lead();
-    this.#application.lead();
+    this.components.lead();
   }
 
   follow(): void {
-    this.deps.stored.unanswered_index.follow();
-    this.#application.follow();
+    this.components.follow();
   }
 
   wake(): void {
-    this.#application.wake();
-    this.#versions.committed();
-  }
-
-  finished(): void {
-    this.#versions.finished();
-  }
-
-  onGreeting(from: AgentIndex, report: AppReport): void {
-    this.scheduler.time.onGreeting(from, report);
-    this.#versions.onGreeting(from);
+    this.components.wake();
   }
 
   read(index: Entry, reads: readonly AppRead[]): void {
@@ -381,35 +257,36 @@ export class VersionedApp implements NodeApp, ChangingApp {
     return this.#application.save(entry, file);
   }
 
-  get peerState(): AppReport {
+  get report(): AppReport {
     const { world, machine } = this.process;
     world.checker.onUnansweredReport(machine.index, this.deps.stored.unanswered_index.from);
-    return { ...this.#versions.app_report, ...this.scheduler.time.greeting };
+    return this.components.report;
   }
 
   get condition_inputs(): ConditionInputs {
     return {
       app: this.#application,
-      is_compared: this.#comparison.is_over,
-      version: this.#versions.condition,
+      is_compared: this.components.comparison.is_over,
+      version: this.versions.condition,
       is_app_lagging: this.#backlog_watch.is_lagging,
     };
   }
 
   /** Performs the part of an orderly stop during which the node still votes. */
   leave(request: StopRequest): Promise<void> {
-    const { core } = this.deps;
-    const parts = { application: this.#application, versions: this.#versions, makes_calls: false };
-    return leave({ ...parts, state: core.state, hasEnded: () => this.process.dead }, request);
+    const { core, members } = this.deps;
+    const parts = { application: this.#application, versions: this.versions, makes_calls: false };
+    return leave(
+      { ...parts, tiebreaker: members.tiebreaker, state: core.state, hasEnded: () => this.process.dead },
+      request,
+    );
   }
 
   /** Stops responding. The metadata for the next incarnation is durable when this resolves. */
   async close(): Promise<void> {
     const { note, unanswered_index } = this.deps.stored;
-    this.scheduler.stop();
-    await this.#application.end();
-    this.#versions.stop();
-    await this.#recorder.stop();
+    this.components.scheduler.stop();
+    await this.components.stop();
     await note.keep(unanswered_index.stored);
   }
 

@@ -43,6 +43,8 @@ export interface Listener {
   onClockReading(from: AgentIndex, reading: Pick<Greeting, 'time_ms' | 'later'>): void;
   /** The digests of `count` responses from `first` on; undefined if no process is running. */
   digests(first: Entry, count: number): string | undefined;
+  /** Its application's response to an entry; undefined if the node has none, or does not reply. */
+  responseTo(entry: Entry): string | undefined;
   /**
    * Whether its application has responded to this entry or a later one; undefined if the node does not reply.
    */

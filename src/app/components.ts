@@ -1,0 +1,273 @@
+/**
+ * Connects a node's application to the log, to the other members and to the driver. A real node and the
+ * simulator both create this class, and differ only in the `AppEnvironment` and in the application's process.
+ *
+ *     Versions            upgrades and orderly stops
+ *     Comparison          compares a follower's responses with those of the leader
+ *     ResponseRecorder    records the digests of the leader's responses
+ *     ReadGuard           holds back the reads of a node that returns to the active version
+ *     Scheduler           the cluster time, alarms and outbound calls
+ *     Skips               implements `paxosd skip`
+ *
+ * The node calls `attach` and `start`, and then reports the driver's results with `lead`, `follow`, `wake`,
+ * `handled` and their like.
+ *
+ * Invariant: no component calls the node before `attach`, so the node's callbacks may refer to this object.
+ */
+import { peerAddress } from '../cluster/endpoint/listening.js';
+import type { AppReport } from '../cluster/members/peer-state.js';
+import type { Time } from '../common/time.js';
+import { isBehind, target } from '../core/liveness/catchup.js';
+import type { AgentIndex, Entry } from '../core/types/ids.js';
+import { textOf } from '../core/types/value.js';
+import type { ApplicationMetadata } from '../journal/application-metadata.js';
+import type { Journal } from '../journal/journal.js';
+import type { hasAnswered, queryDigests, queryResponse } from '../net/agents/queries.js';
+import type { LocalEndpoint } from '../net/common/hosts.js';
+import type { CallsOptions } from './calls/calls.js';
+import { logSource } from './log-source.js';
+import { lacksApplication, replacementCondition } from './runtime/app-summary.js';
+import type { Dispatcher } from './runtime/dispatcher.js';
+import { Comparison } from './runtime/divergence/comparison.js';
+import { ResponseRecorder } from './runtime/divergence/response-recorder.js';
+import type { Divergence } from './runtime/divergence/standby.js';
+import { Scheduler, type SchedulerOptions } from './scheduler.js';
+import type { AppSource } from './stream/app-stream.js';
+import type { NodeSnapshots } from '../cluster/snapshots/node-snapshots.js';
+import { ReadGuard } from './upgrade/read-guard.js';
+import { Skips } from './upgrade/skips.js';
+import type { UnansweredIndex } from './upgrade/unanswered-index.js';
+import { Versions, type VersionsOptions } from './upgrade/versions.js';
+
+/** The state that the node has recovered from its data directory. */
+export interface RecoveredApp extends SchedulerOptions {
+  readonly journal: Pick<Journal, 'read' | 'readRange' | 'readInto'>;
+  readonly snapshots: NodeSnapshots;
+  readonly unanswered_index: UnansweredIndex;
+  readonly note: ApplicationMetadata;
+}
+
+/** The other components of the node. */
+export interface AppNeighbours {
+  readonly driver: Dispatcher;
+  readonly peers: VersionsOptions['peers'];
+  readonly handover: VersionsOptions['handover'];
+  readonly hasTiebreaker: VersionsOptions['hasTiebreaker'];
+}
+
+/** The requests that a node sends to another over TCP. */
+export interface PeerQueries {
+  readonly queryDigests: typeof queryDigests;
+  readonly queryResponse: typeof queryResponse;
+  readonly hasAnswered: typeof hasAnswered;
+}
+
+/** Everything that the simulator replaces. */
+export interface AppEnvironment {
+  readonly time: Time;
+  readonly randomHex: (bytes: number) => string;
+  /** This node's resolved listen address. */
+  readonly here: LocalEndpoint;
+  readonly queries: PeerQueries;
+  /** Makes one attempt of an outbound call. If undefined, `Calls` starts the command or requests the URL. */
+  readonly runCall: CallsOptions['run'];
+  readonly watchProgress: VersionsOptions['watchProgress'];
+}
+
+export class AppComponents {
+  readonly #recovered: RecoveredApp;
+  readonly #neighbours: AppNeighbours;
+  readonly #environment: AppEnvironment;
+  readonly #recorder: ResponseRecorder;
+  readonly scheduler: Scheduler;
+  readonly read_guard: ReadGuard;
+  readonly comparison: Comparison;
+  readonly versions: Versions;
+  readonly skips: Skips;
+
+  constructor(recovered: RecoveredApp, neighbours: AppNeighbours, environment: AppEnvironment) {
+    const { state, record } = recovered;
+    const { driver, peers } = neighbours;
+    const { time, randomHex, runCall } = environment;
+    this.#recovered = recovered;
+    this.#neighbours = neighbours;
+    this.#environment = environment;
+    this.scheduler = new Scheduler(recovered, {
+      peers,
+      time,
+      randomHex,
+      runCall,
+      unansweredFrom: () => this.versions.unanswered_from,
+      dispatch: (event) => driver.dispatch(event),
+    });
+    this.read_guard = new ReadGuard({ ...recovered, peers: () => peers });
+    this.#recorder = new ResponseRecorder(state, record, time);
+    this.comparison = this.#newComparison();
+    this.versions = this.#newVersions();
+    this.skips = this.#newSkips();
+  }
+
+  #newComparison(): Comparison {
+    const { state, application, record, snapshots } = this.#recovered;
+    const { time, here, queries } = this.#environment;
+    return new Comparison({
+      state,
+      here,
+      time,
+      record,
+      app: application,
+      check: application.answers,
+      query: queries.queryDigests,
+      recorder: this.#recorder,
+      verifies_entries: application.consumer.verifies_entries,
+      newestSnapshotEntry: () => snapshots.newest,
+    });
+  }
+
+  #newVersions(): Versions {
+    const { state, application, snapshots, unanswered_index, log } = this.#recovered;
+    const { time, randomHex, watchProgress } = this.#environment;
+    return new Versions({
+      ...this.#neighbours,
+      ...time,
+      state,
+      application,
+      snapshots,
+      unanswered_index,
+      log,
+      randomHex,
+      watchProgress,
+      read_guard: this.read_guard,
+      pollTime: () => this.scheduler.time.poll(),
+      explain: (entry) => this.#explain(entry),
+      fetchDigests: (member, end) => this.comparison.fetchDigests(member, end),
+    });
+  }
+
+  async #explain(entry: Entry): Promise<Pick<Divergence, 'asked' | 'told'>> {
+    const { state, journal } = this.#recovered;
+    const { here, queries } = this.#environment;
+    const { leader } = state.election;
+    const peer = leader === undefined ? undefined : peerAddress(state, here, leader);
+    const sent = peer && (await queries.queryResponse(here, peer, entry));
+    return { asked: textOf((await journal.read(entry)).decree.value), told: sent };
+  }
+
+  #newSkips(): Skips {
+    const { state, application, record } = this.#recovered;
+    const { driver, peers } = this.#neighbours;
+    const { time, randomHex, here, queries } = this.#environment;
+    return new Skips({
+      ...time,
+      state,
+      application,
+      peers,
+      driver,
+      randomHex,
+      sent_responses: record,
+      hasProcessed: async (member, entry) => {
+        const peer = peerAddress(state, here, member);
+        return peer && queries.hasAnswered(here, peer, entry);
+      },
+    });
+  }
+
+  /** Connects the application to the log. `openSnapshot` serves the peers that lack compacted entries. */
+  attach(openSnapshot: AppSource['openSnapshot']): void {
+    const { state, journal, application, snapshots } = this.#recovered;
+    application.attach(
+      {
+        ...logSource(state, journal, openSnapshot),
+        time: this.scheduler.time,
+        firstIntact: () => snapshots.first_intact,
+      },
+      this.#neighbours.driver,
+      () => (isBehind(state) ? target(state) : state.learner.committed),
+      state.learner,
+      () => state.proposer.term?.next ?? state.acceptor.length,
+    );
+  }
+
+  /** Call once the core has started. */
+  start(): void {
+    const { application } = this.#recovered;
+    this.#neighbours.driver.dispatch({ type: 'app-version', version: application.version });
+    application.start();
+    this.comparison.start();
+    this.versions.start();
+  }
+
+  /** Ends the application and the periodic work. Resolves when the recorded digests are durable. */
+  async stop(): Promise<void> {
+    try {
+      await this.#recovered.application.end();
+    } finally {
+      this.versions.stop();
+      await this.comparison.stop();
+    }
+  }
+
+  /** Call when this node becomes the leader. */
+  lead(): void {
+    this.#recovered.unanswered_index.lead();
+    this.#recovered.application.lead();
+  }
+
+  /** Call when this node steps down. */
+  follow(): void {
+    this.#recovered.unanswered_index.follow();
+    this.#recovered.application.follow();
+  }
+
+  /** Call when the commit index advances. */
+  wake(): void {
+    this.#recovered.application.wake();
+    this.versions.committed();
+  }
+
+  /** Call after each batch of events, before the responses are sent. */
+  handled(): void {
+    this.#recovered.unanswered_index.handled();
+    this.#recorder.soon();
+    this.scheduler.poll();
+  }
+
+  /** Call after each greeting from a member. */
+  onGreeting(from: AgentIndex, report: AppReport): void {
+    // The clock of a node whose votes do not count must not affect the cluster time.
+    const is_refused = this.#neighbours.peers.peerState(from).refusal !== undefined;
+    if (!is_refused) this.scheduler.time.onGreeting(from, report);
+    this.versions.onGreeting(from);
+  }
+
+  /** The application's part of this node's greetings. */
+  get report(): AppReport {
+    return { ...this.versions.app_report, ...this.scheduler.time.greeting };
+  }
+
+  /**
+   * Whether the application could serve clients if this node became the sole voter. The comparison of
+   * responses needs a leader, so it cannot be a condition here.
+   */
+  get is_fit(): boolean {
+    const { state, application } = this.#recovered;
+    if (lacksApplication(state, application.summary)) return false;
+    const is_standby = this.versions.app_report.standby !== undefined;
+    return is_standby || replacementCondition(application, true) === undefined;
+  }
+
+  /** See `Calls.drain`. */
+  drainCalls(onDrained: () => void): () => void {
+    return this.scheduler.calls.drain(onDrained);
+  }
+
+  /** See `SuccessorScan.complete`. */
+  scanSuccessors(): Promise<unknown> | undefined {
+    return this.versions.successor_scan.complete();
+  }
+
+  /** See `Timekeeper.ahead_ms`. */
+  clockAhead_ms(member: AgentIndex): number | undefined {
+    return this.scheduler.time.ahead_ms(member);
+  }
+}
