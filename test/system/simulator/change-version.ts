@@ -22,9 +22,16 @@ export function install(node: Node, version: number): void {
 }
 
 /** Restarts a node with another application version. */
-export function changeVersion(node: Node, version: number, how: Exit, down_ms: number): void {
+export function changeVersion(
+  node: Node,
+  version: number,
+  how: Exit,
+  down_ms: number,
+  installs_afterwards = false,
+): void {
   const { incarnation, world } = node;
-  install(node, version);
+  if (!installs_afterwards) install(node, version);
+  node.knows_version = true;
   node.given_version = undefined;
   if (incarnation === undefined) return;
   if (how === 'kill' || how === 'power') return node.crashFor(how === 'power', down_ms);
@@ -37,6 +44,7 @@ export function changeVersion(node: Node, version: number, how: Exit, down_ms: n
   const exit = (): void => {
     world.stops.count--;
     world.stops.last_ms = world.schedule.now_ms;
+    if (installs_afterwards) node.app_version = version;
     if (node.incarnation === incarnation) node.exitFor(down_ms);
   };
   world.stops.count++;

@@ -188,19 +188,26 @@ export class Nemesis {
   }
 
   #install(version: number): void {
-    if (this.world.checker.model.responses.version === undefined) return;
+    if (!this.#has_begun) return;
     this.world.trace.note('act', 'install', version);
     for (const node of this.nodes) install(node, version);
   }
 
-  /** Does nothing until the log names a version, because any version would be accepted before that. */
-  #changeVersion({ node, version, how, down_ms }: Action & { kind: 'version' }): void {
-    const { checker, trace, random } = this.world;
-    if (checker.model.responses.version === undefined) return;
+  /** Whether the cluster has a version to preserve: the log names one, or should have done so by now. */
+  get #has_begun(): boolean {
+    const { checker, plan } = this.world;
+    const { initial, starts_unnamed } = plan.versions ?? {};
+    return checker.model.responses.version !== undefined || initial !== undefined || starts_unnamed === true;
+  }
+
+  #changeVersion({ node, version, how, down_ms, installs_afterwards }: Action & { kind: 'version' }): void {
+    const { trace, random } = this.world;
+    if (!this.#has_begun) return;
     trace.note('act', 'version', node, version, how);
     for (const one of this.nodes) {
-      if (node === 'all') changeVersion(one, version, how, down_ms + random.between(0, 500));
-      else if (node === one.index) changeVersion(one, version, how, down_ms);
+      if (node === 'all')
+        changeVersion(one, version, how, down_ms + random.between(0, 500), installs_afterwards);
+      else if (node === one.index) changeVersion(one, version, how, down_ms, installs_afterwards);
     }
   }
 

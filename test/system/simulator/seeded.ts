@@ -13,11 +13,13 @@ import type { Plan } from './world/plan.js';
 import { generateAttachmentsPlan } from './generate-attachments.js';
 import { generateUpgradePlan } from './generate-upgrades.js';
 import { generatePairPlan } from './generate-pair.js';
+import { generateDatabasePlan } from './generate-databases.js';
 
 interface Options {
   readonly pair?: boolean;
   readonly attachments?: boolean;
   readonly upgrades?: boolean;
+  readonly databases?: boolean;
   readonly trace?: boolean;
   readonly plan?: string;
   readonly store?: string;
@@ -101,7 +103,8 @@ async function explain(result: RunResult, options: Options): Promise<Plan> {
   return small.plan;
 }
 
-function planOf(seed: number, { pair, attachments, upgrades }: Options): Plan {
+function planOf(seed: number, { pair, attachments, upgrades, databases }: Options): Plan {
+  if (databases === true) return generateDatabasePlan(seed);
   if (upgrades === true) return generateUpgradePlan(seed);
   if (attachments === true) return generateAttachmentsPlan(seed);
   return pair === true ? generatePairPlan(seed) : generatePlan(seed);
@@ -145,7 +148,7 @@ async function run(options: Options, seeds: SeedRun): Promise<void> {
     if (failure !== undefined) seeds.failures.push(`${options.plan}: ${failure}`);
   }
   printStatistics(results, counters, performance.now() - began_ms);
-  if ((options.pair ?? options.attachments ?? options.upgrades) === true) return;
+  if ((options.pair ?? options.attachments ?? options.upgrades ?? options.databases) === true) return;
   seeds.failures.push(...unseen(counters, results.length).map((name) => `never seen: ${name}`));
 }
 
@@ -154,6 +157,7 @@ export const test: SeededTest<Options> = {
     new Option('--pair', 'simulate two machines with a tiebreaker or a witness'),
     new Option('--attachments', 'simulate a --keep cluster whose values name attachments'),
     new Option('--upgrades', 'simulate stops and application upgrades of a healthy cluster'),
+    new Option('--databases', 'simulate procedures with an application that has its own database'),
     new Option('--plan <file>', 'run a stored plan'),
     new Option('--store <file>', 'write the shrunk plan of a failing seed to a file'),
     new Option('--record <file>', 'write a recording of the last run for "paxosd replay"'),

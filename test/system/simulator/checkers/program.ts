@@ -10,6 +10,10 @@ export interface Rules {
   readonly is_opaque?: boolean;
   /** Whether it requests the time, and a call for some values. */
   readonly makes_calls?: boolean;
+  /** Whether it converts its database when it starts, so that the other versions misread it. */
+  readonly migrates?: boolean;
+  /** Whether it exits after that, before it connects. */
+  readonly fails_at_start?: boolean;
 }
 
 /** Whether a version that makes calls requests one for this value. */

@@ -21,6 +21,7 @@ import { Program, alarmsOf, requestsCall, type Rules } from '../checkers/program
 import { mustHold, SimulationFailure } from '../report/failure.js';
 import type { Core, Process } from './process.js';
 import type { Records } from './records.js';
+import type { Database } from './database.js';
 
 const RESTART_MS = 100;
 
@@ -39,8 +40,12 @@ export interface AppHost<State extends LoadFile = LoadFile> {
   readonly counts: () => boolean;
   /** Whether this value crashes it. If absent, none does. */
   readonly diesOf?: (value: string) => boolean;
-  /** Selects its initial state. If absent, it cannot save or load. */
-  readonly choose?: (() => Promise<State | undefined>) | undefined;
+  /** The time that this entry takes in addition; Infinity if it never ends. */
+  readonly durationOf?: (entry: Entry) => number;
+  /** Set if it stores its state there. */
+  readonly database?: Database | undefined;
+  /** Selects its initial state, given the entry that it requests. If absent, it cannot save or load. */
+  readonly choose?: ((first: Entry) => Promise<State | undefined>) | undefined;
   /** Whether to retry `choose` after this error. */
   readonly mayChooseAgain: (error: unknown) => boolean;
   onAttached(first: Entry, reads: boolean, state: State | undefined): void;
@@ -106,6 +111,8 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     schedule.after(random.between(1, RESTART_MS), () =>
       this.process.arrive(() => {
         if (this.#killed || run !== this.#run) return;
+        this.host.database?.open(this.#program.rules);
+        if (this.host.rules?.fails_at_start === true) return this.exit();
         this.#perform('connect', () => this.#connect(run));
       }),
     );
@@ -114,10 +121,15 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   #connect(run: number): void {
     if (this.host.choose === undefined) return this.#attach();
     this.process.world.stir();
-    this.host.choose().then(
+    this.host.choose(this.#own_first).then(
       (state) => this.#deliver(run, () => this.#attach(state)),
       (error: unknown) => this.#deliver(run, () => this.#refused(error)),
     );
+  }
+
+  /** The entry from which it requests the log. */
+  get #own_first(): Entry {
+    return this.host.database?.first ?? entryOf(0);
   }
 
   /** Calls `complete` at once, unless the plan has a fault in this step. */
@@ -165,7 +177,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   /** Attaches to the log, starting after its loaded state. */
   #attach(state?: State): void {
     const { learner } = this.core.state;
-    const { entry: first = entryOf(0) } = state ?? {};
+    const { entry: first = this.#own_first } = state ?? {};
     this.#program = new Program(this.host.rules);
     if (first < learner.first) {
       return this.#startLater('application start delayed: its entries are compacted');
@@ -339,7 +351,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
         const wait_ms = this.#hangs_until_ms - schedule.now_ms;
         const [next] = this.#queue;
         if (next === undefined) return;
-        if (wait_ms <= 0) return this.#perform(this.#stepOf(next), () => this.#respond());
+        if (wait_ms <= 0) return this.#perform(this.#stepOf(next), () => this.#execute(next));
         // A process that hangs beyond the timeout is replaced. A shorter hang only delays it.
         this.#working = true;
         schedule.after(wait_ms, () =>
@@ -349,6 +361,22 @@ export class AppProcess<State extends LoadFile = LoadFile> {
             this.#work();
           }),
         );
+      }),
+    );
+  }
+
+  /** Responds at once, unless this is a slow request. */
+  #execute(sent: LogResponse): void {
+    const is_request = (sent.load ?? sent.save ?? sent.read) === undefined;
+    const duration_ms = is_request ? (this.host.durationOf?.(sent.entry) ?? 0) : 0;
+    if (duration_ms === 0) return this.#respond();
+    const run = this.#run;
+    this.#working = true;
+    if (duration_ms === Infinity) return;
+    this.process.world.schedule.after(duration_ms, () =>
+      this.#deliver(run, () => {
+        this.#working = false;
+        this.#respond();
       }),
     );
   }
@@ -369,8 +397,9 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     if (sent.called !== undefined) return this.#receiveOutcome(sent);
     const { entry, request } = sent;
     if (this.host.diesOf?.(textOf(sent.value)) === true) return this.crash();
-    const value = this.#program.apply(textOf(sent.value));
+    const value = this.#apply(entry, textOf(sent.value));
     if (this.host.counts()) this.#checkApplied(entry, value);
+    this.#checkState(entryOf(entry + 1));
     const is_reordered = this.#reordered.delete(entry);
     if (is_reordered) this.#checkResponse(sent, value, ...AGAIN);
     else if (!request.noset) {
@@ -381,6 +410,15 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const is_odd = !calm && random.chance(plan.odd_answers ?? 0);
     if (is_odd && !is_reordered && !this.#killed) this.#misbehave(sent);
     this.feed();
+  }
+
+  #apply(entry: Entry, value: string): string {
+    const { database } = this.host;
+    return database?.execute(entry, value, this.#program.rules) ?? this.#program.apply(value);
+  }
+
+  get #state(): string {
+    return this.host.database?.state ?? this.#program.state;
   }
 
   #checkApplied(entry: Entry, value: string): void {
@@ -410,6 +448,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   }
 
   #serveRead({ entry, request, value: query }: LogResponse): void {
+    this.#program.state = this.#state;
     const value = this.#program.read(textOf(query));
     const read = this.#reads.match({ type: MessageType.AppResponse, request, entry, value, read: true });
     mustHold(read !== undefined, 'app', () => `unrequested response to a read at entry ${entry}`);
@@ -420,22 +459,23 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   #useFile(sent: LogResponse): void {
     const { request, entry, save, load } = sent;
     const { machine, world } = this.process;
-    const { failures = 0, save_ms = 0 } = world.plan.snapshots ?? {};
+    const { failures = 0, save_ms = 0, load_ms = 0 } = world.plan.snapshots ?? {};
     const fate =
       !world.calm && world.random.chance(failures)
         ? world.random.pick(['dies', 'fails'] as const)
         : 'succeeds';
     const run = this.#run;
-    const program = this.#program;
+    let loaded = '';
     this.#working = true;
     const over = (value: string): void => {
-      world.schedule.after(world.random.between(0.1, 20) + (save === undefined ? 0 : save_ms), () =>
+      world.schedule.after(world.random.between(0.1, 20) + (save === undefined ? load_ms : save_ms), () =>
         this.#deliver(run, () => {
           this.#working = false;
           if (fate !== 'succeeds') {
             world.counters.add(`fault: application ${fate} in ${save === undefined ? 'load' : 'save'}`);
           }
           if (fate === 'dies' || (load !== undefined && value !== '')) return this.crash();
+          if (load !== undefined) this.#load(entry, loaded);
           const problem = this.#files.answered({
             type: MessageType.AppResponse,
             request,
@@ -451,10 +491,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     };
     const using =
       save === undefined
-        ? machine.readFile(load ?? '').then((state) => {
-            program.state = state;
-            world.enter(() => this.#checkState(entry, program.state));
-          })
+        ? machine.readFile(load ?? '').then((text) => void (loaded = text))
         : this.#write(entry, save, fate === 'dies');
     world.stir();
     using.then(
@@ -463,19 +500,31 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     );
   }
 
+  /** Replaces the state at the end of a `load`, so that an interrupted one leaves the previous state. */
+  #load(entry: Entry, snapshot: string): void {
+    const { database } = this.host;
+    if (database === undefined) this.#program.state = snapshot;
+    else database.load(snapshot);
+    this.#checkState(entry);
+  }
+
   #write(entry: Entry, path: string, is_cut: boolean): Promise<void> {
     const { machine, world } = this.process;
-    const { state } = this.#program;
-    world.enter(() => this.#checkState(entry, state));
+    world.enter(() => this.#checkState(entry));
+    const state = this.host.database?.save() ?? this.#program.state;
     const text = state + ' '.repeat(world.plan.snapshots?.state_bytes ?? 0);
     return machine.writeFile(path, is_cut ? text.slice(0, text.length / 2) : text);
   }
 
-  #checkState(entry: Entry, state: string): void {
+  /**
+   * Compares the state with the reference execution of the entries below `entry`. A database may be further,
+   * while the application repeats its recorded responses.
+   */
+  #checkState(entry: Entry): void {
     const { machine, world } = this.process;
-    if (this.host.counts()) {
-      world.checker.onAppState(machine.index, entry, state, this.core.state.learner.committed);
-    }
+    if (!this.host.counts()) return;
+    const end = Math.max(entry, this.host.database?.end ?? 0);
+    world.checker.onAppState(machine.index, end, this.#state, this.core.state.learner.committed);
   }
 
   #checkResponse(sent: LogResponse, value: string, ...verdicts: AnswerVerdict['verdict'][]): void {

@@ -48,6 +48,8 @@ export class AppRun implements ProgramRun {
   #host(): AppHost {
     const { world, machine } = this.process;
     const { source, callbacks, chooseState, watch } = this.options;
+    const { slow } = world.plan.versions ?? {};
+    const slow_ms = slow?.ms ?? (machine.app_version >= FIXED ? 0 : Infinity);
     const rules = rulesOf(world.plan, machine.app_version);
     const deadly_one_of = machine.app_version >= FIXED ? undefined : world.plan.versions?.deadly_one_of;
     return {
@@ -55,8 +57,12 @@ export class AppRun implements ProgramRun {
       ...(rules && { rules }),
       counts: this.deps.counts,
       diesOf: (value) => isPoison(value, deadly_one_of),
+      durationOf: (entry) => (slow?.entries.includes(entry) === true ? slow_ms : 0),
+      database: machine.database,
       choose:
-        world.plan.snapshots === undefined ? undefined : chooseState && (() => this.#choose(chooseState)),
+        world.plan.snapshots === undefined
+          ? undefined
+          : chooseState && ((first) => this.#choose(() => this.#stateFor(first))),
       mayChooseAgain: () => true,
       onAttached: (first, reads) => {
         this.#attached_ms = world.schedule.now_ms;
@@ -81,6 +87,13 @@ export class AppRun implements ProgramRun {
         onHang: ({ entry }) => callbacks.onProblem({ kind: 'hanging', text: 'the application hangs', entry }),
       },
     };
+  }
+
+  /** The condition of `LogReaders`. */
+  #stateFor(first: Entry): ReturnType<NonNullable<AppRunOptions['chooseState']>> {
+    const { source, mustLoad, chooseState } = this.options;
+    const lacks_state = first === 0 || first < source.first() || mustLoad?.(first) === true;
+    return lacks_state && chooseState !== undefined ? chooseState() : Promise.resolve(undefined);
   }
 
   #choose<State>(choose: () => Promise<State>): Promise<State> {

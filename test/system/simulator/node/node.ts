@@ -31,6 +31,7 @@ import { Incarnation } from './incarnation.js';
 import type { Machine } from './process.js';
 import { openSnapshots } from './snapshots.js';
 import { openResponses } from './versioned-app.js';
+import { Database } from './database.js';
 
 /** Large enough for any value that simulated clients send. Generated plans use other sizes. */
 const DEFAULT_SEGMENT_BYTES = 64 * 1024;
@@ -70,7 +71,9 @@ export class Node implements Listener, Machine, CheckedNode {
   /** When the node last started after a crash. It cannot know which responses it has sent until then. */
   recovered_ms = -Infinity;
   /** The version of the application's installed files. */
-  app_version = 0;
+  app_version: number;
+  knows_version: boolean;
+  readonly database: Database | undefined;
   given_version: number | undefined;
   /** The next process crashes after this many file operations. */
   dies_after: number | undefined;
@@ -116,6 +119,10 @@ export class Node implements Listener, Machine, CheckedNode {
     this.#segment_bytes = world.plan.segment_bytes ?? DEFAULT_SEGMENT_BYTES;
     this.disk = new Disk(this.#random);
     this.diskFaults = new DiskFaults(world, this.#random);
+    const { initial, starts_unnamed, database_margin } = world.plan.versions ?? {};
+    this.app_version = initial?.[index] ?? 0;
+    this.knows_version = starts_unnamed !== true;
+    this.database = database_margin === undefined ? undefined : new Database(database_margin);
     this.timerSpeed = 1 + this.#random.between(-world.plan.skew, world.plan.skew);
   }
 

@@ -6,6 +6,7 @@ import type { Watches } from '../../../../src/driver/watches.js';
 import type { TimeSource } from '../../../../src/app/stream/log-time.js';
 import type { Disk } from '../world/disk.js';
 import type { World } from '../world/world.js';
+import type { Database } from './database.js';
 
 /** A machine as its process sees it. */
 export interface Machine {
@@ -27,6 +28,10 @@ export interface Machine {
   readonly app_version: number;
   /** The version that the operator passes to `--app-version`, if it is not that of the files. */
   readonly given_version: number | undefined;
+  /** Whether its node can determine that version. */
+  readonly knows_version: boolean;
+  /** Set if the application stores its state there. */
+  readonly database: Database | undefined;
   /** Whether one of its snapshots was corrupted. */
   readonly snapshot_damaged: boolean;
   /** File access for the application. */

@@ -106,7 +106,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
       after,
       command: 'simulated',
       version: given === undefined ? undefined : versionName(given),
-      files: { find: () => Promise.resolve({ version: versionName(machine.app_version) }) },
+      files: { find: () => this.#findVersion() },
       place: core.state.config.app_follows === true ? 'all' : 'leader',
       newSnapshotCheck: leaves_file_open ? (app) => new SnapshotTest(app) : undefined,
       run: (options) =>
@@ -116,6 +116,13 @@ export class VersionedApp implements NodeApp, ChangingApp {
           startRun: (run_options) => (this.#run = new AppRun(process, run_deps, run_options)),
         }),
     });
+  }
+
+  #findVersion(): Promise<{ readonly version: string }> {
+    const { knows_version, app_version } = this.process.machine;
+    return knows_version
+      ? Promise.resolve({ version: versionName(app_version) })
+      : Promise.reject(new Error('the files cannot be read'));
   }
 
   /** Whether the program's responses and state must match the log. */

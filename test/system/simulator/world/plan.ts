@@ -101,13 +101,15 @@ export type Action =
       readonly ahead_ms: number;
     }
   | {
-      /** Restarts the node with this application version, provided that the log names an active one. */
+      /** Restarts the node with this application version, provided that the cluster has begun to serve. */
       readonly kind: 'version';
       /** 'all' restarts the entire cluster at once. */
       readonly node: number | 'all';
       /** Index in `VersionsPlan.rules`. */
       readonly version: number;
       readonly how: Exit;
+      /** Whether the files are replaced only once the node has exited. */
+      readonly installs_afterwards?: boolean;
       readonly down_ms: number;
     }
   /** Replaces the application's files on every machine, and restarts nothing. */
@@ -193,9 +195,11 @@ export interface SnapshotPlan {
   readonly refusals?: number;
   /** The time that `save` takes at least. Default 0. */
   readonly save_ms?: number;
+  /** The same for `load`. */
+  readonly load_ms?: number;
 }
 
-/** The application versions of a run. All machines start with the first. */
+/** The application versions of a run. */
 export interface VersionsPlan {
   /** The behaviour of each version. Versions with equal rules produce equal responses. */
   readonly rules: readonly Rules[];
@@ -211,6 +215,14 @@ export interface VersionsPlan {
   readonly call_ms?: number;
   /** Whether the healing leaves every machine running. Otherwise it ends a random minority. */
   readonly heals_all?: boolean;
+  /** The version that each machine has at its first start. By default, it is the first. */
+  readonly initial?: readonly number[];
+  /** Whether the nodes cannot determine their version until they are restarted, so that the log names none. */
+  readonly starts_unnamed?: boolean;
+  /** If set, the state is in a `Database`, and the application resumes this many entries before its last. */
+  readonly database_margin?: number;
+  /** The requests at these entries take `ms` on every machine. Without `ms`, they never end, unless FIXED. */
+  readonly slow?: { readonly entries: readonly number[]; readonly ms?: number };
 }
 
 /** The application requests the time while wall clocks jump. */
