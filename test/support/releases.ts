@@ -123,11 +123,13 @@ async function transpile(cwd: string, release: Release): Promise<void> {
   await build({ ...common, entryPoints: files, outdir: 'dist', outbase: '.', tsconfig: 'tsconfig.json' });
   for (const generator of generators) await run(process.execPath, [generator], { cwd });
   const bundle = { ...common, bundle: true, packages: 'external', platform: 'node', format: 'esm' } as const;
+  // Release 1.0.0 added a bundle for each of the commands that must start quickly.
+  const commands = ['main', ...(release >= '1.0.0' ? ['main-start', 'main-cluster'] : [])];
   await build({
     ...bundle,
     external: ['#tools/*'],
-    entryPoints: ['dist/src/cli/main.js'],
-    outfile: 'dist/main.js',
+    entryPoints: commands.map((name) => `dist/src/cli/${name}.js`),
+    outdir: 'dist',
   });
   if (is_before_0_4) return;
   await build({
