@@ -38,6 +38,9 @@ import { ReadGuard } from './upgrade/read-guard.js';
 import { Skips } from './upgrade/skips.js';
 import type { UnansweredIndex } from './upgrade/unanswered-index.js';
 import { Versions, type VersionsOptions } from './upgrade/versions.js';
+import { knownLeader } from '../core/liveness/election.js';
+import type { SnapshotOffer } from './runtime/resume.js';
+import { savedStates } from './upgrade/standby-reloader.js';
 
 /** The state that the node has recovered from its data directory. */
 export interface RecoveredApp extends SchedulerOptions {
@@ -185,7 +188,19 @@ export class AppComponents {
       () => (isBehind(state) ? target(state) : state.learner.committed),
       state.learner,
       () => state.proposer.term?.next ?? state.acceptor.length,
+      { snapshotOffer: (isUsable) => this.#snapshotOffer(isUsable) },
     );
+  }
+
+  #snapshotOffer(isUsable: (state: Entry) => boolean): SnapshotOffer {
+    const { state, snapshots } = this.#recovered;
+    const { peers } = this.#neighbours;
+    const isNew = (saved: Entry): boolean => saved >= state.learner.first && !snapshots.kept.includes(saved);
+    const saved = savedStates(state, peers).map(({ entry }) => entry);
+    if (saved.some((entry) => isNew(entry) && isUsable(entry))) return 'offered';
+    const leader = knownLeader(state);
+    const has_reported = leader === state.config.self || (leader !== undefined && peers.isConnected(leader));
+    return has_reported ? 'none' : 'unknown';
   }
 
   /** Call once the core has started. */

@@ -32,6 +32,7 @@ import { NewDirectory } from './new-directory.js';
 import { NO_PROGRESS, type OnProgress } from './progress.js';
 import { startWarning, type RecoverySource } from './recovery-source.js';
 import { haveDifferentLogs, whyDoubted } from './source-doubts.js';
+import { ApplicationMetadata } from '../journal/application-metadata.js';
 
 /** Bounds `identity.json` and the description in each backup segment, however often a machine is replaced. */
 const MAX_PREDECESSORS = 64;
@@ -185,6 +186,8 @@ export async function rebuild(
     if (made.next < known) throw new Error(`entry ${made.next} is missing in ${best.directory}`);
     for (const decree of accepted) await copyEntry(made, decree, sources);
     await made.finish(freshRound(sources, accepted));
+    // The application's own files may contain later entries, whose numbers the new cluster uses again.
+    await (await ApplicationMetadata.open(disk, made.part)).begin(made.next, 'foreign');
     if (has_key) await writeKeyMarker(made.part);
     if (note !== undefined) await writeBackupNote(made.part, note);
     await made.publish();

@@ -172,9 +172,8 @@ function newProcess(
     log,
     timing: { hang_ms, step_timeout_ms: Math.max(hang_ms, MIN_STEP_TIMEOUT_MS) },
     source,
-    chooseState: () => Promise.resolve(state),
     // An application with its own database must load the snapshot too.
-    mustLoad: () => state !== undefined,
+    chooseState: () => Promise.resolve(state),
     callbacks: {
       ...NO_CLIENTS,
       onAttached,

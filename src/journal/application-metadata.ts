@@ -3,6 +3,14 @@ import { agentIndex, entry as entryOf, type AgentIndex, type Entry } from '../co
 import { applicationMetadataPath } from './segment.js';
 import { readSmallFile, type Storage } from './storage.js';
 
+/**
+ * What a node knows about the files in which its application may store its state, such as a database.
+ * - `trusted`: only the active version has written them, starting from a state of this log.
+ * - `unknown`: the cluster is new, and the application has not run on this node.
+ * - `foreign`: another version has used them, or the data directory has joined or was restored.
+ */
+export type FileTrust = 'trusted' | 'unknown' | 'foreign';
+
 interface MetadataFields {
   /**
    * This node sent no client a response to this entry or any later one. Only a clean shutdown can record
@@ -11,11 +19,9 @@ interface MetadataFields {
   readonly silent_from?: Entry | undefined;
   /** The voters when `silent_from` was recorded. It covers the responses of all voters removed before. */
   readonly voters?: readonly AgentIndex[] | undefined;
-  /**
-   * An inactive application version has received entries, so the application's own files may contain that
-   * version's results.
-   */
-  readonly is_foreign?: boolean;
+  /** See `FileTrust`. Release 1.0.0 reads `is_foreign` too. */
+  readonly is_foreign?: boolean | undefined;
+  readonly is_unknown?: boolean | undefined;
   /**
    * The entries below this predate the first release that wrote this file. Earlier releases may have sent
    * responses to them.
@@ -75,8 +81,14 @@ export class ApplicationMetadata {
     return this.noted.voters;
   }
 
-  get is_foreign(): boolean {
-    return this.noted.is_foreign === true;
+  get files(): FileTrust {
+    if (this.noted.is_foreign === true) return 'foreign';
+    return this.noted.is_unknown === true ? 'unknown' : 'trusted';
+  }
+
+  /** Changes `files` at once. The change is durable when this resolves. */
+  markFiles(files: FileTrust): Promise<void> {
+    return this.keep(fieldsOf(files));
   }
 
   get dependencies(): string | undefined {
@@ -87,10 +99,13 @@ export class ApplicationMetadata {
     return this.noted.guarded_version_at;
   }
 
-  /** Records the current log length as `earlier` unless that is already set. Resolves to `earlier`. */
-  async begin(length: Entry): Promise<Entry> {
+  /**
+   * Records the current log length as `earlier` unless that is already set, together with any new value of
+   * `files`. Resolves to `earlier`.
+   */
+  async begin(length: Entry, files?: FileTrust): Promise<Entry> {
     const { earlier = length } = this.noted;
-    await this.keep({ earlier });
+    await this.keep({ earlier, ...(files && fieldsOf(files)) });
     return earlier;
   }
 
@@ -112,12 +127,17 @@ export class ApplicationMetadata {
   }
 }
 
+function fieldsOf(files: FileTrust): MetadataFields {
+  return { is_foreign: files === 'foreign' || undefined, is_unknown: files === 'unknown' || undefined };
+}
+
 function read(text: string): MetadataFields {
   try {
     const {
       silent_from,
       voters,
       is_foreign,
+      is_unknown,
       dependencies,
       guarded_version_at,
       earlier = 0,
@@ -128,6 +148,7 @@ function read(text: string): MetadataFields {
       ...(Array.isArray(voters) && voters.every(isIndex) && { voters: voters.map(Number).map(agentIndex) }),
       ...(isIndex(earlier) && { earlier: entryOf(Number(earlier)) }),
       ...(is_foreign === true && { is_foreign }),
+      ...(is_unknown === true && { is_unknown }),
       ...(typeof dependencies === 'string' && { dependencies }),
       ...(isIndex(guarded_version_at) && { guarded_version_at: entryOf(Number(guarded_version_at)) }),
     };

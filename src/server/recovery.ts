@@ -50,6 +50,7 @@ import { copySnapshot } from '../cluster/snapshots/snapshot-copy.js';
 import { DiskWatch } from './monitoring/disk-watch.js';
 import { statusInRecovery } from './monitoring/node-status.js';
 import type { AgentStatus } from './monitoring/status.js';
+import { filesAtStart } from '../app/runtime/resume.js';
 
 /** The information about a node that is available even during recovery. */
 export interface StatusSource {
@@ -138,7 +139,8 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const disk_watch = new DiskWatch({ leader_timeout_ms, log });
   flushes.watch(disk_watch);
   cleanup.add(() => journal.close().finally(() => disk_watch.stop()));
-  const earlier = await note.begin(entryOf(Math.max(state.learner.committed, state.acceptor.length)));
+  const length = entryOf(Math.max(state.learner.committed, state.acceptor.length));
+  const earlier = await note.begin(length, filesAtStart(state));
   if (isForgotten(state)) throw removalOf(state, identity, options);
   const began = journal.groups;
   await journal.writeStartRecord(state.learner.committed);

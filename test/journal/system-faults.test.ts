@@ -115,7 +115,7 @@ describe('the journal, when a system call fails', () => {
     const open = (): Promise<ApplicationMetadata> => ApplicationMetadata.open(disk, directory);
     await (await open()).keep({ is_foreign: true });
     await withFault(async () => (await open()).begin(entry(5)));
-    expect((await open()).is_foreign).to.equal(true);
+    expect((await open()).files).to.equal('foreign');
   });
 
   sweep('stores response digests again when the fault ends', 3, async ({ directory, withFault }) => {

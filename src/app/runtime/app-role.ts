@@ -66,6 +66,10 @@ export class AppRole {
     return this.#decided && this.#active_version?.version === this.#options.version();
   }
 
+  get is_attached(): boolean {
+    return this.#run !== undefined;
+  }
+
   /** Whether the connected application is a standby. */
   get is_standby(): boolean {
     return this.#options.standby.run !== undefined;

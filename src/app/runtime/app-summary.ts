@@ -6,6 +6,7 @@ import type { Comparisons } from './divergence/standby.js';
 import { suggesting, type Condition } from '../../cluster/conditions/condition.js';
 import type { Consumer } from '../../options/consumer.js';
 import type { AgentState } from '../../core/state/state.js';
+import type { SnapshotOffer } from './resume.js';
 
 /**
  * The state of a node's application: none, one that connected on its own, or the process started by `--app`.
@@ -180,6 +181,17 @@ function crashCondition(app: AppProgress): Condition {
   const { crash_advice } = app.consumer;
   if (crash_advice !== undefined) return { code, text: `${cause}. ${crash_advice}` };
   return { code, ...suggesting(`${cause}. Fix it or roll it back`, `skip ${failing_entry}`) };
+}
+
+/** Why an application waits for a snapshot, although it has requested the log. */
+export function foreignFilesCondition({ subject }: Consumer, offer: SnapshotOffer): Condition {
+  const cause = `${subject} must load a snapshot, because its own files may not match the log`;
+  if (offer !== 'none')
+    return { code: 'app-reloading', text: `${cause}; waiting for one from another member` };
+  const text =
+    `${cause}, but no reachable member has one. Start a member that has a snapshot. If there is none, stop ` +
+    "this node, move the application's database away, and start the node again to replay the log";
+  return { code: 'app-snapshot-missing', text };
 }
 
 export function divergenceCondition(app: Pick<LocalApp, 'consumer'>, entry: number): Condition {

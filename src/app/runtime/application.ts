@@ -40,6 +40,7 @@ import type { SharedFileGuard, SharedFileGuardOptions } from './shared-files.js'
 import type { CheckedApp, SnapshotChecker, SnapshotFault } from './snapshot-check.js';
 import { versionName } from './version-name.js';
 import { APPLICATION, type Consumer } from '../../options/consumer.js';
+import type { SnapshotOffer } from './resume.js';
 
 /** Runs the `--app` program. */
 export type AppRunner = Pick<
@@ -64,7 +65,7 @@ export interface ApplicationOptions extends AppProgramOptions {
   /** The responses that clients received, which the application must reproduce. */
   readonly sent_responses?: SentResponses & { cut(entry: Entry): void };
   /** Application metadata that persists across restarts of the node. */
-  readonly note?: Pick<ApplicationMetadata, 'is_foreign' | 'dependencies' | 'keep'>;
+  readonly note?: Pick<ApplicationMetadata, 'files' | 'markFiles' | 'dependencies' | 'keep'>;
   /** Exchanges snapshot files with an application that runs as another user. */
   readonly exchange?: Pick<AppExchange, 'receive' | 'removeCopy' | 'close'> | undefined;
   /** Set if the application may share files with that of another node, which runs only while it leads. */
@@ -79,6 +80,15 @@ export interface ApplicationOptions extends AppProgramOptions {
 /** The active version and the skipped entries, according to the log. */
 export type LoggedAppState = Pick<LearnerState, 'active_version' | 'skips'>;
 
+/** What the application needs to know about the other members. */
+export interface ClusterView {
+  /** Whether a member has a snapshot that satisfies `isUsable`, and that this node lacks. */
+  readonly snapshotOffer: (isUsable: (state: Entry) => boolean) => SnapshotOffer;
+}
+
+/** The view of a node that has no peers. */
+const ALONE: ClusterView = { snapshotOffer: () => 'none' };
+
 export abstract class Application {
   protected readonly options: ApplicationOptions;
   readonly consumer: Consumer;
@@ -92,6 +102,7 @@ export abstract class Application {
   protected driver: Dispatcher | undefined;
   protected readers: LogReaders | undefined;
   protected logged: LoggedAppState = { active_version: undefined, skips: [] };
+  protected cluster = ALONE;
   protected leads = false;
   /** The length of the log when the application connected. */
   protected replay_end = entry(0);
@@ -193,6 +204,7 @@ export abstract class Application {
     known: () => Entry,
     logged: LoggedAppState = this.logged,
     logEnd: () => number = known,
+    cluster = ALONE,
   ): void {
     const { hang_ms, log } = this.options;
     this.#known = known;
@@ -200,6 +212,7 @@ export abstract class Application {
     this.driver = driver;
     this.#time = source.time;
     this.logged = logged;
+    this.cluster = cluster;
     this.#version = this.#version_name;
     const onAttached = (first: Entry, reads: boolean, later: boolean): void => {
       this.features = reads ? { serves_reads: true } : {};
@@ -375,7 +388,9 @@ export abstract class Application {
   abstract readonly is_stopped: boolean;
   abstract readonly is_fresh: boolean;
   abstract readonly lacks_state: boolean;
+  abstract readonly start_condition: Condition | undefined;
   abstract start(): void;
+  abstract poll(): void;
   abstract hold(): () => void;
   abstract retain(is_retained: boolean): void;
   abstract stopBefore(limit: Entry | undefined): void;

@@ -15,6 +15,7 @@
  * - The child process's response to an entry reaches the core only through `AppRole`, which withholds those
  *   of a standby and of a changed program.
  * - A standby or a diverged application saves no snapshot (`can_save`), because other nodes would load it.
+ * - The application resumes from its own files only if `decideStart` accepts them.
  * - A crash of the application does not stop the node, which continues to vote.
  */
 import type { Condition } from '../../cluster/conditions/condition.js';
@@ -29,7 +30,13 @@ import type { PendingActions } from '../stream/pending-actions.js';
 import type { CommandOptions } from '../../process/app-command.js';
 import { AppFailures } from './app-failures.js';
 import { AppRole } from './app-role.js';
-import { summaryOfProcess, divergenceCondition, progressCondition, type AppSummary } from './app-summary.js';
+import {
+  summaryOfProcess,
+  divergenceCondition,
+  foreignFilesCondition,
+  progressCondition,
+  type AppSummary,
+} from './app-summary.js';
 import { Application, type ApplicationOptions, type AppRunner, type LoggedAppState } from './application.js';
 import { ApplyBatcher } from './apply-batcher.js';
 import { answerEvent, clientCallbacks, type Dispatcher } from './dispatcher.js';
@@ -42,6 +49,9 @@ import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
 import { SharedFileGuard } from './shared-files.js';
 import type { SnapshotChecker, SnapshotFault } from './snapshot-check.js';
 import { StartingState } from './starting-state.js';
+import { limitedLog } from '../../common/logging.js';
+import { FileGuard, type FileUse } from './file-guard.js';
+import type { SnapshotOffer } from './resume.js';
 
 /** An application that lags by more entries counts as replaying the log. */
 const MAX_LACKING_ENTRIES = 4096;
@@ -53,6 +63,8 @@ export class ChildApplication extends Application {
   readonly is_child = true;
   override readonly shared_files: SharedFileGuard | undefined;
   readonly #starting_state: StartingState;
+  /** Undefined if the node records nothing about the application's files. */
+  readonly #file_guard: FileGuard | undefined;
   #divergence: DivergenceHandler | undefined;
   #role: AppRole | undefined;
   #process: AppRunner | undefined;
@@ -81,13 +93,28 @@ export class ChildApplication extends Application {
     );
     this.#starting_state = new StartingState({
       states: options.states,
-      note: options.note,
       role: () => {
         if (this.#role === undefined) throw new Error('the application is not attached to the log');
         return this.#role;
       },
-      logStart: () => this.#source?.first() ?? entry(0),
+      situation: () => ({
+        files: this.#file_guard?.files ?? 'trusted',
+        active_version: this.logged.active_version,
+        log_start: this.#source?.first() ?? entry(0),
+        committed: this.#source?.committed() ?? entry(0),
+        offer: this.#offer,
+        may_share_files: options.findSharedFile !== undefined,
+        has_versions: this.consumer.has_versions,
+      }),
     });
+    this.#file_guard =
+      options.note &&
+      new FileGuard({
+        note: options.note,
+        isActive: () => this.#role?.is_active === true,
+        onStored: () => this.#process?.wake(),
+        log: limitedLog(options.log, () => performance.now()),
+      });
     this.#snapshot_check = options.newSnapshotCheck?.(this);
     this.shared_files =
       options.findSharedFile &&
@@ -102,6 +129,22 @@ export class ChildApplication extends Application {
 
   protected onProgramChanged(): void {
     if (this.updateVersion() && this.#role?.poll() === true) this.#run();
+    this.#guardFiles();
+  }
+
+  get #offer(): SnapshotOffer {
+    return this.cluster.snapshotOffer((state) => this.#role?.mayBeginWith(state) === true);
+  }
+
+  /** Call after any change of the application's role or of its state, before it receives further entries. */
+  #guardFiles(): void {
+    this.#file_guard?.poll(this.#file_use);
+  }
+
+  get #file_use(): FileUse | undefined {
+    if (this.is_standby) return 'standby';
+    if (this.#role?.is_attached !== true) return undefined;
+    return this.is_loading ? 'loading' : 'serving';
   }
 
   override attach(...parts: Parameters<Application['attach']>): void {
@@ -152,12 +195,12 @@ export class ChildApplication extends Application {
     const step_timeout_ms = this.consumer.step_timeout_ms ?? this.options.step_timeout_ms;
     return run({
       command,
-      chooseState: () => this.#chooseState(driver),
-      mustLoad: (first) => this.#starting_state.mustLoad(first),
+      chooseState: (first) => this.#chooseState(first, driver),
+      beforeStart: async () => this.#file_guard?.beforeStart(this.program.versions.scanning),
       source: {
         ...source,
         committed: () => {
-          if (this.#is_withheld) return this.first;
+          if (this.#is_withheld || this.#file_guard?.holds_entries === true) return this.first;
           // Followers expose entries in batches. Otherwise every response would fetch the few newly chosen
           // entries.
           const end = this.leads ? source.committed() : this.#batcher.end;
@@ -179,8 +222,13 @@ export class ChildApplication extends Application {
     });
   }
 
-  async #chooseState(driver: Dispatcher): Promise<LoadFile | undefined> {
-    const state = await this.#starting_state.choose();
+  async #chooseState(first: Entry, driver: Dispatcher): Promise<LoadFile | undefined> {
+    let state = await this.#starting_state.choose(first);
+    // Another version may have been activated since the process started.
+    if (this.#role?.is_active === false && this.options.note?.files !== 'foreign') {
+      await this.#file_guard?.markForeign();
+      state = await this.#starting_state.choose(first);
+    }
     // The application will not repeat the responses to the entries in the snapshot.
     if (state !== undefined) driver.dispatch({ type: 'recalled', answers: state.answers });
     return state;
@@ -197,6 +245,7 @@ export class ChildApplication extends Application {
         this.features = { ...(!saves && { lacks_save: true }), ...(reads && { serves_reads: true }) };
         this.beginRun(first, later);
         role.attached(first, reads);
+        this.#guardFiles();
       },
       onDetached: () => {
         this.#reads.clear();
@@ -204,6 +253,7 @@ export class ChildApplication extends Application {
         // A child process is always restarted, whether it was stopped or crashed.
         driver.dispatch({ type: 'app-detached', expected: true });
       },
+      onRunOver: () => this.#starting_state.cancel(),
       onLoadFailed: (state) => {
         this.#snapshot_check?.onLoadFailed(state.entry);
         states?.failed(state);
@@ -214,7 +264,9 @@ export class ChildApplication extends Application {
       },
       onBusy: (busy) => {
         driver.dispatch({ type: 'app-busy', busy });
-        if (!busy) void exchange?.removeCopy();
+        if (busy) return;
+        void exchange?.removeCopy();
+        this.#guardFiles();
       },
       onAnswer: (entry, value, actions_digest) => {
         this.#failures.onProcessed(entry);
@@ -312,9 +364,15 @@ export class ChildApplication extends Application {
     const { replay_to, consumer } = this;
     return (
       this.divergence_condition ??
+      this.start_condition ??
       this.time_condition ??
       progressCondition({ is_other, ...this.#process.status, replay_to, consumer })
     );
+  }
+
+  /** Set while the application waits for a snapshot that must replace its own files. */
+  get start_condition(): Condition | undefined {
+    return this.#starting_state.is_waiting ? foreignFilesCondition(this.consumer, this.#offer) : undefined;
   }
 
   get invalid_response(): InvalidResponse | undefined {
@@ -339,6 +397,12 @@ export class ChildApplication extends Application {
   start(): void {
     this.#run();
     this.#batcher.now();
+  }
+
+  /** Call periodically, because a waiting application depends on the other members and on the disk. */
+  poll(): void {
+    this.#starting_state.retry();
+    this.#guardFiles();
   }
 
   /**
@@ -427,6 +491,7 @@ export class ChildApplication extends Application {
       if (this.updateVersion()) this.#role?.poll();
       this.replaced_version = active_here;
       this.#run();
+      this.#guardFiles();
     }
     if (this.leads) this.#process?.wake();
     else this.#batcher.soon();

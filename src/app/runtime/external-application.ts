@@ -26,6 +26,7 @@ export class ExternalApplication extends Application {
   readonly is_stopped = false;
   readonly is_fresh = false;
   readonly lacks_state = false;
+  readonly start_condition = undefined;
 
   protected get processed(): Entry | undefined {
     return this.readers?.app?.done;
@@ -74,6 +75,7 @@ export class ExternalApplication extends Application {
   // These concern a process, and there is none.
   protected onProgramChanged(): void {}
   start(): void {}
+  poll(): void {}
   retain(): void {}
   stopBefore(): void {}
   refresh(): void {}

@@ -1,8 +1,9 @@
 /**
  * Chooses the state from which the next run of a child application starts.
  *
- * Normally that is the newest snapshot that its version may load, or the application's own state if it keeps
- * one. Three events change that for one run:
+ * Normally that is the newest snapshot that its version may load, or the application's own files if
+ * `decideStart` accepts them. If it requires a snapshot that this node lacks, the application waits, and
+ * `StandbyReloader` fetches one. Three events change the choice for one run:
  *
  *     markDamaged    its own state must be replaced by a snapshot
  *     avoid          a snapshot may be unfinished, so it is loaded only if there is no other way to start
@@ -11,15 +12,16 @@
 import { Latch } from '../../common/latch.js';
 import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
 import { entry, type Entry } from '../../core/types/ids.js';
-import type { ApplicationMetadata } from '../../journal/application-metadata.js';
 import type { AppRole } from './app-role.js';
+import { decideStart, type StartDecision, type StartInputs } from './resume.js';
+
+type Chosen = Awaited<ReturnType<SnapshotSelector['choose']>>;
 
 export interface StartingStateOptions {
   readonly states: Pick<SnapshotSelector, 'choose'> | undefined;
-  readonly note: Pick<ApplicationMetadata, 'is_foreign' | 'keep'> | undefined;
   readonly role: () => Pick<AppRole, 'is_active' | 'mayBeginWith'>;
-  /** The first entry of the local log. */
-  readonly logStart: () => Entry;
+  /** The inputs of `decideStart` that concern the node. */
+  readonly situation: () => Omit<StartInputs, 'first' | 'is_damaged' | 'is_active' | 'may_begin'>;
 }
 
 export class StartingState {
@@ -27,13 +29,26 @@ export class StartingState {
   #is_damaged = false;
   #avoided: Entry | undefined;
   #deferral: Latch | undefined;
+  /** Set while an application waits for a snapshot. Opening it repeats the decision. */
+  #retry: Latch | undefined;
+  /** Identifies the latest call of `choose`; undefined once its process has gone. */
+  #request: object | undefined;
+  #is_compacted = false;
   /** The size of the last chosen snapshot. */
   bytes = 0;
-  /** Whether the application cannot start because the log is compacted and no usable snapshot is available. */
-  is_missing = false;
 
   constructor(options: StartingStateOptions) {
     this.#options = options;
+  }
+
+  /** Whether an application is connected, and waits for a snapshot that must replace its own files. */
+  get is_waiting(): boolean {
+    return this.#retry !== undefined;
+  }
+
+  /** Whether the application cannot start without a snapshot, and this node has no usable one. */
+  get is_missing(): boolean {
+    return this.#is_compacted || this.is_waiting;
   }
 
   markDamaged(): void {
@@ -58,48 +73,77 @@ export class StartingState {
 
   /** Ends a deferral. Returns whether a process was waiting, which then needs no restart. */
   release(): boolean {
-    const was_awaited = this.is_awaited;
+    const was_waiting = this.is_awaited || this.is_waiting;
     this.#deferral?.open();
     this.#deferral = undefined;
-    return was_awaited;
+    this.retry();
+    return was_waiting;
   }
 
-  /** Whether an application with its own state up to `first` must load a snapshot instead. */
-  mustLoad(first: Entry): boolean {
-    const role = this.#options.role();
-    const is_foreign = this.#options.note?.is_foreign === true;
-    return this.#is_damaged || is_foreign || !role.is_active || !role.mayBeginWith(first);
+  /** Repeats the decision for an application that waits for a snapshot. */
+  retry(): void {
+    this.#retry?.open();
   }
 
-  /** Chooses the snapshot for an application that has requested the log. */
-  async choose(): ReturnType<SnapshotSelector['choose']> {
-    const { note, role, logStart } = this.#options;
-    await this.#deferral?.passed();
-    const state = await this.#select();
-    // A standby's own files will reflect an inactive version. Loading a snapshot as the active version
-    // rebuilds them.
-    if (!role().is_active) await note?.keep({ is_foreign: true });
-    else if (state !== undefined) await note?.keep({ is_foreign: false });
-    this.bytes = state?.bytes ?? 0;
-    this.is_missing = state === undefined && logStart() > 0;
-    return state;
+  /** Call when the process has gone, to end its wait. */
+  cancel(): void {
+    this.#request = undefined;
+    this.retry();
+    this.#retry = undefined;
   }
 
-  async #select(): ReturnType<SnapshotSelector['choose']> {
-    const { states, logStart } = this.#options;
+  /**
+   * Chooses the snapshot for an application that has requested the log from `first`. Resolves to undefined if
+   * it continues there.
+   */
+  async choose(first: Entry): Promise<Chosen> {
+    const request = {};
+    this.#request = request;
+    try {
+      for (;;) {
+        await this.#deferral?.passed();
+        const decision = this.#decide(first);
+        const state = decision === 'resume' ? undefined : await this.#select(decision);
+        if (this.#request !== request) throw new Error('the application has disconnected');
+        // The log may have grown while the snapshots were read.
+        const is_valid = state === undefined || this.#options.role().mayBeginWith(state.entry);
+        if (!is_valid || decision !== this.#decide(first)) continue;
+        if (state !== undefined || decision !== 'require-snapshot') return this.#accept(first, state);
+        this.#retry = new Latch();
+        await this.#retry.passed();
+      }
+    } finally {
+      if (this.#request === request) this.#retry = undefined;
+    }
+  }
+
+  #decide(first: Entry): StartDecision {
+    const { is_active, mayBeginWith } = this.#options.role();
+    const own = { first, is_active, is_damaged: this.#is_damaged, may_begin: mayBeginWith(first) };
+    return decideStart({ ...this.#options.situation(), ...own });
+  }
+
+  async #select(decision: StartDecision): Promise<Chosen> {
+    const { states, situation } = this.#options;
     const role = this.#options.role();
     const avoided = this.#avoided;
     if (avoided !== undefined) {
       const other = await states?.choose((at) => at !== avoided && role.mayBeginWith(at), role.is_active);
-      const can_replay = logStart() === 0 && role.mayBeginWith(entry(0));
-      if (other !== undefined || can_replay) return other;
+      const can_replay = situation().log_start === 0 && role.mayBeginWith(entry(0));
+      if (other !== undefined || (can_replay && decision !== 'require-snapshot')) return other;
     }
     return states?.choose(role.mayBeginWith, role.is_active);
   }
 
+  #accept(first: Entry, state: Chosen): Chosen {
+    this.bytes = state?.bytes ?? 0;
+    this.#is_compacted = state === undefined && first < this.#options.situation().log_start;
+    return state;
+  }
+
   /** Call when a run has started. */
   onAttached(): void {
-    this.is_missing = false;
+    this.#is_compacted = false;
     this.#is_damaged = false;
     this.#avoided = undefined;
   }

@@ -42,14 +42,12 @@ export interface LogReadersOptions {
   readonly newPace?: () => CatchUpThrottle;
   readonly hang_ms?: number;
   /**
-   * Selects the snapshot for an application that can load one. Without a snapshot, it receives the entire
-   * log.
+   * Selects the snapshot for an application that can load one, given the entry that it requests. Without a
+   * snapshot, it receives the log from there.
    */
-  readonly state?: (() => Promise<LoadFile | undefined>) | undefined;
+  readonly state?: ((first: Entry) => Promise<LoadFile | undefined>) | undefined;
   /** Returns a promise that a new application must wait for, if any. */
   readonly until?: (() => Promise<void> | undefined) | undefined;
-  /** Whether an application with its own state up to `first` must load a snapshot anyway. */
-  readonly mustLoad?: ((first: Entry) => boolean) | undefined;
   /** The range in which the application last crashed. */
   readonly suspects?: Suspects | undefined;
 }
@@ -184,17 +182,10 @@ export class LogReaders {
     const may_answer = !is_reader && is_free && this.#options.mayRegister();
     const until = may_answer ? this.#options.until?.() : undefined;
     if (until !== undefined) return void this.#openAfter(until, connection, message);
-    const lacks_state = this.#lacksState(first);
     if (may_answer && message.later === true && first > 0) return this.#refuseState(connection, message);
-    const needs_state = may_answer && message.saves === true && lacks_state;
-    if (needs_state && this.#options.state !== undefined) {
+    if (may_answer && message.saves === true && this.#options.state !== undefined) {
       void this.#choose(connection, message, this.#options.state);
     } else this.#begin(connection, message, may_answer);
-  }
-
-  /** Whether an application that asks for the log from `first` has no state from which it can continue. */
-  #lacksState(first: Entry): boolean {
-    return first === 0 || first < this.#options.source.first() || this.#options.mustLoad?.(first) === true;
   }
 
   async #openAfter(until: Promise<void>, connection: ReaderConnection, message: ClientApp): Promise<void> {
@@ -205,15 +196,15 @@ export class LogReaders {
     this.#open(connection, message);
   }
 
-  /** Starts an application from a snapshot, because its own state is absent or predates the log. */
+  /** Starts an application that can load a snapshot. */
   async #choose(
     connection: ReaderConnection,
     message: ClientApp,
-    choose: () => Promise<LoadFile | undefined>,
+    choose: (first: Entry) => Promise<LoadFile | undefined>,
   ): Promise<void> {
     this.#choosing = connection.id;
     try {
-      const state = await choose();
+      const state = await choose(message.entry);
       if (this.#choosing === connection.id) this.#begin(connection, message, true, state);
     } catch (error) {
       if (this.#choosing !== connection.id) return;

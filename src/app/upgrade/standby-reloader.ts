@@ -3,11 +3,22 @@ import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { RETRY_MS } from './cutover.js';
+import type { Peers } from '../../cluster/members/peers.js';
+import type { AgentState } from '../../core/state/state.js';
 
 /** A snapshot that another member has. */
 export interface SavedState {
   readonly member: AgentIndex;
   readonly entry: Entry;
+}
+
+/** The newest snapshot of each other reachable voter. */
+export function savedStates({ config, learner }: AgentState, peers: Pick<Peers, 'peerState'>): SavedState[] {
+  return learner.membership.voters.flatMap((member) => {
+    if (member === config.self) return [];
+    const { is_present, saved } = peers.peerState(member);
+    return is_present && saved !== undefined ? [{ member, entry: saved }] : [];
+  });
 }
 
 /** Selects the snapshots from which the local application should restart; undefined if it needs none. */

@@ -41,7 +41,7 @@ import type { Peers } from '../../cluster/members/peers.js';
 import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
 import type { Application } from '../runtime/application.js';
 import type { ActiveVersionView } from '../runtime/shared-files.js';
-import { StandbyReloader, wantedStates, type SavedState, type SnapshotFilter } from './standby-reloader.js';
+import { savedStates, StandbyReloader, wantedStates, type SnapshotFilter } from './standby-reloader.js';
 import type { UnansweredIndex } from './unanswered-index.js';
 import { firstUnconfirmedRead, frontierOf, type ResponseReport } from '../common/evidence.js';
 import { describe, type Divergence } from '../runtime/divergence/standby.js';
@@ -85,6 +85,8 @@ export interface VersionsOptions extends Omit<UpgradeRunnerOptions, 'view' | 'co
       | 'standby'
       | 'is_fresh'
       | 'lacks_state'
+      | 'start_condition'
+      | 'poll'
       | 'refresh'
       | 'reload'
       | 'scanFiles'
@@ -149,7 +151,7 @@ export class Versions {
       now_ms,
       log,
       copy,
-      saved: () => this.#saved,
+      saved: () => savedStates(state, options.peers),
       known: () => state.learner.committed,
       kept: () => snapshots.kept,
       wanted: () => this.#wanted,
@@ -161,7 +163,8 @@ export class Versions {
     const { state, application, atNextTick } = this.#options;
     const { phase, stop } = this.#runner.state;
     const is_soon = phase.purpose === 'cutover' || stop !== undefined || this.#next !== undefined;
-    const is_steady = runsActiveVersion(state) && !application.is_standby && phase.name === 'serving';
+    const is_serving = runsActiveVersion(state) && !application.is_standby && !application.lacks_state;
+    const is_steady = is_serving && phase.name === 'serving';
     this.#cancel?.();
     this.#cancel = atNextTick(is_soon ? FAST_POLL_MS : is_steady ? RETRY_MS : POLL_MS, () => {
       this.#poll();
@@ -312,7 +315,7 @@ export class Versions {
   get condition(): Condition | undefined {
     const { rollout } = this;
     const is_ready = rollout?.state === 'able' && this.#options.state.proposer.term === undefined;
-    if (rollout === undefined) return this.#missing_snapshot;
+    if (rollout === undefined) return this.#missing_state;
     if (is_ready) return undefined;
     const { suggestion, advice } = rollout;
     const describe = (reason: string): string => this.#describe({ ...rollout, reason });
@@ -322,6 +325,11 @@ export class Versions {
       ...(suggestion && { suggestion: { ...suggestion, text: describe(suggestion.text) } }),
       ...(advice && { brief: describe(advice.cause) }),
     };
+  }
+
+  /** Set if the active version cannot start here, for lack of a snapshot. */
+  get #missing_state(): Condition | undefined {
+    return this.#missing_snapshot ?? this.#options.application.start_condition;
   }
 
   /** Set if the local version is the active one, but has only states of its predecessor to start from. */
@@ -361,7 +369,7 @@ export class Versions {
     if (fingerprint !== this.#progress.fingerprint) this.#progress = { fingerprint, since_ms: now_ms() };
     const { rollout } = this;
     const is_outage = rollout?.state === 'blocked' && state.proposer.term !== undefined;
-    const missing = state.proposer.term === undefined ? undefined : this.#missing_snapshot;
+    const missing = state.proposer.term === undefined ? undefined : this.#missing_state;
     const key =
       rollout?.state === 'blocked' ? `${is_outage} ${rollout.reason}` : (rollout?.state ?? missing?.text);
     if (key === this.#logged) return;
@@ -402,6 +410,7 @@ export class Versions {
     this.#scanIfClosing();
     this.#prepare();
     this.#reloader.poll();
+    application.poll();
     this.#waiter.poll();
     this.#report();
   }
@@ -685,15 +694,6 @@ export class Versions {
       // A node that runs the active version responds like this one, if that runs it too.
       may_respond: !runsActiveVersion(state) && (runs_active || !is_guarded),
     };
-  }
-
-  get #saved(): SavedState[] {
-    const { state, peers } = this.#options;
-    return state.learner.membership.voters.flatMap((member) => {
-      if (member === state.config.self) return [];
-      const { is_present, saved } = peers.peerState(member);
-      return is_present && saved !== undefined ? [{ member, entry: saved }] : [];
-    });
   }
 
   get #wanted(): SnapshotFilter {

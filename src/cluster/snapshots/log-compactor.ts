@@ -164,7 +164,11 @@ export class LogCompactor {
   /** The entry at which the log would start without holds. */
   get #target(): Entry {
     const { state, snapshots } = this.#options;
-    const older = snapshots.complete.at(-KEPT_SNAPSHOTS)?.entry ?? 0;
+    // An application's first snapshot is taken at once. Compacting up to it would free nothing, and would keep
+    // readers from the start of the log.
+    const has_first = state.config.has_versions === true && state.learner.first === 0;
+    const is_due = snapshots.complete.length >= KEPT_SNAPSHOTS + (has_first ? 1 : 0);
+    const older = is_due ? (snapshots.complete.at(-KEPT_SNAPSHOTS)?.entry ?? 0) : 0;
     const checked = this.#checked;
     const suffices = checked?.is_intact === true && snapshots.usable.includes(checked.snapshot);
     return Math.max(older, suffices ? checked.snapshot.entry : 0, state.learner.first) as Entry;

@@ -268,15 +268,18 @@ export class NodeSnapshots {
   }
 
   /**
-   * Estimated cost of saving the application's state: that of the last snapshot, or else the size of the log
-   * as an upper bound.
+   * Estimated cost of saving the application's state: that of the last snapshot. An application's first one may
+   * precede nearly all of its data, so the size of the later log is added as an upper bound.
    */
   get state_bytes(): number {
-    const { newest } = this.snapshots;
-    if (newest !== undefined) return savedBytes(newest);
+    const { newest, complete } = this.snapshots;
+    const saved_bytes = newest === undefined ? 0 : savedBytes(newest);
     const { journal, state } = this.#deps ?? {};
-    if (journal === undefined || state === undefined) return 0;
-    return journal.bytesSince(state.learner.first) + this.attachments.bytesSince(state.learner.first);
+    if (journal === undefined || state === undefined) return saved_bytes;
+    const is_first = state.config.has_versions === true && state.learner.first === 0 && complete.length === 1;
+    if (newest !== undefined && !is_first) return saved_bytes;
+    const since = newest?.entry ?? state.learner.first;
+    return saved_bytes + journal.bytesSince(since) + this.attachments.bytesSince(since);
   }
 
   /** The entry of the newest snapshot; 0 if there is none. */

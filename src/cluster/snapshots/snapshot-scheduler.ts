@@ -4,7 +4,8 @@
  * A snapshot is due when the log has grown by `log_bytes`, or by the cost of the last snapshot if that is
  * larger, so a large state is saved less often. A follower saves its own. Saving blocks the application, so
  * the leader of an `--app` cluster first tries to fetch a follower's snapshot. With little free space,
- * snapshots are taken early. `SpaceReclaimer` adds those that free the space of deleted data.
+ * snapshots are taken early. `SpaceReclaimer` adds those that free the space of deleted data. An application's
+ * first snapshot is due at once, because only a snapshot can replace a database that does not match the log.
  *
  * Invariants:
  *
@@ -74,6 +75,9 @@ const MIN_URGENT_LOG_BYTES = 4 * 1024 * 1024;
 
 /** The log cannot grow on a full disk, so an early snapshot is retried after a time instead. */
 const URGENT_RETRY_MS = 10_000;
+
+/** A `save` may crash the application, so after this many failures the first snapshot waits for the log to grow. */
+const MAX_FIRST_SAVES = 3;
 
 /** Listing an object in a snapshot costs about as much as saving this many bytes. */
 const LISTED_OBJECT_BYTES = 4_096;
@@ -160,6 +164,7 @@ export class SnapshotScheduler {
   /** When a `FOLLOW_UP` snapshot is due. */
   #follow_up_ms = Infinity;
   #is_measuring = false;
+  #failed_saves = 0;
   readonly #compactor: LogCompactor;
   readonly #reclaimer = new SpaceReclaimer();
 
@@ -362,6 +367,7 @@ export class SnapshotScheduler {
     // The node could not restart, because every snapshot of its compacted entries was found damaged.
     const is_uncovered = (snapshots.complete.at(-1)?.entry ?? 0) < journal.first;
     if (is_uncovered && this.can_save) return now_ms() >= this.#urgent_retry_ms.save;
+    if (this.#lacks_first && this.#may_retry && (this.can_save || this.#is_first_offered)) return true;
     if (this.#is_follow_up_due || (this.#must_supersede && this.#may_retry)) return true;
     const since = snapshots.newest?.entry ?? state.learner.first;
     if (state.learner.committed > since) return this.#growth >= this.#due_growth || this.#is_urgent;
@@ -369,6 +375,20 @@ export class SnapshotScheduler {
     const frees_space =
       state.learner.committed === since && this.#compactor.covered_bytes > MIN_URGENT_LOG_BYTES;
     return frees_space && this.can_save && this.#is_urgent;
+  }
+
+  get #lacks_first(): boolean {
+    const { state, snapshots } = this.#options;
+    const has_version = state.config.has_versions === true && state.learner.active_version !== undefined;
+    return has_version && snapshots.newest === undefined && this.#failed_saves < MAX_FIRST_SAVES;
+  }
+
+  /** Whether another member has a snapshot that this node may fetch now. */
+  get #is_first_offered(): boolean {
+    const { state, newestOf } = this.#options;
+    const { membership, committed } = state.learner;
+    const isStorable = (saved = 0): boolean => saved >= this.#least_useful && saved <= committed;
+    return membership.members.some((member) => isStorable(newestOf?.(indexOf(member))));
   }
 
   get #is_follow_up_due(): boolean {
@@ -455,7 +475,8 @@ export class SnapshotScheduler {
     const { state, snapshots, attachments } = this.#options;
     if (snapshots.has_objects || (attachments?.bytesSince(0) ?? 0) > 0) return true;
     const answers = state.proposer.term !== undefined && state.learner.membership.members.length > 1;
-    return !answers || this.#growth >= LEADER_GROWTH || this.#is_urgent || this.#must_supersede;
+    const is_needed = this.#is_urgent || this.#must_supersede || this.#lacks_first;
+    return !answers || this.#growth >= LEADER_GROWTH || is_needed;
   }
 
   async #work(configuration: Configuration): Promise<void> {
@@ -470,6 +491,7 @@ export class SnapshotScheduler {
       await this.compact();
     } catch (error) {
       const action = saves ? 'save' : 'fetch';
+      if (saves) this.#failed_saves++;
       this.#delay = this.#growth + (saves ? FAILURE_RETRY_GROWTH : COPY_RETRY_GROWTH);
       // The installation of a peer's snapshot interrupts a save, which is no reason to delay the next one.
       if (snapshots.newest === before) this.#urgent_retry_ms[action] = now_ms() + URGENT_RETRY_MS;

@@ -113,6 +113,8 @@ export interface AppProcessCallbacks extends AppClientCallbacks {
   onBusy?(busy: boolean): void;
   /** `answer` is undefined if it is too large to forward. */
   onReadAnswered(ticket: ReadTicket, answer: Value | undefined): void;
+  /** A run is over, whether or not its process has connected. */
+  onRunOver?(): void;
   /** Reports a problem that has already been logged, subject to rate limiting. */
   onProblem(problem: AppProblem): void;
 }
@@ -145,9 +147,8 @@ export interface AppProcessOptions {
   readonly openListener?: OpenAppListener;
   readonly source: AppSource;
   /** Chooses the snapshot to load, if the application supports snapshots. Called for each run. */
-  readonly chooseState?: () => Promise<LoadFile | undefined>;
-  /** Whether an application with its own state up to the given entry must load a snapshot instead. */
-  readonly mustLoad?: AppRunOptions['mustLoad'];
+  readonly chooseState?: AppRunOptions['chooseState'];
+  readonly beforeStart?: AppRunOptions['beforeStart'];
   /** Detects changes of the program files during startup. */
   readonly watch?: AppRunOptions['watch'];
   /** Delays the start of an application that has requested the log. */
@@ -359,13 +360,13 @@ export class AppProcess {
   }
 
   #begin(): void {
-    const { callbacks, chooseState, mustLoad, command, openListener, source, watch, log } = this.#options;
+    const { callbacks, chooseState, beforeStart, command, openListener, source, watch, log } = this.#options;
     const run = this.#host.startRun({
       command,
       openListener,
       source,
       chooseState,
-      mustLoad,
+      beforeStart,
       suspects: this.#suspects,
       watch,
       admit: this.#options.admit,
@@ -446,6 +447,7 @@ export class AppProcess {
     this.#run = undefined;
     this.#step_watch?.stop();
     this.#step_watch = undefined;
+    this.#options.callbacks.onRunOver?.();
     // `end.step` names an earlier entry if the response to that was still in the application's buffer.
     const was_saving = this.#is_saving;
     this.#is_saving = false;

@@ -166,10 +166,10 @@ export interface AppRunOptions {
   /** Replaces the default listener. */
   readonly openListener?: OpenAppListener | undefined;
   readonly source: AppSource;
-  /** Chooses the snapshot to load. Called when an application that supports snapshots requests the log. */
-  readonly chooseState?: (() => Promise<LoadFile | undefined>) | undefined;
-  /** Whether an application with its own state up to entry `first` must load a snapshot instead. */
-  readonly mustLoad?: ((first: Entry) => boolean) | undefined;
+  /** Chooses the snapshot to load, if any. Called when an application that supports them requests the log. */
+  readonly chooseState?: ((first: Entry) => Promise<LoadFile | undefined>) | undefined;
+  /** Awaited after the scan of the program's files. If it rejects, the process is not started. */
+  readonly beforeStart?: (() => Promise<void>) | undefined;
   /** The entries that may have crashed the previous run. */
   readonly suspects?: Suspects | undefined;
   /** Detects changes of the program files. */
@@ -229,10 +229,9 @@ export class AppRun {
       mayRegister: () => !this.#ending,
       callbacks,
       hang_ms: options.timing.hang_ms,
-      state: chooseState && (() => this.#choose(chooseState)),
+      state: chooseState && ((first) => this.#choose(() => chooseState(first))),
       // Wait for the version scan, because this may not be the active version.
       until: () => options.watch?.scanning ?? options.admit?.(),
-      mustLoad: options.mustLoad,
       suspects: options.suspects,
     });
     void this.#begin();
@@ -306,10 +305,14 @@ export class AppRun {
 
   /** Never rejects. */
   async #begin(): Promise<void> {
-    const { callbacks, command, openListener = openAppListener, watch, log } = this.#options;
+    const { callbacks, command, openListener = openAppListener, watch, beforeStart, log } = this.#options;
+    let failure = 'could not be given a listening port';
     try {
       this.#listener = await openListener(this.#handlers(), log);
       await watch?.scan();
+      failure = 'could not be started, because the data directory cannot be written';
+      if (!this.#hasEnded()) await beforeStart?.();
+      failure = 'could not be started';
       const [checked, pipes] = await Promise.all([checkCommand(command), AppPipes.open(log)]);
       if (checked.ok && !this.#hasEnded()) {
         this.#run(checked, this.#listener.address, pipes);
@@ -323,7 +326,7 @@ export class AppRun {
       callbacks.onProblem({ kind: 'not-started', text: checked.text });
       this.#onGone(`cannot be run: ${checked.text}`);
     } catch (error) {
-      const text = `could not be given a listening port: ${error instanceof Error ? error.message : String(error)}`;
+      const text = `${failure}: ${error instanceof Error ? error.message : String(error)}`;
       callbacks.onProblem({ kind: 'not-started', text: `the application ${text}` });
       this.#onGone(text);
     }

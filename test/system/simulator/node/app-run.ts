@@ -35,9 +35,21 @@ export class AppRun implements ProgramRun {
     private readonly deps: AppRunDeps,
     private readonly options: AppRunOptions,
   ) {
-    this.#then(options.watch?.scan(), () => {
+    this.#then(this.#prepare(), (is_ready) => {
+      if (!is_ready) return this.#stop(false);
       if (!this.#is_over) this.program = new AppProcess(process, deps.core, deps.records, this.#host());
     });
+  }
+
+  /** Resolves to whether the process may start. */
+  async #prepare(): Promise<boolean> {
+    const { watch, beforeStart } = this.options;
+    await watch?.scan();
+    if (this.#is_over || beforeStart === undefined) return true;
+    return beforeStart().then(
+      () => true,
+      () => false,
+    );
   }
 
   #then<Result>(promise: Promise<Result> | undefined, act: (result: Result) => void): void {
@@ -62,7 +74,7 @@ export class AppRun implements ProgramRun {
       choose:
         world.plan.snapshots === undefined
           ? undefined
-          : chooseState && ((first) => this.#choose(() => this.#stateFor(first))),
+          : chooseState && ((first) => this.#choose(() => chooseState(first))),
       mayChooseAgain: () => true,
       onAttached: (first, reads) => {
         this.#attached_ms = world.schedule.now_ms;
@@ -87,13 +99,6 @@ export class AppRun implements ProgramRun {
         onHang: ({ entry }) => callbacks.onProblem({ kind: 'hanging', text: 'the application hangs', entry }),
       },
     };
-  }
-
-  /** The condition of `LogReaders`. */
-  #stateFor(first: Entry): ReturnType<NonNullable<AppRunOptions['chooseState']>> {
-    const { source, mustLoad, chooseState } = this.options;
-    const lacks_state = first === 0 || first < source.first() || mustLoad?.(first) === true;
-    return lacks_state && chooseState !== undefined ? chooseState() : Promise.resolve(undefined);
   }
 
   #choose<State>(choose: () => Promise<State>): Promise<State> {

@@ -1,5 +1,5 @@
 import { nameOf, type Address } from '../../../../src/core/types/address.js';
-import { agentIndex, type AgentIndex, type Entry } from '../../../../src/core/types/ids.js';
+import { agentIndex, entry as entryOf, type AgentIndex, type Entry } from '../../../../src/core/types/ids.js';
 import { memberAt } from '../../../../src/core/types/membership.js';
 import type { JournalRecord } from '../../../../src/core/types/record.js';
 import { DEFAULT_TIMES, type AgentConfig, type AgentState } from '../../../../src/core/state/state.js';
@@ -32,6 +32,7 @@ import type { Machine } from './process.js';
 import { openSnapshots } from './snapshots.js';
 import { openResponses } from './versioned-app.js';
 import { Database } from './database.js';
+import { filesAtStart } from '../../../../src/app/runtime/resume.js';
 
 /** Large enough for any value that simulated clients send. Generated plans use other sizes. */
 const DEFAULT_SEGMENT_BYTES = 64 * 1024;
@@ -272,6 +273,7 @@ export class Node implements Listener, Machine, CheckedNode {
     const beginning = await readBase(calm, DIRECTORY, membersOf(this.#identity));
     world.enter(() => this.#assemble(boot, journal, beginning));
     if (this.#boot !== boot || boot.incarnation === undefined) return;
+    await boot.responses?.note.begin(entryOf(0), filesAtStart(boot.state));
     if (boot.snapshots !== undefined) await boot.incarnation.attach();
     world.enter(() => this.#begin(boot));
   }
