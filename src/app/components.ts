@@ -188,7 +188,10 @@ export class AppComponents {
       () => (isBehind(state) ? target(state) : state.learner.committed),
       state.learner,
       () => state.proposer.term?.next ?? state.acceptor.length,
-      { snapshotOffer: (isUsable) => this.#snapshotOffer(isUsable) },
+      {
+        snapshotOffer: (isUsable) => this.#snapshotOffer(isUsable),
+        awaitsName: () => this.versions.awaits_name,
+      },
     );
   }
 
@@ -245,6 +248,7 @@ export class AppComponents {
     this.#recovered.unanswered_index.handled();
     this.#recorder.soon();
     this.scheduler.poll();
+    this.versions.handled();
   }
 
   /** Call after each greeting from a member. */
@@ -253,6 +257,9 @@ export class AppComponents {
     const is_refused = this.#neighbours.peers.peerState(from).refusal !== undefined;
     if (!is_refused) this.scheduler.time.onGreeting(from, report);
     this.versions.onGreeting(from);
+    // The greeting may show that no version will be named, so that the application need not wait.
+    const { state, application } = this.#recovered;
+    if (state.learner.active_version === undefined && application.version !== undefined) application.wake();
   }
 
   /** The application's part of this node's greetings. */

@@ -45,14 +45,15 @@ export function isQuiesced(agent: AgentState): boolean {
 /**
  * Whether a configuration entry may be proposed now. A version cutover must fall between requests, so the
  * leader must be quiesced or not run the active version. Other configuration entries are allowed unless
- * proposals are paused. None is allowed during a transfer to a successor.
+ * proposals are paused, but pending requests may be waiting for the name of a version. None is allowed during a
+ * transfer to a successor.
  */
 export function mayConfigure(agent: AgentState, { app, skip }: ConfigurationEntry): boolean {
   // A client may already have received the response to that entry.
   if (skip !== undefined && hasExecuted(agent, skip)) return false;
-  if (app?.from === undefined) return !isHandingOver(agent);
+  if (app === undefined) return !isHandingOver(agent);
   if (isHandingOver(agent) && agent.election.handover?.to !== undefined) return false;
-  return isQuiesced(agent) || !runsActiveVersion(agent);
+  return app.from === undefined || isQuiesced(agent) || !runsActiveVersion(agent);
 }
 
 /** Cancels a transfer that has no successor yet, so that the leader resumes proposing. */

@@ -8,7 +8,11 @@
  * other readers, such as peers that catch up. The abstract members are the interface that the rest of the
  * node uses.
  *
- * The application receives only chosen entries, so a change of leader never has to undo anything.
+ * Invariants:
+ *
+ * - The application receives only chosen entries, so a change of leader never has to undo anything.
+ * - It receives none until the log names a version, unless no name can be expected (`awaitsName`). A response
+ *   could otherwise come from a version that another one later replaces without any comparison.
  */
 import type { Condition } from '../../cluster/conditions/condition.js';
 import type { AppPlace } from '../../options/options.js';
@@ -41,6 +45,7 @@ import type { CheckedApp, SnapshotChecker, SnapshotFault } from './snapshot-chec
 import { versionName } from './version-name.js';
 import { APPLICATION, type Consumer } from '../../options/consumer.js';
 import type { SnapshotOffer } from './resume.js';
+import { assertInvariant } from '../../core/state/invariants.js';
 
 /** Runs the `--app` program. */
 export type AppRunner = Pick<
@@ -84,10 +89,12 @@ export type LoggedAppState = Pick<LearnerState, 'active_version' | 'skips'>;
 export interface ClusterView {
   /** Whether a member has a snapshot that satisfies `isUsable`, and that this node lacks. */
   readonly snapshotOffer: (isUsable: (state: Entry) => boolean) => SnapshotOffer;
+  /** See `Versions.awaits_name`. */
+  readonly awaitsName: () => boolean;
 }
 
 /** The view of a node that has no peers. */
-const ALONE: ClusterView = { snapshotOffer: () => 'none' };
+const ALONE: ClusterView = { snapshotOffer: () => 'none', awaitsName: () => false };
 
 export abstract class Application {
   protected readonly options: ApplicationOptions;
@@ -116,6 +123,8 @@ export abstract class Application {
   /** The end of the log, including entries that a new leader has inherited and not yet committed again. */
   #log_end = (): number => 0;
   #time: TimeSource | undefined;
+  /** Whether it has been offered entries although the log names no version. */
+  #runs_unnamed = false;
   /** The name under which the program runs; see `versionName`. */
   #version: string | undefined;
   /** The active version whose responses this program did not reproduce, although it has the same name. */
@@ -221,11 +230,36 @@ export abstract class Application {
     };
     this.readers = new LogReaders({
       source,
+      app_source: { ...source, committed: () => (this.is_named_or_exempt ? source.committed() : entry(0)) },
       mayRegister: () => !this.is_child,
       callbacks: { ...readerCallbacks(driver, log), onAttached },
       newPace: () => newPace(driver),
       hang_ms,
     });
+  }
+
+  /** Whether the application may receive entries, as far as the name of its version is concerned. */
+  protected get is_named_or_exempt(): boolean {
+    if (this.logged.active_version !== undefined) return true;
+    const is_exempt = !this.cluster.awaitsName();
+    this.#runs_unnamed ||= is_exempt;
+    return is_exempt;
+  }
+
+  /** Call with each response to an entry. */
+  protected assertNamed(answered: Entry): void {
+    const is_named = this.logged.active_version !== undefined || this.#runs_unnamed;
+    assertInvariant(is_named, 'the log names a version before the application responds', { entry: answered });
+  }
+
+  /**
+   * The index that a read must wait for. An application may have loaded a state of the unnamed log, so the read
+   * then waits for a further entry, which it receives only together with the name.
+   */
+  protected readIndex(index: Entry): Entry {
+    if (this.is_named_or_exempt) return index;
+    const known = this.#known();
+    return known === 0 ? index : entry(Math.max(index, known + 1));
   }
 
   /** Call when an application has requested the log from entry `first`. */

@@ -200,7 +200,7 @@ export class ChildApplication extends Application {
       source: {
         ...source,
         committed: () => {
-          if (this.#is_withheld || this.#file_guard?.holds_entries === true) return this.first;
+          if (this.#is_withheld) return this.first;
           // Followers expose entries in batches. Otherwise every response would fetch the few newly chosen
           // entries.
           const end = this.leads ? source.committed() : this.#batcher.end;
@@ -269,6 +269,7 @@ export class ChildApplication extends Application {
         this.#guardFiles();
       },
       onAnswer: (entry, value, actions_digest) => {
+        this.assertNamed(entry);
         this.#failures.onProcessed(entry);
         if (role.passes(entry, value, actions_digest)) {
           driver.dispatchSoon(answerEvent(entry, value, actions_digest));
@@ -331,11 +332,10 @@ export class ChildApplication extends Application {
     return this.#role?.is_standby === true;
   }
 
-  /**
-   * Whether to withhold entries from a standby that has its own state and cannot load a snapshot, because
-   * that state could not be repaired.
-   */
+  /** Whether the application must receive no further entry for now. */
   get #is_withheld(): boolean {
+    if (!this.is_named_or_exempt || this.#file_guard?.holds_entries === true) return true;
+    // The own state of a standby that cannot load a snapshot could not be repaired.
     return this.is_standby && this.first > 0 && this.#process?.status.saves === false;
   }
 
@@ -503,7 +503,16 @@ export class ChildApplication extends Application {
     const { state, saves = false, busy, next } = this.#process?.status ?? {};
     const lacks = (this.#source?.committed() ?? 0) - (next ?? 0);
     const is_ready = state === 'connected' && busy === undefined && lacks < MAX_LACKING_ENTRIES;
-    return is_ready && saves && this.#has_active_state;
+    return is_ready && saves && this.#has_active_state && this.is_named_or_exempt && !this.#follows_mark;
+  }
+
+  /**
+   * Whether the leader may be saving the snapshot that replaces all states (`first-version.ts`). A second one of
+   * the same entry could be mistaken for it.
+   */
+  get #follows_mark(): boolean {
+    const { is_provisional, at = 0 } = this.logged.active_version ?? {};
+    return is_provisional === true && !this.leads && this.#source?.committed() === at + 1;
   }
 
   /** Any other state must not be saved, because it would reach other nodes. */
@@ -599,7 +608,7 @@ export class ChildApplication extends Application {
 
   read(index: Entry, reads: readonly AppRead[]): void {
     if (this.#respondFromCache(index, reads)) return;
-    this.#process?.read(index, reads);
+    this.#process?.read(this.readIndex(index), reads);
     if (!this.leads) this.#batcher.want(index);
   }
 

@@ -57,7 +57,7 @@ export class ExternalApplication extends Application {
   }
 
   read(index: Entry, reads: readonly AppRead[]): void {
-    this.readers?.read(index, reads);
+    this.readers?.read(this.readIndex(index), reads);
   }
 
   save(): Promise<readonly PendingAction[]> {

@@ -35,6 +35,8 @@ import type { ReaderConnection } from '../../net/log/stream-sink.js';
 
 export interface LogReadersOptions {
   readonly source: AppSource;
+  /** The log as the application sees it, if that differs from what the readers see. */
+  readonly app_source?: AppSource;
   /** Whether a ClientApp connection may register as the application. Called only while none is registered. */
   readonly mayRegister: () => boolean;
   readonly callbacks: ReaderCallbacks;
@@ -334,10 +336,10 @@ export class LogReaders {
     mode: ConstructorParameters<typeof LogStream>[0]['mode'],
   ): LogStream {
     const onFailed = (reason: string): void => this.#onReadFailed(connection, reason);
-    const { source, newPace } = this.#options;
+    const { source, app_source = source, newPace } = this.#options;
     const pace = mode.kind === 'app' ? undefined : newPace?.();
     return new LogStream({
-      source,
+      source: mode.kind === 'app' ? app_source : source,
       sink: connection,
       first,
       mode,

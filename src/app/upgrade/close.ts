@@ -158,12 +158,22 @@ function distribute(state: UpgradeState, { round }: ClosePhase, { committed: end
 
 /** Any majority that restarts includes one of the members that have a copy. */
 function awaitCopies(state: UpgradeState, { round }: ClosePhase, end: Entry, view: View): Transition {
-  const others = view.voters.filter(({ index }) => index !== view.self);
-  const hasFetched = ({ close }: Voter): boolean => close?.closed === end;
-  const copies = 1 + others.filter((voter) => hasFetched(voter) && voter.saved >= view.app.saved).length;
-  const is_awaited = others.some((voter) => voter.is_here && voter.close !== undefined && !hasFetched(voter));
+  const { copies, is_awaited } = countCopies(view, end);
   if (view.closes && is_awaited && copies < quorumSize(view.voters.length)) return unchanged(state);
   return transition(state, { phase: { purpose: 'stop', name: 'closed', round, end } });
+}
+
+/** Counts the voters that have this node's snapshot for the log up to `end`, and whether more may follow. */
+export function countCopies(
+  view: View,
+  end: Entry,
+): { readonly copies: number; readonly is_awaited: boolean } {
+  const others = view.voters.filter(({ index }) => index !== view.self);
+  const hasFetched = ({ close }: Voter): boolean => close?.closed === end;
+  return {
+    copies: 1 + others.filter((voter) => hasFetched(voter) && voter.saved >= view.app.saved).length,
+    is_awaited: others.some((voter) => voter.is_here && voter.close !== undefined && !hasFetched(voter)),
+  };
 }
 
 /** Fetches the result of another node's close. Returns undefined if there is nothing to do. */

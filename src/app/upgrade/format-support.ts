@@ -1,19 +1,30 @@
 import type { Peers } from '../../cluster/members/peers.js';
 import type { AgentState } from '../../core/state/state.js';
-import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
+import { FORMAT, VERSIONS_FORMAT } from '../../core/types/configuration.js';
+
+type Reports = Pick<Peers, 'peerState' | 'whyNotAll'>;
+
+/**
+ * Whether every reachable member can read the entry that names the first version. Requests wait for that entry,
+ * so it cannot wait for an absent member. If that one runs the first release, it skips the entry, and the others
+ * treat it as a downgraded member (spec.md, "Downgraded members").
+ */
+export function canNameVersion(peers: Reports): boolean {
+  return peers.whyNotAll(FORMAT, (peer) => !peers.peerState(peer).is_present) === undefined;
+}
 
 /**
  * Returns why the leader must not log a version change or the first time entry, if a member may not support
  * their format.
  *
- * The log names its first version only when all voters with an application have reported it, which requires
- * that format. From then on, an unreachable member is exempt. Otherwise it would stop the service once the
- * others had restarted with a new version. A reachable one is checked again, as it may have been downgraded.
+ * Once the log names a version, an unreachable member is exempt. Otherwise it would stop the service once the
+ * others had restarted with a new version. If it returns with a release that lacks the format, `refusalOf`
+ * rejects it.
  */
 export function whyVersionsUnsupported(
   { learner }: Pick<AgentState, 'learner'>,
-  peers: Pick<Peers, 'peerState' | 'whyNotAll'>,
+  peers: Reports,
 ): string | undefined {
-  const is_agreed = learner.active_version !== undefined;
-  return peers.whyNotAll(VERSIONS_FORMAT, (peer) => is_agreed && !peers.peerState(peer).is_present);
+  const is_named = learner.active_version !== undefined;
+  return peers.whyNotAll(VERSIONS_FORMAT, (peer) => is_named && !peers.peerState(peer).is_present);
 }

@@ -33,6 +33,7 @@ export function localAppOf(
     version: application.version,
     is_confirmed: application.is_version_confirmed,
     ability: abilityOf(state, application, snapshots),
+    saves: 'saves' in application.summary && application.summary.saves,
     applied: application.applied,
     saved: snapshots.newest,
     is_small: snapshots.state_bytes <= SMALL_STATE_BYTES,

@@ -7,7 +7,9 @@
  *     crash      an entry crashes the active version repeatedly         `stepCrash`
  *
  * Each passes through `draining` and `saving`, so that a snapshot covers every response that clients have
- * received. `step` is a pure function of the state, an event and a view of the cluster. It makes at most one
+ * received. `first-version.ts` names the version with which a cluster begins.
+ *
+ * `step` is a pure function of the state, an event and a view of the cluster. It makes at most one
  * transition, and `UpgradeRunner` repeats it until the state is stable. The tests explore it exhaustively.
  *
  * Invariants:
@@ -38,6 +40,7 @@ import {
 } from './state.js';
 import { exit, EXITED, stepStop, stopAfterClose } from './stop.js';
 import { nextVersionStep } from './version-step.js';
+import { beginUnifying, firstName, stepUnifying } from './first-version.js';
 
 export function step(state: UpgradeState, event: UpgradeEvent, view: View): Transition {
   const { phase, stop } = state;
@@ -51,7 +54,12 @@ export function step(state: UpgradeState, event: UpgradeEvent, view: View): Tran
     return transition(state, { phase: EXITED }, notSaved('the time limit has passed'), { type: 'exit' });
   }
   const is_outcome = event.type === 'saved' || event.type === 'save-failed';
-  return (is_outcome ? undefined : followClose(state, event, view)) ?? stepPhase(state, event, view);
+  const next = (is_outcome ? undefined : followClose(state, event, view)) ?? stepPhase(state, event, view);
+  // This applies in every phase, because no pending request gets a response before it.
+  const change = next.state === state ? firstName(view) : undefined;
+  return change === undefined
+    ? next
+    : transition(state, undefined, ...next.effects, { type: 'propose', change });
 }
 
 function beginStop(
@@ -96,6 +104,8 @@ function stepPhase(state: UpgradeState, event: UpgradeEvent, view: View): Transi
       const is_over = next.state === state && phase.name === 'closed' && stop !== undefined;
       return is_over ? stopAfterClose(state, stop, view) : next;
     }
+    case 'unify':
+      return stepUnifying(state, phase, event, view);
     case 'crash':
       return stepCrash(state, phase, event, view);
     case 'restart':
@@ -110,25 +120,22 @@ function mustClose(view: View): boolean {
 
 /** The next step of a node that is not stopping. */
 function serve(state: UpgradeState, view: View): Transition {
-  const { round, active, self, voters, app } = view;
+  const { round, active, self, voters } = view;
   if (state.failure !== undefined && !isPending(view, state.failure.version)) {
     return transition(state, { failure: undefined });
   }
   if (round === undefined) return unchanged(state);
   if (mustClose(view)) return beginClose(state, view, round);
-  if (!view.knows_version) return unchanged(state);
+  if (!view.knows_version || active === undefined) return unchanged(state);
   const next = nextVersionStep(active, self, voters);
   switch (next.kind) {
-    case 'name':
-      if (view.committed === 0 || !app.is_confirmed) return unchanged(state);
-      return transition(state, undefined, { type: 'propose', change: { version: next.version } });
     case 'give-way':
       if (view.is_transferring) return unchanged(state);
       return transition(state, undefined, { type: 'transfer', to: next.to, drains_calls: true });
     case 'take-over':
       return beginCutover(state, view, next.version, round);
     case 'wait':
-      return unchanged(state);
+      return beginUnifying(state, view, round) ?? unchanged(state);
   }
 }
 
@@ -186,6 +193,9 @@ export function retainsProcess({ phase }: UpgradeState, view: View): boolean {
 export function closeReport({ phase, copy }: UpgradeState): CloseReport {
   if (phase.purpose === 'crash') return { is_closing: true, closed: undefined };
   if (phase.purpose === 'stop') return { is_closing: true, closed: 'end' in phase ? phase.end : undefined };
+  // The members fetch this snapshot like that of a close.
+  if (phase.purpose === 'unify' && phase.name === 'distributing')
+    return { is_closing: true, closed: phase.end };
   return { is_closing: false, closed: copy?.is_over === true ? copy.end : undefined };
 }
 

@@ -56,6 +56,8 @@ export interface View {
   readonly knows_version: boolean;
   /** Whether this leader admits no requests, and has responded to all that it admitted. */
   readonly is_quiesced: boolean;
+  /** The length of the log when its term began; 0 if this node does not lead. */
+  readonly inherited: number;
   /** Whether the effect `pause` is still waiting for the backup. */
   readonly is_pausing: boolean;
   readonly is_transferring: boolean;
@@ -63,6 +65,10 @@ export interface View {
   readonly active: ActiveVersion | undefined;
   /** Why the log cannot record a version change; undefined if it can. */
   readonly unsupported: string | undefined;
+  /** Whether every reachable member can read the entry that names the first version. */
+  readonly can_name: boolean;
+  /** See `Consumer.has_versions`. */
+  readonly has_versions: boolean;
   /** Whether this node takes part in a close. */
   readonly closes: boolean;
   /** Whether followers run the application too. */
@@ -75,6 +81,8 @@ export interface LocalApp {
   /** Whether `version` is confirmed for the running process. */
   readonly is_confirmed: boolean;
   readonly ability: SaveAbility;
+  /** Whether it is connected, and has declared `saves`. */
+  readonly saves: boolean;
   /** It has processed all entries below this one; undefined if it is not connected. */
   readonly applied: Entry | undefined;
   /** The entry of this node's newest snapshot; 0 if there is none. */
@@ -140,11 +148,26 @@ export interface CrashPhase {
   readonly entry: Entry;
 }
 
+/** `round` is the term in which it began, and `version` has the provisional name. */
+export type UnifyingPhase = {
+  readonly purpose: 'unify';
+  readonly round: number;
+  readonly version: string;
+} & (
+  | { readonly name: 'draining'; readonly is_paused: boolean }
+  /** The name is logged again at `from` or later. */
+  | { readonly name: 'marking'; readonly from: Entry }
+  | { readonly name: 'saving' }
+  /** `end` is the entry of the snapshot. */
+  | { readonly name: 'distributing' | 'activating'; readonly end: Entry }
+);
+
 export type Phase =
   | { readonly purpose: 'none'; readonly name: 'serving' | 'exited' }
   /** A stopping node saves a snapshot that only shortens its next start. */
   | { readonly purpose: 'restart'; readonly name: 'saving' }
   | CutoverPhase
+  | UnifyingPhase
   | ClosePhase
   | CrashPhase;
 
@@ -223,6 +246,8 @@ export type UpgradeEffect =
       readonly from: Entry | undefined;
       readonly ms: number;
     }
+  /** Every application now starts from the snapshot of entry `from`. */
+  | { readonly type: 'unified'; readonly from: Entry }
   | { readonly type: 'warn'; readonly code: 'version-waits' | 'state-not-saved'; readonly text: string }
   /** The node may end its application and exit. */
   | { readonly type: 'exit' };

@@ -156,6 +156,10 @@ export class UpgradeRunner {
         const text = `version ${version} of the application is now active`;
         return log('info', 'version', text, { ms, ...(from !== undefined && { from }) });
       }
+      case 'unified': {
+        const text = "every member's application now restarts from the state of the leader's";
+        return log('info', 'version', text, { from: effect.from });
+      }
       case 'warn':
         if (effect.code === 'version-waits') return log('warn', 'version-waits', effect.text);
         return log('warn', 'state-not-saved', effect.text);

@@ -38,8 +38,6 @@ export interface VoterVersion {
 
 /** The leader's next action concerning the active version. */
 export type VersionStep =
-  /** Log this version as active: all voters run it, and the log names none yet. */
-  | { readonly kind: 'name'; readonly version: string }
   /** Transfer leadership: this member runs the active version and the leader does not. */
   | { readonly kind: 'give-way'; readonly to: AgentIndex }
   /** Cut over: a majority runs this version and is able to continue. */
@@ -64,17 +62,12 @@ function canFollow({ state, loads, is_alike, is_blocked }: StandbyReport): boole
 
 /** Chooses the next step from the voters' reports (spec.md, "Application versions"). */
 export function nextVersionStep(
-  active_version: ActiveVersion | undefined,
+  active_version: ActiveVersion,
   self: AgentIndex,
   voters: readonly VoterVersion[],
 ): VersionStep {
   const own = voters.find(({ index }) => index === self)?.version;
-  const runners = voters.filter(({ is_witness }) => is_witness !== true);
-  const here = runners.filter(({ is_here }) => is_here);
-  if (active_version === undefined) {
-    const is_common = own !== undefined && runners.every((voter) => voter.is_here && voter.version === own);
-    return is_common ? { kind: 'name', version: own } : { kind: 'wait' };
-  }
+  const here = voters.filter(({ is_here, is_witness }) => is_here && is_witness !== true);
   const { version } = active_version;
   const isMajority = (
     other: string,

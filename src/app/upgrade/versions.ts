@@ -47,7 +47,8 @@ import { firstUnconfirmedRead, frontierOf, type ResponseReport } from '../common
 import { describe, type Divergence } from '../runtime/divergence/standby.js';
 import { failureOf } from '../runtime/app-summary.js';
 import { MAX_WAIT_MS, RETRY_MS } from './cutover.js';
-import { whyVersionsUnsupported } from './format-support.js';
+import { awaitsName } from './first-version.js';
+import { canNameVersion, whyVersionsUnsupported } from './format-support.js';
 import { localAppOf, type InspectedApp, type InspectedSnapshots } from './local-app.js';
 import {
   firstMismatch,
@@ -64,7 +65,7 @@ import { UpgradeRunner, type StopOptions, type UpgradeRunnerOptions } from './up
 import { nextVersionStep, type VersionStep } from './version-step.js';
 import type { Condition } from '../../cluster/conditions/condition.js';
 
-/** While the log is this short, every commit triggers a check whether all voters run the same version. */
+/** While the log is this short, every commit makes the leader try to name the first version. */
 const EARLY_ENTRIES = 64;
 
 /** Poll interval during a rollout. Otherwise it is `RETRY_MS`. */
@@ -123,6 +124,8 @@ export class Versions {
   readonly successor_scan: SuccessorScan;
   readonly #waiter: ConditionWaiter;
   #cancel: (() => void) | undefined;
+  /** Whether the next poll follows within `FAST_POLL_MS`. */
+  #is_fast = false;
   /** Whether the local standby was ready for the next entry at the last poll. */
   #was_ready = false;
   /** Earliest time of the next attempt to fetch the details of a divergence. */
@@ -162,13 +165,35 @@ export class Versions {
   start(): void {
     const { state, application, atNextTick } = this.#options;
     const { phase, stop } = this.#runner.state;
-    const is_soon = phase.purpose === 'cutover' || stop !== undefined || this.#next !== undefined;
+    const is_switching = phase.purpose === 'cutover' || phase.purpose === 'unify' || this.#is_naming;
+    const is_soon = is_switching || stop !== undefined || this.#next !== undefined;
     const is_serving = runsActiveVersion(state) && !application.is_standby && !application.lacks_state;
     const is_steady = is_serving && phase.name === 'serving';
+    this.#is_fast = is_soon;
     this.#cancel?.();
     this.#cancel = atNextTick(is_soon ? FAST_POLL_MS : is_steady ? RETRY_MS : POLL_MS, () => {
       this.#poll();
       this.start();
+    });
+  }
+
+  /** Whether this leader's application is connected, and waits for the entry that names its version. */
+  get #is_naming(): boolean {
+    const { state, application } = this.#options;
+    const { learner, proposer } = state;
+    if (learner.active_version !== undefined || learner.committed === 0) return false;
+    return proposer.term !== undefined && application.applied !== undefined && this.awaits_name;
+  }
+
+  /** Whether the application must receive no entry, because the log does not name a version yet. */
+  get awaits_name(): boolean {
+    const { state, application, peers } = this.#options;
+    if (state.learner.active_version !== undefined || !application.consumer.has_versions) return false;
+    const leader = state.proposer.term === undefined ? this.#leader : undefined;
+    return awaitsName({
+      version: application.version,
+      leader: leader?.is_present === true ? leader : undefined,
+      is_unsupported: !canNameVersion(peers),
     });
   }
 
@@ -215,11 +240,14 @@ export class Versions {
       round: proposer.term?.round,
       knows_version: knowsVersion(state),
       is_quiesced: isQuiesced(state),
+      inherited: proposer.term === undefined ? 0 : proposer.term.gap + proposer.term.inherited.length,
       is_pausing: this.#runner.is_pausing,
       is_transferring: handover.is_in_progress,
       committed: learner.committed,
       active: learner.active_version,
       unsupported: whyVersionsUnsupported(state, peers),
+      can_name: canNameVersion(peers),
+      has_versions: application.consumer.has_versions,
       closes: this.closes,
       is_everywhere: application.is_everywhere,
       app: { ...localAppOf(state, application, snapshots), may_activate },
@@ -275,10 +303,11 @@ export class Versions {
       : 'the version change was not committed in time';
   }
 
-  /** The next step; undefined if this node does not lead. */
+  /** The next step; undefined if this node does not lead, or the log names no version. */
   get step(): VersionStep | undefined {
     const { config, learner, proposer } = this.#options.state;
-    return proposer.term && nextVersionStep(learner.active_version, config.self, this.#voters);
+    const { active_version } = learner;
+    return proposer.term && active_version && nextVersionStep(active_version, config.self, this.#voters);
   }
 
   /** The rollout state of this node; undefined if its version is the active one. */
@@ -500,14 +529,16 @@ export class Versions {
     return phase.name !== 'serving' || stop !== undefined;
   }
 
-  /**
-   * Call when the commit index advances. If all voters run the same version, a new cluster logs it right
-   * after its first request.
-   */
+  /** Call when the commit index advances. A new cluster names its version right after its first request. */
   committed(): void {
     const { learner, proposer } = this.#options.state;
     const is_early = learner.active_version === undefined && learner.committed <= EARLY_ENTRIES;
     if (is_early && proposer.term !== undefined) this.#runner.poll();
+  }
+
+  /** Call after each batch of events. One of them may be the connection of an application that waits for its name. */
+  handled(): void {
+    if (!this.#is_fast && this.#cancel !== undefined && this.#is_naming) this.start();
   }
 
   /** Call when the leader has responded to all accepted requests. */

@@ -8,7 +8,7 @@
  * of the other founding members, so a node that has never met a member can still detect its replacement.
  */
 import { formatAddress } from '../../core/types/address.js';
-import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
+import { ATTACHMENTS_FORMAT, VERSIONS_FORMAT } from '../../core/types/configuration.js';
 import { agentIndex, idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import type { Member } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
@@ -62,9 +62,10 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
   if (greeting.members !== ours) {
     return `${peer} was initialised with a different member list: ${differences(greeting.members, ours, peer)}`;
   }
-  // The peer was downgraded before it stored the format. Its replica would skip the entries that it cannot
-  // read.
-  if (here.format() >= ATTACHMENTS_FORMAT && greeting.format < here.format()) {
+  // The peer was absent, or was downgraded before it stored the format. Its application or its replica would
+  // miss the entries that it cannot read.
+  const needed = here.format() >= ATTACHMENTS_FORMAT ? here.format() : VERSIONS_FORMAT;
+  if (here.format() >= needed && greeting.format < needed) {
     return `${peer} runs an older release that cannot read format ${here.format()} of this cluster; upgrade it`;
   }
   const member = here.memberOf(from);

@@ -13,6 +13,11 @@ export interface VersionChange {
   readonly from?: Entry;
   /** An operator has declared the responses that clients received from this entry on to be void. */
   readonly void_from?: Entry;
+  /**
+   * Set if applications may have executed entries before the log named a version. Their states may then differ,
+   * so the leader activates the same version again with `from`.
+   */
+  readonly is_provisional?: true;
 }
 
 /** The active application version according to the log. */
@@ -98,13 +103,14 @@ export function readSkip(input: unknown): Entry | undefined {
 
 /** Parses a version change; undefined if the input has no valid one. */
 export function readVersionChange(input: unknown): VersionChange | undefined {
-  const { version, from, void_from } = (input ?? {}) as Readonly<Record<string, unknown>>;
+  const { version, from, void_from, is_provisional } = (input ?? {}) as Readonly<Record<string, unknown>>;
   if (typeof version !== 'string' || version === '') return undefined;
   if (![from, void_from].every((entry) => entry === undefined || isEntry(entry))) return undefined;
   return {
     version,
     ...(isEntry(from) && { from }),
     ...(isEntry(void_from) && { void_from }),
+    ...(is_provisional === true && { is_provisional }),
   };
 }
 

@@ -21,29 +21,18 @@ const MATCHING: StandbyReport = { ...READY, state: entry(0), is_alike: true, loa
 type Voter = string | readonly [version: string, about: Partial<VoterVersion>];
 
 /** Returns the next step of the first voter, which leads. Voters with an inactive version are standbys. */
-function step(active: string | undefined, ...voters: readonly Voter[]): VersionStep {
+function step(active: string, ...voters: readonly Voter[]): VersionStep {
   const all = voters.map((voter, i): VoterVersion => {
     const [version, about] = typeof voter === 'string' ? [voter, {}] : voter;
-    const standby = version === active || active === undefined ? undefined : READY;
+    const standby = version === active ? undefined : READY;
     return { index: agentIndex(i), is_here: true, is_ineligible: false, version, standby, ...about };
   });
-  return nextVersionStep(
-    active === undefined ? undefined : { version: active, at: entry(1) },
-    agentIndex(0),
-    all,
-  );
+  return nextVersionStep({ version: active, at: entry(1) }, agentIndex(0), all);
 }
 
 const WAIT: VersionStep = { kind: 'wait' };
 
 describe('the next step of a version rollout', () => {
-  it('activates the first version once all voters report it', () => {
-    expect(step(undefined, 'old', 'old', 'old')).to.eql({ kind: 'name', version: 'old' });
-    expect(step(undefined, 'old', 'old', 'new')).to.eql(WAIT);
-    expect(step(undefined, 'old', 'old', ['old', { is_here: false }])).to.eql(WAIT);
-    expect(step(undefined, 'old', 'old', ['', { version: undefined }]), 'an older release').to.eql(WAIT);
-  });
-
   it('starts a cutover exactly when a majority runs the new version', () => {
     const next: VersionStep = { kind: 'take-over', version: 'new' };
     expect(step('old', 'old', 'old', 'new')).to.eql(WAIT);

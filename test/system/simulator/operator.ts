@@ -28,7 +28,6 @@ const MAX_REMEDIES = 2;
  * - If a request crashes the application, it skips the entry, or else deploys a fixed version.
  * - If no node has the active version after a fault, or the application cannot save, it applies one of the
  *   printed remedies.
- * - If the first use of the time waits for a lost member before the log names a version, it removes that member.
  */
 export class Operator {
   /** Time of its last intervention. */
@@ -104,10 +103,11 @@ export class Operator {
     if (versions === undefined) return undefined;
     const stopping = nodes.find(({ incarnation }) => incarnation?.is_leaving === true);
     if (stopping !== undefined) return `node ${stopping.index} is stopping`;
+    const { active_version, committed } = leader?.state?.learner ?? {};
+    if (active_version === undefined && committed !== 0) return 'the log names no version';
+    if (active_version?.is_provisional === true) return versions.condition?.text ?? 'the name is provisional';
     const { kind = 'wait' } = versions.step ?? {};
-    // An empty log stays empty until the first request.
-    const is_over = kind === 'wait' || leader?.state?.learner.committed === 0;
-    if (!is_over) return versions.condition?.text ?? `a version step is pending: ${kind}`;
+    if (kind !== 'wait') return versions.condition?.text ?? `a version step is pending: ${kind}`;
     return versions.condition?.text ?? this.#awaited(nodes) ?? this.#omittedCall();
   }
 
@@ -134,8 +134,7 @@ export class Operator {
     const { schedule, trace } = this.world;
     const leader = leaderOf(nodes);
     const reason = leader?.incarnation?.versioned?.versions.condition?.text;
-    if (lacking_ms < TIMEOUT_MS || leader === undefined) return;
-    if (reason === undefined) return this.#removeUnreportedMember(leader);
+    if (lacking_ms < TIMEOUT_MS || leader === undefined || reason === undefined) return;
     if (/crashes repeatedly .* Fix it$/.test(reason)) return this.#deployFix(nodes, leader.app_version);
     if (reason.includes('but cannot lead yet') && nodes.some(advisesReturn)) {
       return this.#returnToActive(nodes);
@@ -154,16 +153,6 @@ export class Operator {
     const remedies = this.#remediesIn(reason, leader, votersAmong(nodes));
     mustHold(remedies.length > 0, 'advice', () => `there is no remedy: ${reason}`);
     this.#random.pick(remedies)();
-  }
-
-  #removeUnreportedMember({ incarnation }: Node): void {
-    const problem = incarnation?.time?.timekeeper.problem ?? '';
-    const member = /member (\d+) has not reported its release/.exec(problem)?.[1];
-    if (member === undefined || this.world.checker.model.responses.version !== undefined) return;
-    this.acted_ms = this.world.schedule.now_ms;
-    this.#remedies++;
-    if (this.#remedies <= MAX_REMEDIES) incarnation?.members?.remove(Number(member));
-    mustHold(this.#remedies <= MAX_REMEDIES, 'advice', () => `the removal does not help: ${problem}`);
   }
 
   /** Whether the fault model allows paxosd to wait for the operator. */

@@ -123,6 +123,7 @@ class Simulation {
     network.machines = this.#nodes;
     checker.nodes = this.#nodes;
     checker.older = () => world.older;
+    checker.requires_name = plan.versions !== undefined && plan.versions.starts_unnamed !== true;
     if (plan.time?.pending_actions === true) checker.model.alarms = new Alarms();
     if (plan.time?.is_right === true) checker.right_ms = () => world.time_ms;
     this.#history = new History(

@@ -147,12 +147,16 @@ export function viewOf(cluster: Cluster, setting: Setting, self: number, now_ms 
     committed: entry(answered),
     active: { version: OLD, at: entry(0) },
     unsupported: undefined,
+    inherited: 0,
+    can_name: true,
+    has_versions: true,
     closes: true,
     is_everywhere: setting.is_everywhere,
     app: {
       version: machine.version,
       is_confirmed: true,
       ability,
+      saves: true,
       applied: undefined,
       // A follower's own snapshot would hide a missing copy.
       saved: entry(machine.saved),

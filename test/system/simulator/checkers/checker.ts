@@ -62,6 +62,8 @@ export class Checker {
 
   /** `nodes` of the `machines` are voters initially. */
   readonly calls = new ExpectedCalls();
+  /** Whether every node knows its application's version from the start. */
+  requires_name = false;
   /** Called when a client is sent the response to a write. */
   onAcknowledged: () => void = () => undefined;
 
@@ -481,6 +483,11 @@ export class Checker {
   #onRevealed(node: number, entry: number, revealed: 'response' | 'state'): void {
     const { responses, length } = this.model;
     this.#revealed.set(node, Math.max(entry, this.#revealed.get(node) ?? -1));
+    mustHold(
+      responses.version !== undefined || !this.requires_name || entry < 0,
+      '15 unnamed',
+      () => `node ${node} reveals the ${revealed} of entry ${entry} before the log names a version`,
+    );
     if (responses.version === undefined) return;
     for (const decree of this.votes.openDecrees(length)) {
       const change = configurationOf(decree)?.app;
