@@ -109,8 +109,11 @@ def save(path: str) -> None:
 
 
 def load(path: str) -> None:
+    # The node trusts the database once this returns, so a power failure must not undo it.
+    db.execute("pragma synchronous = full")
     with closing(sqlite3.connect(path)) as file:
         file.backup(db)
+    db.execute("pragma synchronous = normal")
 
 
 if __name__ == "__main__":
@@ -118,4 +121,5 @@ if __name__ == "__main__":
     db.execute("create table if not exists paxosd_entries (entry integer primary key, sign text, answer text)")
     reader = connect("query_only = on")
     (first,) = db.execute("select min(entry) from paxosd_entries").fetchone()
-    run_app(handle, read=read, save=save, load=load, first=first or 0)
+    # Entry 0 declares that the database is empty.
+    run_app(handle, read=read, save=save, load=load, first=0 if first is None else max(1, first))

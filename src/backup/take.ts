@@ -1,6 +1,6 @@
 import { describeError, hasCode } from '../common/errors.js';
 import { formatAddress, nameOf, type Address } from '../core/types/address.js';
-import { isObsolete } from '../core/types/app-version.js';
+import { isObsolete, isReplicaVersion } from '../core/types/app-version.js';
 import { formatAfterSnapshot } from '../core/types/configuration.js';
 import type { Decree } from '../core/types/decree.js';
 import {
@@ -120,14 +120,24 @@ async function fill(made: NewDirectory, source: Source, progress: ProgressSink):
 }
 
 /**
- * A new application version cannot replay the entries of its predecessor, so the log alone is not enough.
- * Resolves to the entry of the added snapshot, or to 0 if none is needed or available.
+ * The earliest snapshot that the backup needs besides its log; undefined if it needs none. A new application
+ * version cannot replay the entries of its predecessor. And only a snapshot can replace an application's own
+ * database, which may contain later entries when the backup is restored.
  */
-async function addVersionSnapshot(made: NewDirectory, source: Source): Promise<Entry> {
-  const { active_version, first } = made;
-  if (active_version?.from === undefined || active_version.from === first) return entryOf(0);
+function leastSnapshot({ active_version, first }: NewDirectory): Entry | undefined {
+  if (active_version === undefined) return undefined;
+  const { from, at } = active_version;
+  const has_start = from === undefined || from === first;
+  if (has_start) return first === 0 && !isReplicaVersion(active_version) ? entryOf(1) : undefined;
   // The application could not continue from a snapshot before the start of the copied log.
-  const least = active_version.from < first ? entryOf(active_version.at + 1) : active_version.from;
+  return from < first ? entryOf(at + 1) : from;
+}
+
+/** Resolves to the entry of the added snapshot, or to 0 if none is needed or available. */
+async function addVersionSnapshot(made: NewDirectory, source: Source): Promise<Entry> {
+  const { active_version } = made;
+  const least = leastSnapshot(made);
+  if (least === undefined) return entryOf(0);
   const beforeAdopting = (entry: Entry): Promise<void> =>
     isObsolete(active_version, entry)
       ? Promise.reject(new Error(`the snapshot of entry ${entry} belongs to the previous version`))

@@ -345,7 +345,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   version_taken_in_between: [
     'A version cutover happens while requests are still admitted.',
-    ['core/handover', 'return isQuiesced(agent)', '$& || $on'],
+    ['core/handover', 'return app.from === undefined || isQuiesced(agent)', '$& || $on'],
   ],
   skip_past_executed: [
     'An entry is skipped although an application has executed it.',
@@ -463,6 +463,51 @@ export const PROTOCOL_MUTANTS = {
   named_files_unscanned: [
     'With --app-version, the snapshot test restarts the application although its files were replaced.',
     ['app/runtime/runner/version-watch', 'return digest === undefined ||', 'if ($on) return false; $&'],
+  ],
+  responses_before_name: [
+    'An application responds before the log names its version.',
+    ['app/upgrade/first-version', 'version === undefined || is_unsupported', '$on || $&'],
+  ],
+  name_needs_agreement: [
+    'The first version is named only if all voters run it.',
+    ['app/upgrade/first-version', 'if (!view.has_versions', '$& || $on'],
+  ],
+  name_is_final_at_once: [
+    'A cluster that has served without a named version keeps the states of all its nodes.',
+    ['app/upgrade/first-version', '!may_have_executed ||', '$on || $&'],
+  ],
+  start_unmarked: [
+    'An inactive version starts before its files are marked as foreign.',
+    ['app/runtime/file-guard', 'scanning === undefined && isActive()', '$on || ($&)'],
+  ],
+  standby_unmarked: [
+    'A replaced version continues as a standby, and its files stay trusted.',
+    ['app/runtime/file-guard', "use === 'standby' &&", '!$on && $&'],
+    ['app/runtime/file-guard', 'this.#before_start = before;', '$& if ($on) return;'],
+  ],
+  load_trusted_early: [
+    'The files are trusted as soon as a load begins.',
+    [
+      'app/runtime/file-guard',
+      "use === 'serving' &&",
+      "(use === 'serving' || ($on && use === 'loading')) &&",
+    ],
+  ],
+  foreign_files_resume: [
+    'Without a snapshot, an application resumes from foreign files.',
+    ['app/runtime/resume', 'if (!has_versions', '$& || $on'],
+  ],
+  every_hang_steps_down: [
+    'A leader steps down at each slow entry of a replay.',
+    ['app/runtime/app-failures', 'this.#hung_at !== undefined', '!$on && $&'],
+  ],
+  close_never_rewinds: [
+    'A close does not save the state before an entry that hangs.',
+    ['app/upgrade/close', 'const is_endless =', '$& !$on &&'],
+  ],
+  successor_replays: [
+    'With leader-only placement, a stopping leader hands over without saving.',
+    ['app/upgrade/stop', "!is_everywhere && app.ability === 'can-save'", '!$on && $&'],
   ],
   calls_in_doubt_omitted: [
     'The calls of requests in doubt get no outcome.',

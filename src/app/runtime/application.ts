@@ -52,7 +52,7 @@ export type AppRunner = Pick<
   AppProcess,
   'status' | 'start' | 'stop' | 'skipRestartDelay' | 'restart' | 'save' | 'wake' | 'read'
 > &
-  Partial<Pick<AppProcess, 'pending_actions' | 'invalid_response' | 'save_failure'>>;
+  Partial<Pick<AppProcess, 'pending_actions' | 'invalid_response' | 'save_failure' | 'crashed_at'>>;
 
 export interface ApplicationOptions extends AppProgramOptions {
   /** Which nodes run the application. */
@@ -419,6 +419,8 @@ export abstract class Application {
   abstract readonly snapshot_fault: SnapshotFault | undefined;
   abstract readonly divergence_condition: Condition | undefined;
   abstract readonly unsaved_crash: Entry | undefined;
+  abstract readonly unsaved_obstacle: { readonly entry: Entry; readonly has_crashed: boolean } | undefined;
+  abstract readonly is_replaced: boolean;
   abstract readonly is_stopped: boolean;
   abstract readonly is_fresh: boolean;
   abstract readonly lacks_state: boolean;

@@ -270,7 +270,7 @@ export class ChildApplication extends Application {
       },
       onAnswer: (entry, value, actions_digest) => {
         this.assertNamed(entry);
-        this.#failures.onProcessed(entry);
+        this.#failures.onProcessed(entry, this.replay_end);
         if (role.passes(entry, value, actions_digest)) {
           driver.dispatchSoon(answerEvent(entry, value, actions_digest));
         }
@@ -290,7 +290,9 @@ export class ChildApplication extends Application {
         if (problem.kind === 'failing' && problem.entry !== undefined && !role.is_active) {
           this.standby.crashed(problem.entry);
         }
-        if (this.#failures.isReason(problem, this.leads, this.is_everywhere)) {
+        // A step-down would only pass a close on to a node that has to repeat it.
+        const may_step_down = this.leads && !(this.#is_retained && this.unsaved_obstacle !== undefined);
+        if (this.#failures.isReason(problem, may_step_down, this.is_everywhere)) {
           driver.dispatch({ type: 'app-failed', reason: problem.text });
         }
       },
@@ -307,18 +309,45 @@ export class ChildApplication extends Application {
 
   /** The entry that repeatedly crashes the active version, if that version can save its state. */
   get unsaved_crash(): Entry | undefined {
-    const can_save = this.features.lacks_save !== true && this.answers.difference === undefined;
-    const is_active = this.#role?.is_active === true && this.consumer.has_versions;
-    const { state, failing_entry } = this.#process?.status ?? {};
-    return can_save && is_active && state !== 'stopped' ? failing_entry : undefined;
+    return this.#may_save_before_entry ? this.#process?.status.failing_entry : undefined;
   }
 
-  /** Restarts the application and withholds the entries from `limit` on. Undefined releases them. */
+  /**
+   * The entry at which the active version last crashed, or else the one that it executes next, if a restart
+   * could save the state before it. That state must cover all responses, so the entry must have none.
+   */
+  get unsaved_obstacle(): { readonly entry: Entry; readonly has_crashed: boolean } | undefined {
+    if (!this.#may_save_before_entry || this.#is_replaced) return undefined;
+    const crashed_at = this.#process?.crashed_at;
+    const { done, busy } = this.#process?.status ?? {};
+    const at = crashed_at ?? (busy === undefined ? done : undefined);
+    if (at === undefined || (this.options.sent_responses?.end ?? 0) > at) return undefined;
+    return { entry: at, has_crashed: crashed_at !== undefined };
+  }
+
+  get #may_save_before_entry(): boolean {
+    const can_save = this.features.lacks_save !== true && this.answers.difference === undefined;
+    const is_active = this.#role?.is_active === true && this.consumer.has_versions;
+    return can_save && is_active && this.#process?.status.state !== 'stopped';
+  }
+
+  /** Whether the last scan has found other files than those of the running process. */
+  get is_replaced(): boolean {
+    return this.#is_replaced;
+  }
+
+  /** Withholds the entries from `limit` on, and restarts the application. Undefined releases them. */
   stopBefore(limit: Entry | undefined): void {
     if (limit === this.#limit) return;
     this.#limit = limit;
     if (limit === undefined) this.#process?.wake();
-    else this.reload();
+    else void this.#restartBefore(limit);
+  }
+
+  /** If the files were replaced, the running process is the last one of its version, and is left to finish. */
+  async #restartBefore(limit: Entry): Promise<void> {
+    this.#is_replaced = await this.program.versions.isReplaced();
+    if (limit === this.#limit && !this.#is_replaced && !this.is_stopped) this.reload();
   }
 
   /** Whether the application has executed exactly the entries below the limit of `stopBefore`. */

@@ -23,6 +23,8 @@ export class ExternalApplication extends Application {
   readonly snapshot_fault = undefined;
   readonly divergence_condition = undefined;
   readonly unsaved_crash = undefined;
+  readonly unsaved_obstacle = undefined;
+  readonly is_replaced = false;
   readonly is_stopped = false;
   readonly is_fresh = false;
   readonly lacks_state = false;

@@ -4,6 +4,7 @@
  * comparing a response.
  *
  *     draining       waits for the running calls, admits no request, and responds to the pending ones
+ *     rewinding      only if the application crashes or hangs: restarts it, and stops it before that entry
  *     saving         saves the final snapshot
  *     distributing   waits until a majority has fetched it
  *     closed         admits no request until a majority intends to stay again
@@ -35,6 +36,12 @@ const DRAIN_STALL_MS = 4_500;
 
 /** The same if the other nodes take no part, so that the votes on pending requests may never arrive. */
 const UNAIDED_DRAIN_MS = 500;
+
+/**
+ * A request without a response counts as endless after the request timeout, within these bounds. A restart
+ * discards the work on it, and its replay needs the remainder of the stop's time limit.
+ */
+const HANG_MS = { least: 10_000, most: 20_000 };
 
 type Draining = ClosePhase & { readonly name: 'draining' };
 
@@ -82,6 +89,8 @@ export function stepClose(
   switch (phase.name) {
     case 'draining':
       return is_reelected || is_relieved ? backToServing(state) : drain(state, phase, view);
+    case 'rewinding':
+      return is_relieved ? backToServing(state) : rewind(state, phase, phase.limit, view);
     case 'saving':
       if (event.type === 'save-failed') return giveUp(state, phase, view, event.reason);
       return event.type === 'saved' ? distribute(state, phase, view) : unchanged(state);
@@ -108,6 +117,7 @@ function drain(state: UpgradeState, phase: Draining, view: View): Transition {
     const pause: UpgradeEffect = { type: 'pause', is_final: state.stop !== undefined };
     return transition(state, { phase: { ...phase, is_paused: true, progress } }, pause);
   }
+  if (app.obstacle?.has_crashed === true) return beginRewinding(state, phase, app.obstacle.entry, view);
   const is_working = view.is_pausing || (view.closes && app.ability === 'busy' && app.saved < view.committed);
   if (is_working || app.applied !== phase.progress.applied) {
     const is_new = phase.progress.at_ms !== now_ms || phase.progress.applied !== app.applied;
@@ -125,6 +135,12 @@ function stallLimit_ms({ closes, app, request_timeout_ms }: View): number {
 function finishDraining(state: UpgradeState, phase: Draining, view: View): Transition {
   const { now_ms, app, closes } = view;
   if (app.ability === 'unable') return distribute(state, phase, view);
+  // A `save` would wait behind the entry or the read that the application is executing.
+  if (app.obstacle !== undefined && (app.obstacle.entry < view.committed || app.ability === 'failed')) {
+    const hang_ms = Math.min(HANG_MS.most, Math.max(HANG_MS.least, view.request_timeout_ms));
+    const is_endless = now_ms - phase.progress.at_ms >= hang_ms;
+    return is_endless ? beginRewinding(state, phase, app.obstacle.entry, view) : unchanged(state);
+  }
   const is_stalled = now_ms - phase.progress.at_ms >= stallLimit_ms(view);
   // Without a quorum or a term, the pending requests get no response from this node.
   const cannot_respond = !hasQuorum(view) || view.round === undefined;
@@ -143,6 +159,23 @@ function finishDraining(state: UpgradeState, phase: Draining, view: View): Trans
   return giveUp(state, phase, view, 'the application has not started, or has not completed its requests');
 }
 
+/** The entries from `limit` on have no response, so the next version may decide them. */
+function beginRewinding(state: UpgradeState, { round }: ClosePhase, limit: Entry, view: View): Transition {
+  const phase: ClosePhase = { purpose: 'stop', name: 'rewinding', round, limit };
+  return view.app.saved >= limit ? distribute(state, phase, view) : transition(state, { phase });
+}
+
+function rewind(state: UpgradeState, phase: ClosePhase, limit: Entry, view: View): Transition {
+  const { app } = view;
+  if (app.is_stopped) {
+    const saving: ClosePhase = { purpose: 'stop', name: 'saving', round: phase.round, limit };
+    return transition(state, { phase: saving }, { type: 'save-before', entry: limit });
+  }
+  // The last process of this version was not restarted, and may still complete the entry.
+  if (app.is_replaced) return beginClose(state, view, phase.round);
+  return unchanged(state);
+}
+
 export function notSaved(reason: string): UpgradeEffect {
   const text = `cannot save a final snapshot before shutdown: ${reason}`;
   return { type: 'warn', code: 'state-not-saved', text };
@@ -152,15 +185,15 @@ function giveUp(state: UpgradeState, phase: ClosePhase, view: View, reason: stri
   return { ...distribute(state, phase, view), effects: [notSaved(reason)] };
 }
 
-function distribute(state: UpgradeState, { round }: ClosePhase, { committed: end }: View): Transition {
-  return transition(state, { phase: { purpose: 'stop', name: 'distributing', round, end } });
+function distribute(state: UpgradeState, { round, limit }: ClosePhase, { committed: end }: View): Transition {
+  return transition(state, { phase: { purpose: 'stop', name: 'distributing', round, limit, end } });
 }
 
 /** Any majority that restarts includes one of the members that have a copy. */
-function awaitCopies(state: UpgradeState, { round }: ClosePhase, end: Entry, view: View): Transition {
+function awaitCopies(state: UpgradeState, { round, limit }: ClosePhase, end: Entry, view: View): Transition {
   const { copies, is_awaited } = countCopies(view, end);
   if (view.closes && is_awaited && copies < quorumSize(view.voters.length)) return unchanged(state);
-  return transition(state, { phase: { purpose: 'stop', name: 'closed', round, end } });
+  return transition(state, { phase: { purpose: 'stop', name: 'closed', round, limit, end } });
 }
 
 /** Counts the voters that have this node's snapshot for the log up to `end`, and whether more may follow. */

@@ -53,10 +53,12 @@ export interface NamingInputs {
  */
 export function awaitsName({ version, leader, is_unsupported }: NamingInputs): boolean {
   if (version === undefined || is_unsupported) return false;
-  if (leader === undefined) return true;
-  const { release = '' } = leader;
-  const is_current = release.localeCompare(FIRST_NAMING_RELEASE, 'en', { numeric: true }) >= 0;
-  return is_current && leader.version !== undefined;
+  return leader === undefined || (namesOwnVersion(leader.release) && leader.version !== undefined);
+}
+
+/** Whether a leader of this release names its version, whatever the other members run. */
+export function namesOwnVersion(release = ''): boolean {
+  return release.localeCompare(FIRST_NAMING_RELEASE, 'en', { numeric: true }) >= 0;
 }
 
 /** The entry that this leader proposes now to name the first version, if any. */

@@ -19,6 +19,8 @@ export type InspectedApp = Pick<
   | 'features'
   | 'applied'
   | 'unsaved_crash'
+  | 'unsaved_obstacle'
+  | 'is_replaced'
   | 'is_stopped'
 >;
 
@@ -38,6 +40,9 @@ export function localAppOf(
     saved: snapshots.newest,
     is_small: snapshots.state_bytes <= SMALL_STATE_BYTES,
     crash: crashOf(state, application, snapshots),
+    obstacle: obstacleOf(state, application),
+    is_stopped: application.is_stopped,
+    is_replaced: application.is_replaced,
   };
 }
 
@@ -56,7 +61,7 @@ function abilityOf(state: AgentState, application: InspectedApp, snapshots: Insp
 /** The entry that crashes the active version, if a snapshot just before it would be new. */
 function crashOf(
   { learner }: AgentState,
-  { unsaved_crash: entry, is_stopped }: InspectedApp,
+  { unsaved_crash: entry }: InspectedApp,
   snapshots: InspectedSnapshots,
 ): Crash | undefined {
   const { active_version, skips } = learner;
@@ -64,5 +69,13 @@ function crashOf(
     return undefined;
   }
   if (entry <= snapshots.newest || isMarkedSkipped(learner, entry)) return undefined;
-  return { entry, is_reached: is_stopped, is_within_skip: !respectsSkips(skips, entry) };
+  return { entry, is_within_skip: !respectsSkips(skips, entry) };
+}
+
+/** The application's obstacle, if the active version could start from a snapshot just before it. */
+function obstacleOf({ learner }: AgentState, { unsaved_obstacle }: InspectedApp): LocalApp['obstacle'] {
+  const { active_version, skips } = learner;
+  if (unsaved_obstacle === undefined || active_version === undefined) return undefined;
+  const { entry } = unsaved_obstacle;
+  return mayBegin(active_version, entry) && respectsSkips(skips, entry) ? unsaved_obstacle : undefined;
 }

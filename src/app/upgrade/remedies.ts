@@ -8,8 +8,14 @@ export type Remedy =
   | { readonly kind: 'start-members'; readonly members: readonly number[] }
   /** A member without a vote still runs the active version, so its reads may reveal further results. */
   | { readonly kind: 'upgrade-members'; readonly members: readonly number[] }
-  /** `unless_crashed_at`: the version may be one that crashes at that entry. */
-  | { readonly kind: 'start-old'; readonly version: string; readonly unless_crashed_at?: Entry }
+  | {
+      readonly kind: 'start-old';
+      readonly version: string;
+      /** The version may be one that crashes at this entry. */
+      readonly unless_crashed_at?: Entry;
+      /** No response of that version is known for this later entry, so it may not get past it. */
+      readonly may_stop_at?: Entry;
+    }
   | { readonly kind: 'declare-equal'; readonly version: string; readonly last_skip_at?: Entry | undefined }
   | { readonly kind: 'rewrite'; readonly entry: Entry; readonly command: string };
 
@@ -25,6 +31,8 @@ export interface Outage {
   readonly differs: boolean;
   /** Whether the active version is not known to have responded to `entry`. */
   readonly may_have_crashed: boolean;
+  /** The first request for which no response of the active version is known. */
+  readonly unanswered: Entry | undefined;
   /** The entry that recorded the last skip, if there was one. */
   readonly last_skip_at: Entry | undefined;
   readonly command: CommandLine;
@@ -34,7 +42,11 @@ export function remediesFor(outage: Outage): Remedy[] {
   const { active_version: version, entry, absent, outdated, differs, may_have_crashed, command } = outage;
   const remedies: Remedy[] = absent.length > 0 ? [{ kind: 'start-members', members: absent }] : [];
   if (outdated.length > 0) remedies.push({ kind: 'upgrade-members', members: outdated });
-  remedies.push({ kind: 'start-old', version, ...(may_have_crashed && { unless_crashed_at: entry }) });
+  const { unanswered } = outage;
+  const proviso = may_have_crashed
+    ? { unless_crashed_at: entry }
+    : unanswered !== undefined && { may_stop_at: unanswered };
+  remedies.push({ kind: 'start-old', version, ...proviso });
   // Under the old name, the same difference would only be detected again.
   if (!differs) remedies.push({ kind: 'declare-equal', version, last_skip_at: outage.last_skip_at });
   remedies.push({ kind: 'rewrite', entry, command: command(`rewrite ${entry}`) });
@@ -42,8 +54,14 @@ export function remediesFor(outage: Outage): Remedy[] {
 }
 
 /** Completes a sentence that advises starting the active version. */
-export function crashProviso({ unless_crashed_at: entry }: Remedy & { readonly kind: 'start-old' }): string {
-  return entry === undefined ? '' : `, unless it crashed at entry ${entry}`;
+export function crashProviso(remedy: Remedy & { readonly kind: 'start-old' }): string {
+  const { unless_crashed_at, may_stop_at } = remedy;
+  if (unless_crashed_at !== undefined) return `, unless it crashed at entry ${unless_crashed_at}`;
+  if (may_stop_at === undefined) return '';
+  return (
+    `. If it hangs or crashes at entry ${may_stop_at}, stop all nodes with SIGTERM or Ctrl-C before you ` +
+    'replace its files, so that it saves the state before that entry'
+  );
 }
 
 /**

@@ -28,6 +28,8 @@ export interface StandbyProgress {
   readonly differs_at?: Entry | undefined;
   /** The first replayed entry for which the response that clients received is unknown. */
   readonly unverified?: Entry | undefined;
+  /** The first replayed entry for which no response of the active version is known, even if none was sent. */
+  readonly unanswered?: Entry | undefined;
   /** The result of `firstUnconfirmedRead`. */
   readonly unconfirmed_read?: Entry | undefined;
 }
@@ -219,6 +221,7 @@ function awaitingOperator(inputs: RolloutInputs, cause: string, entry: Entry): R
     command,
     differs: run?.differs_at !== undefined,
     may_have_crashed: is_unknown,
+    unanswered: run?.loads === true ? run.unanswered : undefined,
     last_skip_at: inputs.last_skip_at,
   });
   const advice = { cause: `${cause}, and ${mismatch}${change === undefined ? '' : `. ${change}`}`, remedies };

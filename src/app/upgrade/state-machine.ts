@@ -50,7 +50,7 @@ export function step(state: UpgradeState, event: UpgradeEvent, view: View): Tran
     return state.calls === 'draining' ? transition(state, { calls: 'drained' }) : unchanged(state);
   }
   if (stop !== undefined && view.now_ms >= stop.until_ms) {
-    if (phase.name !== 'draining' && phase.name !== 'saving') return exit(state);
+    if (!['draining', 'rewinding', 'saving'].includes(phase.name)) return exit(state);
     return transition(state, { phase: EXITED }, notSaved('the time limit has passed'), { type: 'exit' });
   }
   const is_outcome = event.type === 'saved' || event.type === 'save-failed';
@@ -99,7 +99,7 @@ function stepPhase(state: UpgradeState, event: UpgradeEvent, view: View): Transi
       return stepCutover(state, phase, event, view);
     case 'stop': {
       const next =
-        (phase.name === 'saving' ? undefined : beginCrash(state, view)) ??
+        (phase.name === 'saving' || phase.limit !== undefined ? undefined : beginCrash(state, view)) ??
         stepClose(state, phase, event, view);
       const is_over = next.state === state && phase.name === 'closed' && stop !== undefined;
       return is_over ? stopAfterClose(state, stop, view) : next;
@@ -166,7 +166,7 @@ function stepCrash(state: UpgradeState, phase: CrashPhase, event: UpgradeEvent, 
   const { crash } = view.app;
   if (phase.name === 'draining') {
     if (crash?.entry !== entry || crash.is_within_skip === true) return backToServing(state);
-    if (!crash.is_reached) return unchanged(state);
+    if (!view.app.is_stopped) return unchanged(state);
     return transition(state, { phase: { ...phase, name: 'saving' } }, { type: 'save-before', entry });
   }
   const attempted = { ...state, crash_entry: entry };
@@ -177,6 +177,7 @@ function stepCrash(state: UpgradeState, phase: CrashPhase, event: UpgradeEvent, 
 
 /** The entry from which on the application receives none; undefined if it receives all. */
 export function entryLimit({ phase }: UpgradeState): Entry | undefined {
+  if (phase.purpose === 'stop') return phase.limit;
   return phase.purpose === 'crash' ? phase.entry : undefined;
 }
 
@@ -185,7 +186,9 @@ export function entryLimit({ phase }: UpgradeState): Entry | undefined {
  * version on another leader, because with leader-only placement the two may use the same files.
  */
 export function retainsProcess({ phase }: UpgradeState, view: View): boolean {
-  const is_needed = phase.name === 'saving' || (phase.purpose === 'stop' && view.app.ability !== 'failed');
+  const may_save = view.app.ability !== 'failed' || view.app.obstacle !== undefined;
+  const is_needed =
+    phase.name === 'saving' || phase.name === 'rewinding' || (phase.purpose === 'stop' && may_save);
   return is_needed && !isSuperseded(view);
 }
 

@@ -93,12 +93,19 @@ export interface LocalApp {
   readonly may_activate: boolean;
   /** Set if it crashes at an entry, and no snapshot precedes that. */
   readonly crash: Crash | undefined;
+  /**
+   * The entry at which it last crashed, or else the one that it executes next. Set only if no client has a
+   * response to that entry, and a restart could save the state before it.
+   */
+  readonly obstacle: { readonly entry: Entry; readonly has_crashed: boolean } | undefined;
+  /** Whether it is waiting just before the entry of `entryLimit`. */
+  readonly is_stopped: boolean;
+  /** Whether its files were found replaced, so that it cannot be restarted. */
+  readonly is_replaced: boolean;
 }
 
 export interface Crash {
   readonly entry: Entry;
-  /** Whether the application is waiting just before that entry. */
-  readonly is_reached: boolean;
   /** Whether it lies between a skipped entry and the record of the skip, where no snapshot may be used. */
   readonly is_within_skip?: boolean;
 }
@@ -129,14 +136,20 @@ export type CutoverPhase = { readonly purpose: 'cutover'; readonly attempt: Cuto
     }
 );
 
-/** `round` is the term in which the close began. */
-export type ClosePhase = { readonly purpose: 'stop'; readonly round: number } & (
+export type ClosePhase = {
+  readonly purpose: 'stop';
+  /** The term in which the close began. */
+  readonly round: number;
+  /** From `rewinding` on, the entry before which the log is closed, because the application cannot execute it. */
+  readonly limit?: Entry | undefined;
+} & (
   | {
       readonly name: 'draining';
       readonly is_paused: boolean;
       /** When the application last made progress, and its position then. */
       readonly progress: { readonly at_ms: number; readonly applied: Entry | undefined };
     }
+  | { readonly name: 'rewinding'; readonly limit: Entry }
   | { readonly name: 'saving' }
   /** `end` is the length of the log. */
   | { readonly name: 'distributing' | 'closed'; readonly end: Entry }

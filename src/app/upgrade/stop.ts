@@ -2,7 +2,8 @@
  * The steps of `state-machine.ts` that decide when a stopping node may exit (spec.md, "Closing a version").
  *
  * In a rolling restart, a majority stays, and one of its members can run the active version. A leader then
- * transfers leadership to that successor, and a follower just exits. Otherwise every node may return with
+ * transfers leadership to that successor, and a follower just exits. A leader that has the only process first
+ * saves its state, if that is small. Otherwise every node may return with
  * another version, so the leader closes the active one, and the followers keep voting until it has.
  *
  * Nodes that stop at the same moment must not each rely on the other. A voter therefore counts as staying
@@ -51,6 +52,7 @@ function stopLeader(state: UpgradeState, stop: Stop, view: View, round: number):
   const has_version = view.closes && isActiveVersion(view.active, view.app.version);
   const successor = has_version ? successorOf(view) : view.voters.find(({ is_eligible }) => is_eligible);
   if (successor !== undefined) {
+    if (has_version && mustSaveForSuccessor(view)) return beginClose(state, view, round);
     if (stop.is_prompt) return exit(state);
     const change = { stop: { ...stop, transferred_in: round } };
     return transition(state, change, { type: 'transfer', to: successor.index, drains_calls: false });
@@ -58,6 +60,14 @@ function stopLeader(state: UpgradeState, stop: Stop, view: View, round: number):
   const may_get_one = staying(view).length >= view.needed_voters && staying(view).some(mayBeSuccessor);
   const is_waiting = has_version && may_get_one && view.now_ms - stop.began_ms < REPLY_MS;
   return is_waiting ? unchanged(state) : beginClose(state, view, round);
+}
+
+/**
+ * With leader-only placement, a successor starts from the last snapshot. Its replay may take longer than its
+ * own stop may, and the last state would then be lost to another version.
+ */
+function mustSaveForSuccessor({ is_everywhere, app, committed }: View): boolean {
+  return !is_everywhere && app.ability === 'can-save' && app.is_small && app.saved < committed;
 }
 
 /** The voters that stay although they know of this node's stop; none if they are too few to continue. */

@@ -267,6 +267,7 @@ export class Versions {
       loads,
       differs_at: run.first?.entry,
       unverified: is_overdue ? standby.unverified : undefined,
+      unanswered: standby.uncompared,
       unconfirmed_read: firstUnconfirmedRead({ ...run, loads }),
     };
   }
@@ -388,7 +389,7 @@ export class Versions {
 
   get #fingerprint(): string {
     const members = [...this.#voters, ...this.#non_voters].map(({ is_here, version }) => is_here && version);
-    return JSON.stringify([this.#run, members]);
+    return JSON.stringify([{ ...this.#run, unanswered: undefined }, members]);
   }
 
   /** Logs each change of the rollout state, and sends it to the peers. */

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { describeError } from '../../common/errors.js';
-import { isObsolete, mayBegin, type ActiveVersion } from '../../core/types/app-version.js';
+import { isObsolete, isReplicaVersion, mayBegin, type ActiveVersion } from '../../core/types/app-version.js';
 import { entry as entryOf } from '../../core/types/ids.js';
 import { VERIFICATION_DIRECTORY, type LocalSnapshot } from '../../server/backup/protocol.js';
 import { DAY_MS } from '../../server/backup/status.js';
@@ -103,7 +103,10 @@ export class Maintenance {
       logBytes(history, last.entry, history.end) >
       Math.max(SNAPSHOT_LOG_BYTES, previous ? bytesOfManifest(previous) : 0);
     const is_usable = active_version === undefined || mayBegin(active_version, entryOf(last.entry));
-    if (!is_old && !is_long && is_usable) return;
+    // Only a snapshot can replace an application's own database after a restore.
+    const lacks_first =
+      key === undefined && active_version !== undefined && !isReplicaVersion(active_version);
+    if (!is_old && !is_long && is_usable && !lacks_first) return;
     const snapshot = await this.#usableSnapshot(active_version, last.entry, is_old);
     if (snapshot === undefined) return;
     try {

@@ -34,7 +34,8 @@ function stepOf(remedy: Remedy, command: readonly string[]): readonly [text: str
     case 'start-old':
       return [
         `Press Ctrl-C, and restore the files of version ${remedy.version}${crashProviso(remedy)}. ` +
-          'Run this until it serves. If the application has save and load, you can then stop it and edit it again:',
+          `${remedy.may_stop_at === undefined ? 'Run' : 'Otherwise run'} this until it serves. ` +
+          'If the application has save and load, you can then stop it and edit it again:',
         startLine(command, hasVersionFlag(command) ? remedy.version : undefined),
       ];
     case 'declare-equal':

@@ -39,6 +39,8 @@ import {
   replayProgram,
   requireAbsent,
 } from './restore-files.js';
+import { entriesOfSnapshots } from '../../snapshots/files.js';
+import { disk } from '../../journal/storage.js';
 
 const NEXT_STEPS = `
 The result is a single-member cluster with the sessions and responses of the original. Start it, then add members with "paxosd start --join".
@@ -63,9 +65,13 @@ requires --accept-loss. The source directories are not modified.
 ${NEXT_STEPS}
 Exit codes: 0 success, 1 failure or refusal, 2 usage error.`;
 
-/** Such a database has the responses to later entries, whose numbers the new cluster uses again. */
+/**
+ * Such a database has the responses to later entries, whose numbers the new cluster uses again. A node replaces
+ * it with a snapshot, if there is one.
+ */
 const OWN_DATABASE =
-  'If the application has its own database, first move that away on every machine. Otherwise it may skip new requests.\n';
+  'There is no snapshot, so if the application has its own database, first move that away on every machine. ' +
+  'Otherwise it may skip new requests.\n';
 
 /** The placeholder in the printed command if the cluster needs a key and `--key` was not given. */
 const UNKNOWN_KEY = 'KEY';
@@ -272,9 +278,10 @@ async function make(
     standardError.write(`paxosd: ${noKeyWarning(listen)}\n`);
   }
   const has_program = sources.some((source) => hasProgram({ source }));
+  const has_snapshot = (await entriesOfSnapshots(disk, dataDir)).length > 0;
   const created =
     `${dataDir} is now the data directory of member ${member}, a single-member cluster, with all entries below ` +
-    `${entries.toLocaleString('en')}.\n${has_program ? '' : OWN_DATABASE}`;
+    `${entries.toLocaleString('en')}.\n${has_program || has_snapshot ? '' : OWN_DATABASE}`;
   // With --data-dir, the node would ignore the variables, and so run without its program and its backup.
   if (usesEnvironment(command)) {
     return (

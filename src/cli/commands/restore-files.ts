@@ -12,9 +12,11 @@ import { exportReplica } from '../../keep/replica/export.js';
 import type { Replica } from '../../keep/replica/replica.js';
 import { CommandFailure } from '../terminal/failure.js';
 import type { OpenBackup } from './backup-source.js';
+import { isReplicaVersion } from '../../core/types/app-version.js';
 
 export function hasProgram({ source }: Pick<OpenBackup, 'source'>): boolean {
-  return source.state.learner.active_version?.version.startsWith('kept-') === true;
+  const { active_version } = source.state.learner;
+  return active_version !== undefined && isReplicaVersion(active_version);
 }
 
 /** A replica that has applied a backup. */

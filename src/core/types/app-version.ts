@@ -59,6 +59,11 @@ export function missingSnapshotText({ version, from = entryOf(0), at }: ActiveVe
   );
 }
 
+/** Whether the active version is that of a managed program's replica, and not of a user's application. */
+export function isReplicaVersion({ version }: Pick<VersionChange, 'version'>): boolean {
+  return version.startsWith('kept-');
+}
+
 const CHANGED_SUFFIX = /\+changed\.(\d+)$/;
 
 /** Returns a version's name without the suffix that `changedVersion` adds. */

@@ -35,6 +35,7 @@ import type { BrokenLink } from '../../cluster/members/link-monitor.js';
 import { phaseOf } from '../../cluster/program/program-phase.js';
 import type { Failover } from '../../cluster/program/failover-history.js';
 import { recurringFailovers, slowService } from './program/failover-problems.js';
+import { unnamedVersion } from './unnamed-version.js';
 
 /** Warn below this fraction of free space, because a full disk stops the node. */
 const MIN_FREE_SHARE = 0.1;
@@ -80,6 +81,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'member-slow': ({ list }) => slowMembers(list),
   'member-behind': forEachMember(lag),
   'app-diverged': forEachMember(divergence),
+  'app-unnamed': ({ list }) => unnamedVersion(list),
   'app-invalid-response': forEachMember(invalidResponse),
   'app-snapshot': forEachMember(snapshotFault),
   'app-save-failed': forEachMember(saveFailure),

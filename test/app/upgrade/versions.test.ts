@@ -56,6 +56,8 @@ class Harness {
           summary: { ...CONNECTED, obstacle: null },
           consumer: APPLICATION,
           lacks_state: false,
+          unsaved_obstacle: undefined,
+          is_replaced: false,
           start_condition: undefined,
           poll: () => undefined,
           features: this.features,

@@ -252,19 +252,20 @@ describe('integration: the next steps after the restore of an application', func
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it("include moving the application's own database away", async () => {
-    const all = await cluster(SINGLE);
+  async function restoreOutput(all: Cluster): Promise<string> {
     const backup = await backUp(all, await all.leader());
     const node = await all.another();
-    const output = await succeed(
-      node,
-      'restore',
-      backup,
-      '--listen',
-      node.name,
-      '--data-dir',
-      node.directory,
-    );
-    expect(output).to.include('its own database, first move that away');
+    return succeed(node, 'restore', backup, '--listen', node.name, '--data-dir', node.directory);
+  }
+
+  it("include moving the application's own database away, if the backup has no snapshot", async () => {
+    expect(await restoreOutput(await cluster(SINGLE))).to.include('its own database, first move that away');
+  });
+
+  it('leave that database to the node if the application has saved its first snapshot', async () => {
+    const all = await cluster(SINGLE);
+    await put(all, all.nodes, 'original');
+    await all.nodes[0]!.until('a snapshot', ({ snapshots }) => snapshots?.kept.length === 1);
+    expect(await restoreOutput(all)).not.to.include('database');
   });
 });

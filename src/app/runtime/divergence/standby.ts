@@ -176,9 +176,15 @@ export class Standby {
     seen.first ??= difference;
   }
 
+  /** The first entry of this run whose response has no digest to be compared with. */
+  get uncompared(): Entry | undefined {
+    const [first] = this.#run?.waiting.keys() ?? [];
+    return first;
+  }
+
   /** The first entry for which the response that clients received is unknown, if any. */
   get unknown(): Entry | undefined {
-    const [first] = this.#run?.waiting.keys() ?? [];
+    const first = this.uncompared;
     return first !== undefined && classify(first, 0, this.#frontier) === 'in-doubt' ? first : undefined;
   }
 

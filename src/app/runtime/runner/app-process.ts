@@ -346,10 +346,14 @@ export class AppProcess {
     this.#run?.read(index, reads);
   }
 
-  /** The entry that crashes the application, until the application gets past it or the entry is skipped. */
-  get #failing_entry(): Entry | undefined {
+  /** The entry at which the application last crashed, until it gets past that entry or the entry is skipped. */
+  get crashed_at(): Entry | undefined {
     const is_past = this.#crashEntry !== undefined && (this.#run?.app?.done ?? 0) > this.#crashEntry;
-    return this.#crashes >= CRASH_LOOP_THRESHOLD && !is_past ? this.#crashEntry : undefined;
+    return is_past ? undefined : this.#crashEntry;
+  }
+
+  get #failing_entry(): Entry | undefined {
+    return this.#crashes >= CRASH_LOOP_THRESHOLD ? this.crashed_at : undefined;
   }
 
   #state(): AppState {

@@ -163,6 +163,9 @@ export function viewOf(cluster: Cluster, setting: Setting, self: number, now_ms 
       is_small: false,
       may_activate: false,
       crash: undefined,
+      obstacle: undefined,
+      is_stopped: false,
+      is_replaced: false,
     },
   };
 }

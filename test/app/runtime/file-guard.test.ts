@@ -1,0 +1,70 @@
+import { expect } from 'chai';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { FileGuard } from '../../../src/app/runtime/file-guard.js';
+import type { FileTrust } from '../../../src/journal/application-metadata.js';
+
+class Harness {
+  is_active = true;
+  is_disk_full = false;
+  /** Like `ApplicationMetadata`, this changes before it is stored. */
+  files: FileTrust = 'trusted';
+  stored: FileTrust = 'trusted';
+  readonly guard = new FileGuard({
+    note: this,
+    isActive: () => this.is_active,
+    onStored: () => undefined,
+    log: () => undefined,
+  });
+
+  async markFiles(files: FileTrust): Promise<void> {
+    this.files = files;
+    await Promise.resolve();
+    if (this.is_disk_full) throw new Error('no space left on device');
+    this.stored = files;
+  }
+}
+
+describe("the record of who has used an application's files", () => {
+  it('is marked while the version of a starting process is unknown, and restored for the active one', async () => {
+    const harness = new Harness();
+    let finishScan = (): void => undefined;
+    await harness.guard.beforeStart(new Promise((resolve) => (finishScan = resolve)));
+    expect(harness.stored).to.equal('foreign');
+    finishScan();
+    await nextTurn();
+    expect(harness.stored).to.equal('trusted');
+  });
+
+  it('stays marked if the scan finds another version', async () => {
+    const harness = new Harness();
+    await harness.guard.beforeStart(nextTurn().then(() => void (harness.is_active = false)));
+    await nextTurn();
+    await nextTurn();
+    expect(harness.stored).to.equal('foreign');
+  });
+
+  it('prevents the start of an inactive version if it cannot be stored', async () => {
+    const harness = Object.assign(new Harness(), { is_active: false, is_disk_full: true });
+    expect(await harness.guard.beforeStart(undefined).catch(String)).to.include('no space');
+  });
+
+  it("withholds a standby's entries until it is stored", async () => {
+    const harness = Object.assign(new Harness(), { is_disk_full: true });
+    harness.guard.poll('standby');
+    expect(harness.guard.holds_entries, 'during the write').to.equal(true);
+    await nextTurn();
+    expect(harness.guard.holds_entries, 'after its failure').to.equal(true);
+    harness.is_disk_full = false;
+    harness.guard.poll('standby');
+    await nextTurn();
+    expect(harness.stored).to.equal('foreign');
+    expect(harness.guard.holds_entries).to.equal(false);
+  });
+
+  it('lets the active version serve although the mark cannot be cleared', async () => {
+    const harness = Object.assign(new Harness(), { files: 'foreign', is_disk_full: true });
+    harness.guard.poll('serving');
+    await nextTurn();
+    expect(harness.guard.holds_entries).to.equal(false);
+  });
+});

@@ -1,0 +1,74 @@
+import { expect } from 'chai';
+import { awaitsName, firstName } from '../../../src/app/upgrade/first-version.js';
+import type { LocalApp, View } from '../../../src/app/upgrade/state.js';
+import { entry } from '../../../src/core/types/ids.js';
+import { withMutant } from '../../../tools/mutants/switches.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
+import { initialCluster, viewOf, type Setting } from './explorer/world.js';
+
+const SETTING: Setting = {
+  is_everywhere: true,
+  is_replaced: false,
+  lacks_member: true,
+  may_crash: false,
+  is_done: false,
+  requests: 1,
+};
+
+/** The proposal of a leader whose log has its first request. One of the three voters is absent. */
+function nameIn(change: Partial<View> = {}, app: Partial<LocalApp> = {}): ReturnType<typeof firstName> {
+  const view = viewOf(initialCluster(SETTING), SETTING, 0);
+  return firstName({
+    ...view,
+    active: undefined,
+    app: { ...view.app, applied: entry(0), ...app },
+    ...change,
+  });
+}
+
+const PROVISIONAL = { version: 'old', is_provisional: true };
+
+describe('the name of the first version', () => {
+  it("is the leader's, although a voter is absent", () => {
+    expect(nameIn()).to.eql({ version: 'old' });
+  });
+
+  it('waits for the first request, a confirmed version, and members that can read it', () => {
+    expect(nameIn({ committed: entry(0) })).to.equal(undefined);
+    expect(nameIn({}, { is_confirmed: false })).to.equal(undefined);
+    expect(nameIn({ can_name: false })).to.equal(undefined);
+  });
+
+  it('waits for all voters in a cluster with a managed program', () => {
+    expect(nameIn({ has_versions: false })).to.equal(undefined);
+  });
+
+  it('is provisional if an application that can save may have executed entries', () => {
+    expect(nameIn({ inherited: 1 })).to.eql(PROVISIONAL);
+    expect(nameIn({}, { applied: entry(1) })).to.eql(PROVISIONAL);
+    expect(nameIn({ inherited: 1 }, { saves: false })).to.eql({ version: 'old' });
+    expect(nameIn({ inherited: 1 }, { applied: undefined }), 'before it has connected').to.equal(undefined);
+  });
+
+  itWithMutants('reveals the mutant name_is_final_at_once', () => {
+    expect(withMutant('name_is_final_at_once', () => nameIn({ inherited: 1 }))).not.to.eql(PROVISIONAL);
+  });
+});
+
+describe('an application whose log names no version', () => {
+  const OWN = { version: 'v1', leader: undefined, is_unsupported: false };
+
+  it('waits if its node or the leader will name one', () => {
+    expect(awaitsName(OWN)).to.equal(true);
+    expect(awaitsName({ ...OWN, leader: { release: '1.10.0', version: 'v2' } })).to.equal(true);
+  });
+
+  it('does not wait if no name can be expected', () => {
+    expect(awaitsName({ ...OWN, version: undefined })).to.equal(false);
+    expect(awaitsName({ ...OWN, is_unsupported: true })).to.equal(false);
+    expect(awaitsName({ ...OWN, leader: { release: '1.0.0', version: 'v1' } })).to.equal(false);
+    expect(awaitsName({ ...OWN, leader: { release: '1.1.0', version: undefined } })).to.equal(false);
+  });
+});
+
+await loadMutantTests(import.meta.url);

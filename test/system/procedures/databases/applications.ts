@@ -1,0 +1,62 @@
+/** The published applications that have their own database, each as a bank with one account. */
+import { codeBlocks, readText } from '../../../project/docs/markdown.js';
+import { firstGroup, substitute } from '../../../support/patterns.js';
+
+/** A version of an application: its files by name. `app.py` is the program. */
+export type Files = Readonly<Record<string, string>>;
+
+export interface PublishedApp {
+  /** As it stands in the manual or the examples. */
+  readonly files: Files;
+  /** A later version, which deducts a fee of 1 from each deposit. */
+  readonly with_fee: Files;
+  /** A later version that multiplies the balance when it starts, and then fails. */
+  readonly broken: Files;
+  readonly database: string;
+  /** The requests that create the account. */
+  readonly setup: readonly string[];
+  /** A request that deposits 10. */
+  readonly deposit: string;
+  /** Returns the balance in the response to `deposit`. */
+  readonly balanceIn: (response: string) => number;
+}
+
+const FAILED_MIGRATION = 'db.execute("update balances set amount = amount * 100"); import missing_library';
+
+export function guideProgram(): string {
+  const blocks = codeBlocks(readText('docs/guides/applications.md'), 'python');
+  const program = blocks.find((text) => text.includes('bank.db'));
+  if (program === undefined) throw new Error('the guide has no program with a database');
+  return program;
+}
+
+/** The program of the guide, or a variant of it. */
+export function bank(program = guideProgram()): PublishedApp {
+  return {
+    files: { 'app.py': program },
+    with_fee: { 'app.py': substitute(program, ['(int(amount), name)', '(int(amount) - 1, name)']) },
+    broken: { 'app.py': substitute(program, ['\nrun_app(', `\n${FAILED_MIGRATION}\nrun_app(`]) },
+    database: 'bank.db',
+    setup: ['ann 0'],
+    deposit: 'ann 10',
+    balanceIn: (response) => Number(firstGroup(/^ann has (\d+)$/, response)),
+  };
+}
+
+export function store(): PublishedApp {
+  const program = readText('examples/sqlite/store.py');
+  const library = { 'deterministic.py': readText('examples/sqlite/deterministic.py') };
+  const fee = 'answer = execute(db, value.replace("+ 10", "+ 9"))';
+  return {
+    files: { ...library, 'app.py': program },
+    with_fee: { ...library, 'app.py': substitute(program, ['answer = execute(db, value)', fee]) },
+    broken: {
+      ...library,
+      'app.py': substitute(program, ['    run_app(', `    ${FAILED_MIGRATION}\n    run_app(`]),
+    },
+    database: 'store.db',
+    setup: ['create table balances (amount integer)', 'insert into balances values (0)'],
+    deposit: 'update balances set amount = amount + 10 returning amount',
+    balanceIn: (response) => Number(firstGroup(/^\[\{"amount": (\d+)\}\]$/, response)),
+  };
+}
