@@ -139,8 +139,7 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const disk_watch = new DiskWatch({ leader_timeout_ms, log });
   flushes.watch(disk_watch);
   cleanup.add(() => journal.close().finally(() => disk_watch.stop()));
-  const length = entryOf(Math.max(state.learner.committed, state.acceptor.length));
-  const earlier = await note.begin(length, filesAtStart(state));
+  const earlier = await note.begin(logLength(state), filesAtStart(state));
   if (isForgotten(state)) throw removalOf(state, identity, options);
   const began = journal.groups;
   await journal.writeStartRecord(state.learner.committed);
@@ -176,6 +175,10 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
     address,
     security,
   };
+}
+
+function logLength({ learner, acceptor }: AgentState): Entry {
+  return entryOf(Math.max(learner.committed, acceptor.length));
 }
 
 /** Returns the agent's state before the journal is replayed. */

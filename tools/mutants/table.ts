@@ -490,11 +490,12 @@ export const PROTOCOL_MUTANTS = {
     [
       'app/runtime/file-guard',
       "use === 'serving' &&",
-      "(use === 'serving' || ($on && use === 'loading')) &&",
+      "($on && use === 'loading' && files !== 'trusted') || $&",
     ],
   ],
   foreign_files_resume: [
-    'Without a snapshot, an application resumes from foreign files.',
+    'There is no first snapshot, and without one an application resumes from foreign files.',
+    ['cluster/snapshots/snapshot-scheduler', 'return has_version &&', '$& !$on &&'],
     ['app/runtime/resume', 'if (!has_versions', '$& || $on'],
   ],
   every_hang_steps_down: [

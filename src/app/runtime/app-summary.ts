@@ -186,8 +186,9 @@ function crashCondition(app: AppProgress): Condition {
 /** Why an application waits for a snapshot, although it has requested the log. */
 export function foreignFilesCondition({ subject }: Consumer, offer: SnapshotOffer): Condition {
   const cause = `${subject} must load a snapshot, because its own files may not match the log`;
-  if (offer !== 'none')
+  if (offer !== 'none') {
     return { code: 'app-reloading', text: `${cause}; waiting for one from another member` };
+  }
   const text =
     `${cause}, but no reachable member has one. Start a member that has a snapshot. If there is none, stop ` +
     "this node, move the application's database away, and start the node again to replay the log";

@@ -65,8 +65,9 @@ export function namesOwnVersion(release = ''): boolean {
 export function firstName(view: View): VersionChange | undefined {
   const { active, round, knows_version, committed, app, voters, inherited } = view;
   const { version } = app;
-  if (active !== undefined || round === undefined || !knows_version || version === undefined)
+  if (active !== undefined || round === undefined || !knows_version || version === undefined) {
     return undefined;
+  }
   // The first request of a cluster gets entry 0.
   if (committed === 0 || !app.is_confirmed || !view.can_name) return undefined;
   if (!view.has_versions) {

@@ -197,8 +197,9 @@ export function closeReport({ phase, copy }: UpgradeState): CloseReport {
   if (phase.purpose === 'crash') return { is_closing: true, closed: undefined };
   if (phase.purpose === 'stop') return { is_closing: true, closed: 'end' in phase ? phase.end : undefined };
   // The members fetch this snapshot like that of a close.
-  if (phase.purpose === 'unify' && phase.name === 'distributing')
+  if (phase.purpose === 'unify' && phase.name === 'distributing') {
     return { is_closing: true, closed: phase.end };
+  }
   return { is_closing: false, closed: copy?.is_over === true ? copy.end : undefined };
 }
 

@@ -20,7 +20,7 @@ const REGRESSIONS = {
   'a rollback before the second snapshot replaces the database': 2,
   'the last node of an upgrade replaces its database': 62,
   'a version that migrates and fails leaves no trusted database': 38,
-  'an interrupted load is repeated': 10,
+  'an interrupted load is repeated': 248,
   'a member that joins after an upgrade does not replay the old entries': 148,
   'a cluster that has served without a name gets one': 4,
 };
@@ -111,11 +111,11 @@ describe('simulated applications with their own database, or with slow requests'
 
   for (const [mutant, plan, kind] of [
     ['responses_before_name', generateDatabasePlan(12), '15 unnamed'],
-    ['name_needs_agreement', generateDatabasePlan(12), 'liveness'],
+    ['name_needs_agreement', { ...generateDatabasePlan(12), actions: [] }, 'liveness'],
     ['start_unmarked', generateDatabasePlan(38), '7 applied'],
     ['standby_unmarked', generateDatabasePlan(62), '7 applied'],
-    ['load_trusted_early', generateDatabasePlan(10), '7 applied'],
-    ['foreign_files_resume', generateDatabasePlan(148), '7 applied'],
+    ['load_trusted_early', generateDatabasePlan(248), '7 applied'],
+    ['foreign_files_resume', generateDatabasePlan(2), '7 applied'],
     ['every_hang_steps_down', generateDatabasePlan(1), 'liveness'],
     ['close_never_rewinds', stopDuringHang(2, 5_000), 'outage'],
     ['successor_replays', leaderStopsFirst(0), 'outage'],

@@ -30,8 +30,8 @@ export class BankSite {
   balance = 0;
   /** The amounts by which a deposit may raise the balance. Once the fee has applied, it always must. */
   increments = [10];
-  /** The node whose working directory another one has taken over. */
-  readonly #successors = new Map<TestNode, TestNode>();
+  /** The working directories that nodes have taken over from others. */
+  readonly #inherited = new Map<TestNode, string>();
 
   constructor(
     readonly cluster: Cluster,
@@ -41,13 +41,13 @@ export class BankSite {
   }
 
   directoryOf(node: TestNode): string {
-    return `${(this.#successors.get(node) ?? node).directory}-app`;
+    return this.#inherited.get(node) ?? `${node.directory}-app`;
   }
 
   /** Returns a new node on the machine of a stopped one, whose database stays in place. */
   async successorOf(old: TestNode): Promise<TestNode> {
     const node = await this.cluster.another();
-    this.#successors.set(node, old);
+    this.#inherited.set(node, this.directoryOf(old));
     return node;
   }
 

@@ -75,8 +75,9 @@ describeWithReleases('a cluster whose nodes have diverged under release 1.0.0', 
       node.own_flags = ['--app-version', 'repaired'];
       await site.start(node);
       await site.untilReady(node);
-      if (node === followers[1])
+      if (node === followers[1]) {
         await correct.until('the cutover', ({ deciding }) => deciding === 'repaired');
+      }
     }
     await deposit(site);
     await site.expectEqualDatabases();
@@ -87,6 +88,7 @@ describeWithReleases('a cluster whose nodes have diverged under release 1.0.0', 
     const [correct, wrong, third] = site.members as [TestNode, TestNode, TestNode];
     site.install(third, { 'try_client.py': 'print("a stray script")' });
     await site.open();
+    await site.expectEqualDatabases();
     await site.restart(wrong, site.app.with_fee);
     await deposit(site);
     await untilStored(site, wrong, (balance) => balance === site.balance - 1);
