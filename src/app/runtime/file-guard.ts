@@ -62,7 +62,7 @@ export class FileGuard {
     this.#before_start = before;
     if (scanning === undefined && isActive()) return;
     await this.markForeign();
-    void scanning?.then(() => (isActive() ? this.#storeSoon(before) : undefined));
+    void scanning?.then(() => this.#storeSoon(isActive() ? before : 'foreign'));
   }
 
   /** Rejects if the mark cannot be stored. */

@@ -102,11 +102,7 @@ export class Maintenance {
     const is_long =
       logBytes(history, last.entry, history.end) >
       Math.max(SNAPSHOT_LOG_BYTES, previous ? bytesOfManifest(previous) : 0);
-    const is_usable = active_version === undefined || mayBegin(active_version, entryOf(last.entry));
-    // Only a snapshot can replace an application's own database after a restore.
-    const lacks_first =
-      key === undefined && active_version !== undefined && !isReplicaVersion(active_version);
-    if (!is_old && !is_long && is_usable && !lacks_first) return;
+    if (!is_old && !is_long && suffices(last, active_version)) return;
     const snapshot = await this.#usableSnapshot(active_version, last.entry, is_old);
     if (snapshot === undefined) return;
     try {
@@ -183,4 +179,15 @@ export class Maintenance {
     const pause_ms = Math.max(conflict === '' ? HOUR_MS : 0, objects * LISTING_MS_PER_OBJECT);
     this.#paused.set('retention', this.now_ms() + pause_ms);
   }
+}
+
+/** Whether the application could be restored from this base. */
+function suffices(
+  { key, entry }: History['bases'][number],
+  active_version: ActiveVersion | undefined,
+): boolean {
+  if (active_version === undefined) return true;
+  // Only a snapshot can replace an application's own database, and a base without a key is an empty log.
+  if (key === undefined && !isReplicaVersion(active_version)) return false;
+  return mayBegin(active_version, entryOf(entry));
 }

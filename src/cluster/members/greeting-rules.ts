@@ -62,10 +62,7 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
   if (greeting.members !== ours) {
     return `${peer} was initialised with a different member list: ${differences(greeting.members, ours, peer)}`;
   }
-  // The peer was absent, or was downgraded before it stored the format. Its application or its replica would
-  // miss the entries that it cannot read.
-  const needed = here.format() >= ATTACHMENTS_FORMAT ? here.format() : VERSIONS_FORMAT;
-  if (here.format() >= needed && greeting.format < needed) {
+  if (greeting.format < leastFormat(here.format())) {
     return `${peer} runs an older release that cannot read format ${here.format()} of this cluster; upgrade it`;
   }
   const member = here.memberOf(from);
@@ -96,6 +93,15 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
     `${peer} and this node have recorded different journals for ${nameOf(here, third.index)}: ` +
     'one of them has counted votes from a replaced disk. Preserve all data and determine which'
   );
+}
+
+/**
+ * The format that a peer must support once this node has stored `stored`. A peer that was absent, or was
+ * downgraded before it stored the format, would skip the entries that its application or replica needs.
+ */
+function leastFormat(stored: number): number {
+  if (stored >= ATTACHMENTS_FORMAT) return stored;
+  return stored >= VERSIONS_FORMAT ? VERSIONS_FORMAT : 0;
 }
 
 function otherClusterRefusal(here: GreetingContext, from: AgentIndex, { members }: Greeting): string {

@@ -103,9 +103,8 @@ export class Operator {
     if (versions === undefined) return undefined;
     const stopping = nodes.find(({ incarnation }) => incarnation?.is_leaving === true);
     if (stopping !== undefined) return `node ${stopping.index} is stopping`;
-    const { active_version, committed } = leader?.state?.learner ?? {};
-    if (active_version === undefined && committed !== 0) return 'the log names no version';
-    if (active_version?.is_provisional === true) return versions.condition?.text ?? 'the name is provisional';
+    const unnamed = whyUnnamed(leader);
+    if (unnamed !== undefined) return versions.condition?.text ?? unnamed;
     const { kind = 'wait' } = versions.step ?? {};
     if (kind !== 'wait') return versions.condition?.text ?? `a version step is pending: ${kind}`;
     return versions.condition?.text ?? this.#awaited(nodes) ?? this.#omittedCall();
@@ -225,6 +224,13 @@ export class Operator {
       () => `node ${leader.index} reports a false divergence: ${reason}`,
     );
   }
+}
+
+/** An empty log needs no version. */
+function whyUnnamed(leader: Node | undefined): string | undefined {
+  const { active_version, committed } = leader?.state?.learner ?? {};
+  if (active_version === undefined) return committed === 0 ? undefined : 'the log names no version';
+  return active_version.is_provisional === true ? 'the name of the version is provisional' : undefined;
 }
 
 function advisesFix({ incarnation }: Node): boolean {
