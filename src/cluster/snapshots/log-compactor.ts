@@ -36,6 +36,9 @@ import {
 import type { LogHolds } from './log-holds.js';
 import type { SnapshotTransfer } from './snapshot-transfer.js';
 
+/** A follower may have learnt a few more entries by the time that it saves its first snapshot. */
+const FIRST_SNAPSHOT_ENTRIES = 8;
+
 /** The space that the next write may need. */
 const RESERVE_BYTES = SEGMENT_BYTES + MAX_ATTACHMENT_BYTES;
 
@@ -164,14 +167,22 @@ export class LogCompactor {
   /** The entry at which the log would start without holds. */
   get #target(): Entry {
     const { state, snapshots } = this.#options;
-    // An application's first snapshot is taken at once. Compacting up to it would free nothing, and would keep
-    // readers from the start of the log.
-    const has_first = state.config.has_versions === true && state.learner.first === 0;
-    const is_due = snapshots.complete.length >= KEPT_SNAPSHOTS + (has_first ? 1 : 0);
-    const older = is_due ? (snapshots.complete.at(-KEPT_SNAPSHOTS)?.entry ?? 0) : 0;
+    const second = snapshots.complete.at(-KEPT_SNAPSHOTS)?.entry ?? 0;
+    const older = this.#isFirstSnapshot(second) && !this.is_space_short ? 0 : second;
     const checked = this.#checked;
     const suffices = checked?.is_intact === true && snapshots.usable.includes(checked.snapshot);
     return Math.max(older, suffices ? checked.snapshot.entry : 0, state.learner.first) as Entry;
+  }
+
+  /**
+   * An application's first snapshot directly follows the name of its version. Compacting up to it would free
+   * nothing, and would keep readers from the start of the log.
+   */
+  #isFirstSnapshot(entry: number): boolean {
+    const { config, learner } = this.#options.state;
+    const { active_version, first } = learner;
+    if (config.has_versions !== true || first > 0 || active_version === undefined) return false;
+    return active_version.from === undefined && entry <= active_version.at + FIRST_SNAPSHOT_ENTRIES;
   }
 
   /** The entries that the holds, the backup and the application need, unless they are already compacted. */
