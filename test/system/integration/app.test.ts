@@ -272,7 +272,8 @@ describe('integration: applications that fail', function () {
       const put = '{"op":"put","key":"k","value":"v"}';
       expect((await all.client().request(put)).value).to.equal('{"ok":true,"value":"v"}');
       for (const app of ['./flags.sh', "./env.sh 'one word'"]) {
-        await node.kill();
+        // Each command is another version, which needs the snapshot of an orderly stop.
+        await node.process.end('SIGTERM');
         await node.start('--app', app);
         expect((await all.client().request('{"op":"get","key":"k"}')).value).to.equal(
           '{"ok":true,"value":"v"}',

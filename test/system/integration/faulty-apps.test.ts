@@ -40,6 +40,14 @@ class Service {
     });
   }
 
+  /** Writes until the node has rejected a snapshot for this reason. The first one may be too small to show it. */
+  async writeUntilRejected(evidence: string, value = SMALL_REQUEST): Promise<void> {
+    await eventually(evidence, async () => {
+      await this.write(value);
+      return this.node.process.log('snapshot-failed').some(({ msg }) => msg?.includes(evidence)) || undefined;
+    });
+  }
+
   logged(code: string): number {
     return this.node.process.log(code).length;
   }
@@ -73,11 +81,11 @@ describe('integration: mistakes of an application', function () {
   ] as const) {
     it(`retains the log if an unclosed snapshot lacks ${lacking}`, async () => {
       const service = new Service(await start('buffers'));
-      await service.writeUntil('snapshot-failed', 1, value);
+      await service.writeUntilRejected(evidence, value);
       expect(await service.status())
         .to.include(evidence)
         .and.include('retains its growing log');
-      await service.writeUntil('snapshot-failed', 2);
+      await service.writeUntil('snapshot-failed', service.logged('snapshot-failed') + 1);
       expect(service.logged('snapshot')).to.equal(0);
       // Each stop takes a snapshot too.
       for (let stops = 0; stops < 2; stops++) {
@@ -90,8 +98,7 @@ describe('integration: mistakes of an application', function () {
 
   it('retains the log if a snapshot is completed only when the next one reuses its handle', async () => {
     const service = new Service(await start('reuses'));
-    await service.writeUntil('snapshot-failed');
-    expect(service.node.output).to.include('changed a snapshot file after');
+    await service.writeUntilRejected('changed a snapshot file after');
     expect(service.logged('snapshot')).to.equal(0);
     await service.restart();
     await service.write();
