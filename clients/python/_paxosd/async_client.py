@@ -1,15 +1,17 @@
 """The asyncio client. It runs in the caller's event loop, without a thread."""
 
 import asyncio
-import threading
 from functools import partial
-from typing import Any, AsyncIterator, Callable, Dict, Optional, Sequence, Union
+from typing import Any, AsyncIterator, Callable, Optional, Sequence, Union
 
+from .connection import ClusterInfo
 from .core import Core, checked
 from .credentials import find_credentials
 from .errors import Answer, Asked, DefiniteError, Session, UnknownOutcomeError
 from .failure_detector import Limits
+from .loop_cores import LoopCores
 from .messages import parse_servers
+from .process import ProcessLocal
 from .watch import News
 
 
@@ -27,6 +29,9 @@ class _Waiter:
         else:
             self.future.set_result(result)
 
+    def may_send(self, asked: Asked) -> bool:
+        return True
+
     def cancelled(self) -> bool:
         return self.future.cancelled()
 
@@ -42,7 +47,7 @@ class AsyncClient:
 
     Any number of requests may be awaited concurrently. Cancelling a request or its task abandons it; if
     it was sent, it may have been executed. If the event loop is closed, the client resumes its session
-    in the next loop that uses it.
+    in the next loop that uses it. After a fork, both processes may use it, each with its own session.
     """
 
     def __init__(
@@ -56,53 +61,28 @@ class AsyncClient:
         beside_ms: float = 200,
         credentials: Optional[str] = None,
     ) -> None:
-        self._new_core = partial(
+        new_core = partial(
             Core,
             servers=parse_servers(servers),
             timeout_ms=timeout_ms,
             limits=Limits(beside_ms, greeting_ms, silence_ms),
             max_in_flight=max_in_flight,
             credentials=find_credentials(credentials),
+            cluster_info=ClusterInfo(),
         )
-        # Connections and timers belong to one loop, so each loop has its own core. This is the most recently
-        # used one.
-        self._core = self._new_core(session=session)
-        self._cores: Dict[asyncio.AbstractEventLoop, Core] = {}
-        self._lock = threading.Lock()
-        self._closed = False
-
-    def _here(self) -> Core:
-        """Returns the core of the running loop."""
-        loop = asyncio.get_running_loop()
-        # Other threads may run their own loops.
-        with self._lock:
-            if loop not in self._cores:
-                self._cores[loop] = self._next_core()
-            self._core = self._cores[loop]
-            return self._core
-
-    def _next_core(self) -> Core:
-        """Returns a core for a new loop. It resumes the session of a closed loop, if there is one."""
-        if not self._cores:
-            return self._core
-        ended = [self._cores.pop(old) for old in list(self._cores) if old.is_closed()]
-        core = self._new_core(session=ended[0].session if ended else None)
-        for old in ended:
-            core.cluster_info.cluster = old.cluster_info.cluster
-            old.abandon()
-        return core
+        self._cores = ProcessLocal(LoopCores(new_core, session), lambda _: LoopCores(new_core, None))
 
     @property
     def session(self) -> Optional[Session]:
         """The current session, which another client can resume. None before the first connection."""
-        return self._core.session
+        return self._cores.get().latest.session
 
     @property
     def trouble(self) -> Optional[str]:
         """The reason why the client has no connection. None while it is connected and before the first
         attempt has failed.
         """
-        return self._core.trouble()
+        return self._cores.get().latest.trouble()
 
     async def request(self, value: str, timeout_ms: Optional[float] = None) -> Answer:
         """Appends `value` to the log and returns the application's response. Raises DefiniteError (not
@@ -133,24 +113,27 @@ class AsyncClient:
         client.watch("17")`.
         """
         value = checked(value)
-        if self._closed:
-            return
-        core, ready = self._here(), asyncio.Event()
-        stream = core.watch(value, timeout_ms, entry, ready.set)
-        try:
-            while True:
-                news = stream.take()
-                if news is not None:
-                    yield news
-                elif stream.error is not None:
-                    raise stream.error
-                elif stream.closed:
-                    return
-                else:
-                    await ready.wait()
-                    ready.clear()
-        finally:
-            core.unwatch(stream)
+        # After a fork, the connection stays with the parent, and the child resumes with its own.
+        while not self._cores.is_closed:
+            cores, ready = self._cores.get(), asyncio.Event()
+            core = cores.of_running_loop()
+            stream = core.watch(value, timeout_ms, entry, ready.set)
+            try:
+                while not cores.is_inherited:
+                    news = stream.take()
+                    if news is not None:
+                        entry = news.entry
+                        yield news
+                    elif stream.error is not None:
+                        raise stream.error
+                    elif stream.closed:
+                        return
+                    else:
+                        await cores.wait(asyncio.ensure_future(ready.wait()))
+                        ready.clear()
+            finally:
+                if not cores.is_inherited:
+                    core.unwatch(stream)
 
     async def query(self, entry: int, timeout_ms: Optional[float] = None) -> Answer:
         """Returns the value chosen at a log entry, without changing anything."""
@@ -173,15 +156,8 @@ class AsyncClient:
         """Closes the client. Pending requests fail with an unknown outcome if they were sent, and
         definitely otherwise.
         """
-        self._closed = True
-        here = asyncio.get_running_loop()
-        for loop, core in self._cores.items():
-            if loop is here:
-                core.close()
-            elif loop.is_closed():
-                core.abandon()
-            else:
-                loop.call_soon_threadsafe(core.close)
+        self._cores.is_closed = True
+        self._cores.get().close()
         # Let the loop finish cancelling the connection attempts.
         await asyncio.sleep(0)
 
@@ -192,13 +168,15 @@ class AsyncClient:
         await self.close()
 
     async def _run(self, ask: Callable[[Core, _Waiter], None], asked: Asked) -> Answer:
-        if self._closed:
+        if self._cores.is_closed:
             error = DefiniteError if asked.no == 0 else UnknownOutcomeError
             raise error("closed", "the client was closed", asked)
-        core, waiter = self._here(), _Waiter()
+        cores, waiter = self._cores.get(), _Waiter()
+        core = cores.of_running_loop()
         ask(core, waiter)
         try:
-            return await waiter.future
+            return await cores.wait(waiter.future)
         except asyncio.CancelledError:
-            core.give_up(waiter)
+            if not cores.is_inherited:
+                core.give_up(waiter)
             raise

@@ -1,29 +1,31 @@
 """The blocking, thread-safe client. A background thread performs the I/O."""
 
-import asyncio
-import os
-import selectors
 import sys
 import threading
-import weakref
-from concurrent.futures import Future
+import time
 from functools import partial
-from typing import Any, Callable, Iterator, List, Optional, Sequence, Union
+from typing import Callable, Generator, Iterator, List, Optional, Sequence, Union
 
-from .connection import open_sockets
+from .connection import ClusterInfo
 from .core import Core, checked
 from .credentials import find_credentials
 from .errors import Answer, Asked, DefiniteError, Session, UnknownOutcomeError
 from .failure_detector import Limits
-from .futures import AnswerFuture, FutureContext
+from .futures import STALL_S, STALLED, AnswerFuture, wait_for_io_thread
+from .io_thread import CLOSED, IoThread
 from .messages import parse_servers
+from .process import ProcessLocal
 from .watch import News, WatchStream
+
+# Starts a call on the I/O thread.
+Ask = Callable[[Core, AnswerFuture], None]
 
 
 class Client:
     """A client of a cluster. It finds the leader, keeps one session across reconnections, and retries with
     the same request number until the timeout, so that each request is executed at most once. Any thread
     or done callback may use it. After a fork, both processes may use it, each with its own session.
+    A client that is no longer referenced closes its connections once its requests have completed.
 
     - servers: HOST:PORT or PORT items, as a list or comma-separated.
     - session: resumes the session of an earlier client.
@@ -51,71 +53,59 @@ class Client:
         beside_ms: float = 200,
         credentials: Optional[str] = None,
     ) -> None:
-        limits = Limits(beside_ms, greeting_ms, silence_ms)
-        self._new_core = partial(
+        new_core = partial(
             Core,
             parse_servers(servers),
             timeout_ms=timeout_ms,
-            limits=limits,
+            limits=Limits(beside_ms, greeting_ms, silence_ms),
+            max_in_flight=max_in_flight,
             credentials=find_credentials(credentials),
+            cluster_info=ClusterInfo(),
         )
-        self._max_in_flight = max_in_flight
-        self._closed = False
-        self._begin(session)
-        _clients.add(self)
-
-    def _begin(self, session: Optional[Session]) -> None:
-        """Initializes the state that cannot be shared with another process."""
-        # Reentrant, because a signal handler may submit a request while its thread holds the lock.
-        self._lock = threading.RLock()
-        self._core = self._new_core(session=session, max_in_flight=self._max_in_flight)
-        self._context = FutureContext(self._give_up)
-        self._selector: Optional[selectors.BaseSelector] = None
-        self._loop: Optional[asyncio.AbstractEventLoop] = None
-        self._thread: Optional[threading.Thread] = None
-
-    def _reset_after_fork(self) -> None:
-        """Resets the client in a forked child. The thread, connection and session stay with the parent."""
-        _inherited_loops.append((self._loop, self._core))
-        if self._selector is not None:
-            self._selector.close()
-        for future in list(self._context.unanswered):
-            future.detach()
-        self._begin(None)
+        self._timeout_ms = timeout_ms
+        self._threads: ProcessLocal[IoThread] = ProcessLocal(
+            IoThread(new_core(session=session)), lambda previous: IoThread(new_core(session=previous.unused_session))
+        )
 
     @property
     def session(self) -> Optional[Session]:
         """The current session, which another client can resume. None before the first connection."""
-        return self._core.session
+        return self._threads.get().core.session
 
     @property
     def trouble(self) -> Optional[str]:
         """The reason why the client has no connection, as a timeout error would report it. None while it
         is connected and before the first attempt has failed.
         """
-        return self._core.trouble()
+        return self._threads.get().core.trouble()
 
     def submit(self, value: str, timeout_ms: Optional[float] = None) -> AnswerFuture:
         """Like `request`, but returns a future immediately. Any number of requests may be pending."""
-        return self._submit(value, lambda future, value: self._core.request(future, value, timeout_ms))
+        return self._submit(value, timeout_ms, False, lambda core, future, value: core.request(future, value, timeout_ms))
 
     def submit_read(
         self, value: str, timeout_ms: Optional[float] = None, anywhere: bool = False, age_ms: Optional[float] = None
     ) -> AnswerFuture:
         """Like `read`, but returns a future immediately."""
-        if age_ms is None and not anywhere:
-            return self._submit(value, lambda future, value: self._core.request(future, value, timeout_ms, True))
-        age = age_ms or 0
-        return self._submit(value, lambda future, value: self._core.read_from_follower(future, value, timeout_ms, age))
 
-    def _submit(self, value: str, ask: Callable[[AnswerFuture, str], None]) -> AnswerFuture:
+        def ask(core: Core, future: AnswerFuture, value: str) -> None:
+            if age_ms is None and not anywhere:
+                core.request(future, value, timeout_ms, read=True)
+            else:
+                core.read_from_follower(future, value, timeout_ms, age_ms or 0)
+
+        return self._submit(value, timeout_ms, True, ask)
+
+    def _submit(
+        self, value: str, timeout_ms: Optional[float], is_read: bool, ask: Callable[[Core, AnswerFuture, str], None]
+    ) -> AnswerFuture:
         try:
             value = checked(value)
         except DefiniteError as error:
-            refused = AnswerFuture(self._context)
+            refused = AnswerFuture(self._threads.get().context, self, error.asked, 0, is_read)
             refused.settle(error)
             return refused
-        return self._run(lambda future: ask(future, value), Asked(0, 0, value))
+        return self._run(lambda core, future: ask(core, future, value), Asked(0, 0, value), timeout_ms, is_read)
 
     def request(self, value: str, timeout_ms: Optional[float] = None) -> Answer:
         """Appends `value` to the log and returns the application's response. Raises DefiniteError (not
@@ -151,50 +141,14 @@ class Client:
         response reflects an older state.
         """
         value = checked(value)
-        core: Optional[Core] = None
-        ready = threading.Event()
-        opening: "Future[WatchStream]" = Future()
-        while not self._closed:
-            if core is not self._core:
-                # On the first iteration, and after a fork, because connections stay with the parent.
-                core, ready = self._core, threading.Event()
-                opening = self._open_watch(value, timeout_ms, entry, ready.set)
-            try:
-                stream = opening.result()
-                news = stream.take()
-                if news is not None:
-                    entry = news.entry
-                    yield news
-                elif stream.error is not None:
-                    raise stream.error
-                elif stream.closed:
-                    return
-                else:
-                    ready.wait()
-                    ready.clear()
-            except BaseException:
-                # The caller left the loop, possibly through an exception or Ctrl-C.
-                self._end_watch(core, opening)
-                raise
-
-    def _open_watch(
-        self, value: str, timeout_ms: Optional[float], entry: int, wake: Callable[[], None]
-    ) -> "Future[WatchStream]":
-        opening: "Future[WatchStream]" = Future()
-        with self._lock:
-            loop = self._loop or self._start()
-            loop.call_soon_threadsafe(lambda: opening.set_result(self._core.watch(value, timeout_ms, entry, wake)))
-        return opening
-
-    def _end_watch(self, core: Optional[Core], opening: "Future[WatchStream]") -> None:
-        with self._lock:
-            if not self._closed and core is self._core and self._loop is not None:
-                self._loop.call_soon_threadsafe(lambda: self._core.unwatch(opening.result()))
+        # After a fork, the connection stays with the parent, and the child resumes with its own.
+        while not self._threads.is_closed:
+            entry = yield from _watch(self._threads.get(), value, self._limit_ms(timeout_ms), entry)
 
     def query(self, entry: int, timeout_ms: Optional[float] = None) -> Answer:
         """Returns the value chosen at a log entry, without changing anything."""
         asked = Asked(0, 0, "", entry)
-        return self._wait(self._run(lambda future: self._core.query(future, entry, timeout_ms), asked))
+        return self._wait(self._run(lambda core, future: core.query(future, entry, timeout_ms), asked, timeout_ms))
 
     def outcome(self, error: UnknownOutcomeError, timeout_ms: Optional[float] = None) -> Answer:
         """Resolves an unknown outcome by retrying the request with its original id and number. If it was
@@ -207,34 +161,17 @@ class Client:
         """Like `outcome`, for an id and number that the caller has stored. The value must be the original
         one.
         """
-        return self._wait(self._run(lambda future: self._core.ask_again(future, asked, timeout_ms), asked))
+        return self._wait(self._run(lambda core, future: core.ask_again(future, asked, timeout_ms), asked, timeout_ms))
 
     def close(self) -> None:
         """Closes the client. Pending requests fail with an unknown outcome if they were sent, and
         definitely otherwise.
         """
-        with self._lock:
-            if self._closed:
-                return
-            self._closed = True
-        if self._loop is None or self._thread is None or sys.is_finalizing():
+        if self._threads.is_closed:
             return
-        if threading.current_thread() is self._thread:
-            # Called from a finalizer on the client's own thread, which cannot join itself.
-            self._core.close()
-            self._loop.call_soon(self._loop.stop)
-            return
-        asyncio.run_coroutine_threadsafe(self._close_core(), self._loop).result()
-        self._loop.call_soon_threadsafe(self._loop.stop)
-        self._thread.join()
-        self._loop.close()
-        self._context.callbacks.stop()
-
-    async def _close_core(self) -> None:
-        self._core.close()
-        # Connection attempts must finish before the loop stops.
-        others = [task for task in asyncio.all_tasks() if task is not asyncio.current_task()]
-        await asyncio.gather(*others, return_exceptions=True)
+        self._threads.is_closed = True
+        if not sys.is_finalizing():
+            self._threads.get().close()
 
     def __enter__(self) -> "Client":
         return self
@@ -242,27 +179,21 @@ class Client:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _run(self, ask: Callable[[AnswerFuture], None], asked: Asked) -> AnswerFuture:
-        with self._lock:
-            # No background thread runs during interpreter shutdown.
-            if self._closed or sys.is_finalizing():
-                error = DefiniteError if asked.no == 0 else UnknownOutcomeError
-                raise error("closed", "the client was closed", asked)
-            loop = self._loop or self._start()
-            future = AnswerFuture(self._context)
-            loop.call_soon_threadsafe(_ask, ask, future)
+    def _limit_ms(self, timeout_ms: Optional[float]) -> float:
+        return self._timeout_ms if timeout_ms is None else timeout_ms
+
+    def _run(self, ask: Ask, asked: Asked, timeout_ms: Optional[float], is_read: bool = False) -> AnswerFuture:
+        # No background thread runs during interpreter shutdown.
+        if self._threads.is_closed or sys.is_finalizing():
+            error = DefiniteError if asked.no == 0 else UnknownOutcomeError
+            raise error("closed", CLOSED, asked)
+        thread = self._threads.get()
+        future = AnswerFuture(thread.context, self, asked, self._limit_ms(timeout_ms), is_read)
+        thread.post(partial(_ask, ask, thread.core, future))
         return future
 
-    def _start(self) -> asyncio.AbstractEventLoop:
-        """Starts the thread at the first request, because many programs fork before that."""
-        self._selector = selectors.DefaultSelector()
-        self._loop = asyncio.SelectorEventLoop(self._selector)
-        self._thread = threading.Thread(target=self._loop.run_forever, name="paxosd-client", daemon=True)
-        self._thread.start()
-        return self._loop
-
     def _wait(self, future: AnswerFuture) -> Answer:
-        if threading.current_thread() is self._thread:
+        if not future.done() and self._threads.get().is_current:
             raise RuntimeError("cannot wait for a response on the client's I/O thread: it would deadlock")
         try:
             answer: Answer = future.result()
@@ -272,32 +203,54 @@ class Client:
             if not future.done():
                 future.cancel()
 
-    def _give_up(self, future: AnswerFuture) -> None:
-        with self._lock:
-            if not self._closed and self._loop is not None:
-                self._loop.call_soon_threadsafe(self._core.give_up, future)
 
-
-def _ask(ask: Callable[[AnswerFuture], None], future: AnswerFuture) -> None:
+def _ask(ask: Ask, core: Core, future: AnswerFuture) -> None:
     try:
-        ask(future)
+        ask(core, future)
     except Exception as error:
         future.settle(error)
 
 
-_clients: "weakref.WeakSet[Client]" = weakref.WeakSet()
-# Event loops inherited from the parent process. Closing one here would also affect the parent.
-_inherited_loops: List[Any] = []
+def _watch(thread: IoThread, value: str, timeout_ms: float, entry: int) -> Generator[News, None, int]:
+    """Runs a watch until the thread is closed or the process has forked. Returns the last entry."""
+    ready = threading.Event()
+    # The I/O thread adds the stream.
+    opened: List[WatchStream] = []
+    deadline = time.monotonic() + timeout_ms / 1000
 
+    def open_stream() -> None:
+        opened.append(thread.core.watch(value, timeout_ms, entry, ready.set))
+        ready.set()
 
-def _reset_after_fork() -> None:
-    """Runs first in a forked child, where only the forking thread exists."""
-    for own in open_sockets:
-        own.close()
-    open_sockets.clear()
-    for client in list(_clients):
-        client._reset_after_fork()
+    def close_stream() -> None:
+        for stream in opened:
+            thread.core.unwatch(stream)
 
+    def wait(timeout: float) -> bool:
+        # Nothing sets `ready` for a greenlet that continues in a forked child.
+        return ready.wait(min(timeout, STALL_S)) or thread.is_inherited
 
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_reset_after_fork)
+    thread.watchers.add(ready)
+    try:
+        thread.post(open_stream)
+        while not thread.is_inherited:
+            news = opened[0].take() if opened else None
+            if news is not None:
+                entry, deadline = news.entry, float("inf")
+                yield news
+            elif opened and opened[0].error is not None:
+                raise opened[0].error
+            elif thread.end_reason == CLOSED:
+                break
+            elif thread.end_reason is not None:
+                raise DefiniteError("closed", thread.end_reason, Asked(0, 0, value))
+            elif wait_for_io_thread(wait, deadline):
+                ready.clear()
+            else:
+                raise DefiniteError("timeout", STALLED, Asked(0, 0, value))
+        return entry
+    finally:
+        # The caller may also have left the loop, possibly through an exception or Ctrl-C.
+        thread.watchers.discard(ready)
+        if not sys.is_finalizing():
+            thread.post(close_stream)

@@ -3,7 +3,7 @@
 import asyncio
 import os
 import socket
-from typing import Any, Callable, Dict, List, Optional, Set, cast
+from typing import Any, Callable, Dict, List, Optional, cast
 
 from .credentials import Credentials
 from .errors import ProtocolError
@@ -18,14 +18,13 @@ from .messages import (
     encode_line,
     servers_in,
 )
-
-# The sockets of this process. A forked child closes its copies, or nodes would never see the connections
-# close.
-open_sockets: Set[socket.socket] = set()
+from .process import current_process
 
 
 class ClusterInfo:
-    """The cluster name and member addresses that a client has discovered, shared by all its connections."""
+    """The cluster name and member addresses that a client has discovered, shared by all its connections.
+    It outlives their event loop and a fork. Several threads may use it.
+    """
 
     def __init__(self) -> None:
         # The cluster name. Empty until a node has sent one.
@@ -53,7 +52,7 @@ class ClusterInfo:
 
     def with_alternates(self, servers: List[Server]) -> List[Server]:
         """Returns the given servers, the discovered members and their alternate addresses."""
-        others = [other for found in self.others.values() for other in found]
+        others = [other for found in list(self.others.values()) for other in found]
         return list(dict.fromkeys([*self.with_members(servers), *others]))
 
 
@@ -86,7 +85,15 @@ class Connection(asyncio.Protocol):
         self._transport: Optional[asyncio.Transport] = None
         self._rest = bytearray()
         self._searched = 0
-        self._over = False
+        self._is_dropped = False
+        # The file status of the socket, which identifies it after its descriptor has been reused.
+        self._status: Optional[os.stat_result] = None
+        self._process = current_process()
+        self._process.resources.add(self)
+
+    @property
+    def _over(self) -> bool:
+        return self._is_dropped or self._process is not current_process()
 
     async def open(self) -> None:
         """Connects to the first address of the server that accepts. Raises only on cancellation."""
@@ -96,8 +103,11 @@ class Connection(asyncio.Protocol):
             if self._cluster_info is not None:
                 self._cluster_info.others[self.server] = [address[:2] for *_, address in found[1:]]
             for family, kind, protocol, _, address in found:
+                if self._over:
+                    return
                 self._socket = socket.socket(family, kind, protocol)
-                open_sockets.add(self._socket)
+                if hasattr(os, "fork"):
+                    self._status = os.fstat(self._socket.fileno())
                 try:
                     await self._connect(self._socket, address)
                     return
@@ -127,7 +137,6 @@ class Connection(asyncio.Protocol):
 
     def _close_socket(self) -> None:
         if self._socket is not None:
-            open_sockets.discard(self._socket)
             self._socket.close()
         self._socket = None
 
@@ -169,8 +178,6 @@ class Connection(asyncio.Protocol):
         self._end("the node closed the connection")
 
     def connection_lost(self, exc: Optional[Exception]) -> None:
-        if self._socket is not None:
-            open_sockets.discard(self._socket)
         self._end(str(exc) if exc else "the node closed the connection")
 
     def send(self, message: Dict[str, Any]) -> None:
@@ -186,14 +193,28 @@ class Connection(asyncio.Protocol):
 
     def drop(self) -> None:
         """Closes the connection without notifying its owner."""
-        self._over = True
+        self._is_dropped = True
         if self._transport is not None:
             self._transport.abort()
 
     def abandon(self) -> None:
         """Closes the socket after the event loop has closed, when the transport is unusable."""
-        self._over = True
+        self._is_dropped = True
         self._close_socket()
+
+    def disown(self) -> None:
+        """Closes a forked child's copy of the socket, or the node would not see the parent close it. The
+        descriptor stays allocated, because the parent's event loop has it registered.
+        """
+        if self._socket is None or self._status is None:
+            return
+        try:
+            descriptor = self._socket.fileno()
+            if os.path.samestat(os.fstat(descriptor), self._status):
+                with open(os.devnull, "rb") as null:
+                    os.dup2(null.fileno(), descriptor, inheritable=False)
+        except OSError:
+            pass  # the socket is already closed
 
     def _end(self, reason: str) -> None:
         if self._over:

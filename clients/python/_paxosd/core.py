@@ -54,6 +54,7 @@ class Core:
         limits: Limits,
         max_in_flight: int,
         credentials: Optional[Credentials],
+        cluster_info: ClusterInfo,
     ) -> None:
         self.servers = servers
         self.session = session
@@ -76,7 +77,7 @@ class Core:
             on_session_over=self._lose_session,
         )
         # Pins the client to one cluster, even if another cluster later listens at the configured addresses.
-        self.cluster_info = ClusterInfo()
+        self.cluster_info = cluster_info
         self.finder = LeaderFinder(servers, limits, callbacks, credentials, self.cluster_info)
         self.follower_reads = FollowerReads(servers, limits, credentials, self.cluster_info)
         # Pending reads of a client that cannot open a session.
@@ -116,7 +117,7 @@ class Core:
 
         if self.closed:
             return done(None)
-        self.follower_reads.read(value, age_ms, done)
+        self.follower_reads.read(value, age_ms, done, min(limit_ms, self.limits.beside_ms))
 
     def _reads_only(self) -> bool:
         return self.credentials is not None and self.credentials.reads_only
@@ -152,7 +153,7 @@ class Core:
 
     def _ask_in_its_session(self, future: Waiter, asked: Asked, timeout_ms: Optional[float]) -> None:
         session = Session(asked.id, asked.no + 1)
-        other = Core(self.servers, session, self.timeout_ms, self.limits, self.max_in_flight, self.credentials)
+        other = Core(self.servers, session, self.timeout_ms, self.limits, self.max_in_flight, self.credentials, ClusterInfo())
         other.cluster_info.cluster, other.cluster_info.members = self.cluster_info.cluster, self.cluster_info.members
         other.on_idle = partial(self._part_with, other)
         self.others.add(other)
@@ -261,6 +262,9 @@ class Core:
                 continue
             if self.session is None or not self._may_number(self.session):
                 return
+            if not pending.may_send(self.session):
+                self._reject(pending, "definite", *QUEUED)
+                continue
             self.waiting.popleft()
             self._number(pending, self.session.no)
             self._send(pending, connection)

@@ -1,6 +1,6 @@
 """Results and errors of requests (clients/README.md, "Client")."""
 
-from typing import NamedTuple, Optional
+from typing import Any, NamedTuple, Optional, Tuple, Type
 
 # The certainty of each error code ("Errors"). definite: the request was not executed and never will be.
 # unknown: it may have been executed; retry with the same id and number. executed: it was executed, but its
@@ -72,10 +72,20 @@ class RequestError(Exception):
         self.code = code
         self.asked = asked
 
+    def __reduce__(self) -> Tuple[Any, ...]:
+        """Lets `pickle` and `copy` restore the error, as process pools do. They would otherwise pass only
+        the message to the constructor.
+        """
+        return _restore, (type(self), *self.args), self.__dict__
+
     @property
     def request_info(self) -> RequestInfo:
         """An alias of `asked`."""
         return self.asked
+
+
+def _restore(kind: Type[RequestError], *args: object) -> RequestError:
+    return kind.__new__(kind, *args)
 
 
 class DefiniteError(RequestError):

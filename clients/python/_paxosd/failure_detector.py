@@ -4,15 +4,25 @@ import asyncio
 import math
 from typing import Callable, NamedTuple, Optional
 
+from .process import current_process
+
 # Decay factor of the ping timeout, applied at each check that finds responses.
 RECOVERY = 0.99
 
 
 def call_later(delay_ms: float, callback: Callable[[], None]) -> Optional[asyncio.TimerHandle]:
-    """Calls back after `delay_ms`, or never if it is infinite. Pending input is read first."""
+    """Calls back after `delay_ms`, or never if it is infinite. Pending input is read first. A forked child
+    that runs its parent's event loop does not call back.
+    """
     if math.isinf(delay_ms):
         return None
-    return asyncio.get_running_loop().call_later(delay_ms / 1000, callback)
+    process = current_process()
+
+    def call() -> None:
+        if process is current_process():
+            callback()
+
+    return asyncio.get_running_loop().call_later(delay_ms / 1000, call)
 
 
 class Limits(NamedTuple):

@@ -1,29 +1,28 @@
 """DNS lookups that do not delay process exit when a name server is unresponsive."""
 
+import _socket
+import _thread
 import asyncio
-import os
 import socket
-import threading
 from typing import Any, Callable, Dict, List, Sequence, Tuple
 
 from .messages import Server
+from .monkey_patching import release_hub
+from .process import Process, current_process
 
 Found = Callable[[Any], None]
 
-_lock = threading.Lock()
-# The callbacks that wait for each pending lookup.
-_in_progress: Dict[Server, List[Found]] = {}
+
+class _Lookups:
+    """The pending lookups of one process. The threads of its parent's lookups do not exist in it."""
+
+    def __init__(self) -> None:
+        self.lock = _thread.allocate_lock()
+        # The callbacks that wait for each lookup.
+        self.in_progress: Dict[Server, List[Found]] = {}
 
 
-def _forget_threads() -> None:
-    """Resets the state in a forked child, where the lookup threads do not exist."""
-    global _lock
-    _lock = threading.Lock()
-    _in_progress.clear()
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_forget_threads)
+_lookups: Dict[Process, _Lookups] = {}
 
 
 async def look_up(server: Server) -> Sequence[Tuple[Any, ...]]:
@@ -33,9 +32,12 @@ async def look_up(server: Server) -> Sequence[Tuple[Any, ...]]:
     """
     host, port = server
     try:
-        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
-    except OSError:
+        # The function that gevent substitutes in `socket` would block the event loop.
+        return _socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM, 0, socket.AI_NUMERICHOST)
+    except (OSError, UnicodeError):
         pass  # not an IP address
+    process = current_process()
+    lookups = _lookups.setdefault(process, _Lookups())
     loop = asyncio.get_running_loop()
     answer: "asyncio.Future[Any]" = loop.create_future()
 
@@ -44,23 +46,28 @@ async def look_up(server: Server) -> Sequence[Tuple[Any, ...]]:
             answer.set_result(result)
 
     def found(result: Any) -> None:
+        if process is not current_process():
+            return
         try:
             loop.call_soon_threadsafe(settle, result)
         except RuntimeError:
             pass  # the loop was closed meanwhile
 
-    with _lock:
-        waiting = _in_progress.setdefault(server, [])
-        waiting.append(found)
-        if len(waiting) == 1:
-            threading.Thread(target=_look_up, args=(server,), name="paxosd-lookup", daemon=True).start()
+    with lookups.lock:
+        if server not in lookups.in_progress:
+            try:
+                # Unlike `threading.Thread.start`, this does not block.
+                _thread.start_new_thread(_look_up, (lookups, server))
+            except RuntimeError as error:
+                raise OSError("cannot start a thread for the DNS lookup: %s" % error) from error
+        lookups.in_progress.setdefault(server, []).append(found)
     result = await answer
     if isinstance(result, OSError):
         raise result
     return list(result)
 
 
-def _look_up(server: Server) -> None:
+def _look_up(lookups: _Lookups, server: Server) -> None:
     result: Any
     try:
         result = socket.getaddrinfo(*server, type=socket.SOCK_STREAM)
@@ -68,7 +75,8 @@ def _look_up(server: Server) -> None:
         result = error
     except UnicodeError:
         result = OSError("%r is not a valid host name" % server[0])
-    with _lock:
-        waiting = _in_progress.pop(server)
+    with lookups.lock:
+        waiting = lookups.in_progress.pop(server)
     for found in waiting:
         found(result)
+    release_hub()

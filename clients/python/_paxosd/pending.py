@@ -5,7 +5,7 @@ import math
 import random
 from typing import Any, Dict, Optional, Tuple
 
-from .errors import Answer, Asked, request_error
+from .errors import Answer, Asked, Session, request_error
 from .futures import Waiter
 from .messages import LARGE_LENGTH
 
@@ -61,6 +61,14 @@ class Pending:
     @property
     def is_backing_off(self) -> bool:
         return self.retry_timer is not None
+
+    def may_send(self, session: Session) -> bool:
+        """Tells the callers the request's number. False if all have stopped waiting, because they may have
+        reported that the request was not executed.
+        """
+        asked = Asked(session.id, session.no, self.value, self.entry)
+        waiting = [future for future in self.futures if future.may_send(asked)]
+        return bool(waiting)
 
     def resolve(self, message: Any) -> None:
         self._settle(Answer(message.value, message.entry, self.id, self.no))

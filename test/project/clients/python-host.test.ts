@@ -1,29 +1,8 @@
 import { expect } from 'chai';
 import { FakeLeader } from './fake-leader.js';
 import { FakeNode } from './fake-node.js';
-import { describeLanguage, PROJECT, PYTHON, type Language } from './languages.js';
-import { RunningProgram } from './programs.js';
-
-/**
- * The start of each program. It replaces `print`, which writes the newline separately, so that threads cannot
- * interleave.
- */
-const PRELUDE = `import os, sys, threading, time
-from paxosd_client import *
-servers = sys.argv[1]
-def print(*words, flush=True):
-    sys.stdout.write(" ".join(map(str, words)) + "\\n")
-    sys.stdout.flush()
-`;
-
-/** Runs a Python program that uses a client; `servers` is set in it. */
-function python(servers: readonly string[], source: string): RunningProgram {
-  const program = PRELUDE + source;
-  const language: Language = { ...PYTHON, command: () => ['python3', '-B', '-c', program] };
-  return new RunningProgram(language, 'driver', [servers.join(',')], {
-    PYTHONPATH: `${PROJECT}clients/python`,
-  });
-}
+import { describeLanguage, PYTHON } from './languages.js';
+import { python } from './python-program.js';
 
 describe('the Python client in a host program', () => {
   describeLanguage(PYTHON, () => {
