@@ -60,6 +60,7 @@ paxosd_query() {
 # Resolves an unknown outcome by retrying a request with its original id, number and value. If it was
 # executed, the original response is returned. Otherwise it is executed now.
 paxosd_ask_again() {
+  _paxosd_disown_inherited
   local session=$_paxosd_session next=$_paxosd_next_no status=0
   paxosd_quote "$3"
   if (($1 == session)); then
@@ -109,6 +110,7 @@ _paxosd_ask() {
     _paxosd_end definite value-too-large 'the value exceeds the size limit of 1048576'
     return
   }
+  _paxosd_disown_inherited
   # In a watch's callback, the connection has no session, and the watch's results would be consumed here.
   ((_paxosd_is_watching == 0)) || _paxosd_disconnect
   _paxosd_on_pipe=$(trap -p PIPE)

@@ -6,6 +6,16 @@
 _paxosd_from='' _paxosd_to='' _paxosd_is_open=0 _paxosd_is_there=0 _paxosd_server='' _paxosd_addresses='' _paxosd_line='' paxosd_rest=''
 # Whether the connection carries a watch.
 _paxosd_is_watching=0
+# The process that owns the connection and the session.
+_paxosd_owner=$BASHPID
+
+# A subshell has copies of the variables and descriptors. If it used them, it would repeat the request numbers
+# of its parent and receive the parent's responses, so it starts without a connection and a session.
+_paxosd_disown_inherited() {
+  ((_paxosd_owner != BASHPID)) || return 0
+  ((_paxosd_is_open == 0)) || exec {_paxosd_from}<&- {_paxosd_to}>&-
+  _paxosd_owner=$BASHPID _paxosd_is_open=0 _paxosd_is_watching=0 _paxosd_session=0 _paxosd_next_no=1
+}
 
 _paxosd_now() {
   # Bash 4 has no clock with millisecond resolution.
@@ -92,6 +102,7 @@ _paxosd_forward() {
 }
 
 _paxosd_disconnect() {
+  _paxosd_disown_inherited
   ((_paxosd_is_open)) || return 0
   _paxosd_is_open=0 _paxosd_is_watching=0
   # Closing the input is not enough, because background jobs of the script may hold it open. Bash unsets the

@@ -52,6 +52,23 @@ describe('the shell client in a host script', () => {
       });
     };
 
+    it('gives each subshell its own session, and leaves the connection of the script intact', async () => {
+      await expectLines(
+        `paxosd_open "$1" && paxosd_request ticket
+        session=$paxosd_id relay=$PAXOSD_NODE_PID
+        buy() { paxosd_request ticket && echo "$paxosd_entry $((paxosd_id == session))"; }
+        echo "$(buy)"
+        buy | cat
+        buy &
+        wait $!
+        (paxosd_close)
+        (paxosd_ask_again 7 1 other && buy)
+        buy
+        echo $((relay == PAXOSD_NODE_PID))`,
+        ['1 0', '2 0', '3 0', '5 0', '6 1', '1'],
+      );
+    });
+
     it('defines only variables and functions with the paxosd_ prefix', () =>
       expectLines(
         `before=$(bash --norc -c 'compgen -v')
