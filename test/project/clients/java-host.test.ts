@@ -27,6 +27,10 @@ describe('the Java client in a host program', () => {
             'closed: DEFINITE closed',
             'closed: UNKNOWN closed',
             'refused: answer to ten',
+            'joined: answer to a',
+            'got: answer to b',
+            'session copied: true',
+            'error copied: Asked[id=1, no=2, value=c, entry=null]',
             'alone: DEFINITE unreachable',
             'cancelled: cancelled',
             'late: time-out',
@@ -38,7 +42,7 @@ describe('the Java client in a host program', () => {
           ],
           stderr: '',
         });
-        expect(new Set(leader.log).size).to.equal(1004);
+        expect(new Set(leader.log).size).to.equal(1006);
       } finally {
         await leader.stop();
       }

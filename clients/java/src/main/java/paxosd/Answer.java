@@ -1,5 +1,7 @@
 package paxosd;
 
+import java.io.Serializable;
+
 /**
  * The response to a request.
  *
@@ -8,4 +10,4 @@ package paxosd;
  * @param id the session id, or 0 if the request needed no session
  * @param no the request number
  */
-public record Answer(String value, long entry, long id, long no) {}
+public record Answer(String value, long entry, long id, long no) implements Serializable {}

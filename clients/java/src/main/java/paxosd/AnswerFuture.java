@@ -1,16 +1,27 @@
 package paxosd;
 
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import paxosd.wire.Loop;
 
 /**
  * The future of a response. User callbacks never run on the client's I/O thread, where a request would
- * deadlock.
+ * deadlock. A thread that waits for the result does not depend on the executor, all of whose threads may be
+ * waiting too.
  */
 final class AnswerFuture extends CompletableFuture<Answer> {
+  /** The time for the executor to complete the future, before a waiting thread does. */
+  private static final long EXECUTOR_WAIT_MS = 100;
+
   private final Executor executor;
+
+  /** Receives the action that completes this future, as soon as the result is known. */
+  private final CompletableFuture<Runnable> outcome = new CompletableFuture<>();
+
   private volatile boolean isSettled;
 
   /** The timeout. Null until the request has started. */
@@ -18,6 +29,31 @@ final class AnswerFuture extends CompletableFuture<Answer> {
 
   AnswerFuture(Executor executor) {
     this.executor = executor;
+    whenComplete((answer, error) -> outcome.complete(() -> {}));
+  }
+
+  @Override
+  public Answer join() {
+    if (!isDone()) ensureDone(outcome.join());
+    return super.join();
+  }
+
+  @Override
+  public Answer get() throws InterruptedException, ExecutionException {
+    if (!isDone()) ensureDone(outcome.get());
+    return super.get();
+  }
+
+  @Override
+  public Answer get(long timeout, TimeUnit unit) throws InterruptedException, ExecutionException, TimeoutException {
+    if (!isDone()) ensureDone(outcome.get(timeout, unit));
+    return super.get();
+  }
+
+  private void ensureDone(Runnable completion) {
+    if (isDone()) return;
+    handle((answer, error) -> true).completeOnTimeout(false, EXECUTOR_WAIT_MS, TimeUnit.MILLISECONDS).join();
+    completion.run();
   }
 
   /** Whether the client, rather than the caller, has completed the future. */
@@ -42,5 +78,6 @@ final class AnswerFuture extends CompletableFuture<Answer> {
       // The executor is shut down or saturated, but the caller must still be notified.
       runAsync(completion);
     }
+    outcome.complete(completion);
   }
 }

@@ -1,5 +1,7 @@
 package paxosd;
 
+import java.io.Serializable;
+
 /**
  * The identity and value of a request, sufficient to retry it.
  *
@@ -8,7 +10,7 @@ package paxosd;
  * @param value the value of the request
  * @param entry for a query, the entry that was requested; otherwise null
  */
-public record Asked(long id, long no, String value, Long entry) {
+public record Asked(long id, long no, String value, Long entry) implements Serializable {
   /** Identifies a request whose id and number the caller has stored. */
   public Asked(long id, long no, String value) {
     this(id, no, value, null);

@@ -6,7 +6,7 @@ public abstract sealed class RequestException extends RuntimeException
   private static final long serialVersionUID = 1;
 
   private final String code;
-  private final transient Asked asked;
+  private final Asked asked;
 
   RequestException(String code, String text, Asked asked) {
     super(text.isEmpty() ? code : code + ": " + text);

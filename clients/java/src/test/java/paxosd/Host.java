@@ -1,11 +1,18 @@
 package paxosd;
 
+import java.io.ByteArrayInputStream;
+import java.io.ByteArrayOutputStream;
+import java.io.IOException;
+import java.io.ObjectInputStream;
+import java.io.ObjectOutputStream;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.Executor;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
@@ -47,6 +54,19 @@ public final class Host {
     try (Client client = Client.builder(servers).executor(full).build()) {
       System.out.println("refused: " + client.requestAsync("ten").get(5, TimeUnit.SECONDS).value());
     }
+    ExecutorService single = Executors.newSingleThreadExecutor();
+    try (Client client = Client.builder(servers).executor(single).build()) {
+      System.out.println("joined: " + single.submit(() -> client.requestAsync("a").join().value()).get());
+      System.out.println("got: " + single.submit(() -> client.requestAsync("b").get().value()).get());
+      System.out.println("session copied: " + copyOf(client.session()).equals(client.session()));
+    } finally {
+      single.shutdown();
+    }
+    try {
+      closing.askAgain(new Asked(1, 2, "c"));
+    } catch (UnknownOutcomeException error) {
+      System.out.println("error copied: " + ((UnknownOutcomeException) copyOf(error)).asked());
+    }
     // No server listens on port 1.
     try (Client client = Client.builder("127.0.0.1:1").timeout(Duration.ofMillis(200)).build()) {
       tell("alone", () -> client.request("five"));
@@ -64,6 +84,14 @@ public final class Host {
       System.out.println("still interrupted: " + Thread.interrupted());
       tell("large", () -> client.request("é".repeat(200_000)));
     }
+  }
+
+  private static Object copyOf(Object original) throws IOException, ClassNotFoundException {
+    ByteArrayOutputStream bytes = new ByteArrayOutputStream();
+    try (ObjectOutputStream output = new ObjectOutputStream(bytes)) {
+      output.writeObject(original);
+    }
+    return new ObjectInputStream(new ByteArrayInputStream(bytes.toByteArray())).readObject();
   }
 
   private static void tell(String what, Runnable asking) {
