@@ -20,6 +20,7 @@ import { Caller, Pending, type Answer } from './pending.js';
 import { Throttle } from './throttle.js';
 import { Timer } from './timer.js';
 import { FailureDetector } from './failure-detector.js';
+import { isText, notText } from './value-type.js';
 import { Watches, type WatchEvent } from './watch.js';
 
 export type { ClientOptions, ReadOptions, RequestOptions, Session, WatchOptions } from './options.js';
@@ -136,6 +137,7 @@ export class Client {
    * ExecutedError.
    */
   request(value: string, options: RequestOptions = {}): Promise<Answer> {
+    if (!isText(value)) return Promise.reject(notText(value));
     return this.#requestOf(value, false, options);
   }
 
@@ -146,6 +148,7 @@ export class Client {
    * has an unknown outcome.
    */
   read(value: string, options: ReadOptions = {}): Promise<Answer> {
+    if (!isText(value)) return Promise.reject(notText(value));
     // Read-only credentials cannot open a session.
     if (this.#credentials?.readsOnly === true && isLoggable(value)) {
       return this.#followerReads.readAlone(value, { timeout_ms: this.#timeout_ms, ...options });
@@ -170,6 +173,7 @@ export class Client {
    * arrive in time.
    */
   watch(value: string, options: WatchOptions = {}): AsyncGenerator<WatchEvent, void> {
+    if (!isText(value)) throw notText(value);
     return this.#watches.watch(value, { timeout_ms: this.#timeout_ms, ...options });
   }
 
@@ -193,6 +197,7 @@ export class Client {
   async askAgain(asked: RequestInfo, options: RequestOptions = {}): Promise<Answer> {
     if (this.#closed) throw requestError('unknown', 'closed', 'the client was closed', asked);
     if (asked.entry !== undefined) return this.query(asked.entry, options);
+    if (!isText(asked.value)) throw notText(asked.value);
     if (this.#session?.id !== asked.id) return this.#askInItsSession(asked, options);
     const known = this.#numbered.get(asked.no);
     if (known !== undefined) return this.#join(known, options);
@@ -204,7 +209,7 @@ export class Client {
 
   /**
    * Closes the client. Pending requests fail with an unknown outcome if they were sent, and definitely
-   * otherwise.
+   * otherwise. Until then, an open connection keeps Node.js running.
    */
   close(): void {
     if (this.#closed) return;

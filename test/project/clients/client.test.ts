@@ -415,6 +415,23 @@ describe('a client of unreliable nodes', () => {
     expect(never).to.be.instanceOf(DefiniteError).and.have.property('code', 'cancelled');
   });
 
+  it('rejects a value that is not a string, without connecting', async () => {
+    const node = await startNode();
+    const client = newClient({ servers: [`${node.port}`] });
+    for (const value of [[], {}, 5, undefined] as unknown as string[]) {
+      const calls = [
+        client.request(value),
+        client.read(value, { anywhere: true }),
+        client.askAgain({ id: 1, no: 1, value }),
+      ];
+      for (const error of await Promise.all(calls.map((call) => call.catch((error: unknown) => error)))) {
+        expect(String(error)).to.match(/^TypeError: a value must be a string, not \w+; encode it/);
+      }
+      expect(() => client.watch(value)).to.throw(TypeError, 'must be a string');
+    }
+    expect(node.accepted).to.equal(0);
+  });
+
   it('reports the error of a reachable node in preference to an unresponsive one', async () => {
     const [node, unresponsive] = [await startNode(), await startNode()];
     node.onConnection = (connection): void => {
