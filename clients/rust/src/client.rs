@@ -9,6 +9,7 @@ use crate::event::{Command, Event, View};
 use crate::event_loop::Limits;
 use crate::inbox::{Inbox, News, WatchRequest};
 use crate::message::{MAX_VALUE_COST, value_cost};
+use crate::process::{Owner, forked};
 use crate::server::Server;
 use crate::ticket::Ticket;
 use crate::{Answer, Asked, Certainty, Credentials, Error, FatalError, Session};
@@ -52,7 +53,7 @@ impl Default for Options {
 /// same request number until the timeout, so that each request is executed at most once.
 ///
 /// A clone is another handle to the same client, for use on another thread. The client closes when the last
-/// handle is dropped.
+/// handle is dropped. After a `fork`, its calls fail in the child, which must create its own client.
 #[derive(Clone)]
 pub struct Client {
     thread: Arc<Thread>,
@@ -60,11 +61,23 @@ pub struct Client {
 }
 
 /// Stops the client's thread when dropped.
-struct Thread(Sender<Event>);
+struct Thread {
+    events: Sender<Event>,
+    owner: Owner,
+}
+
+impl Thread {
+    /// If the thread has exited or is in another process, this drops the event.
+    fn send(&self, event: Event) {
+        if self.owner.is_current() {
+            let _ = self.events.send(event);
+        }
+    }
+}
 
 impl Drop for Thread {
     fn drop(&mut self) {
-        let _ = self.0.send(Event::End);
+        self.send(Event::End);
     }
 }
 
@@ -96,7 +109,7 @@ impl Client {
         };
         let events =
             Core::start(setup, false).map_err(|error| FatalError(format!("cannot start a thread: {error}")))?;
-        Ok(Self { thread: Arc::new(Thread(events)), timeout: options.timeout })
+        Ok(Self { thread: Arc::new(Thread { events, owner: Owner::current() }), timeout: options.timeout })
     }
 
     /// Returns a handle to the same client with another request timeout.
@@ -156,11 +169,11 @@ impl Client {
             Some(error) => inbox.put(Err(error)),
             None => self.send(Event::Watch(WatchRequest { value, entry, limit: self.timeout, inbox: inbox.clone() })),
         }
-        Watch { inbox, client: self.clone() }
+        Watch { inbox, client: self.clone(), has_reported_fork: false }
     }
 
     fn send(&self, event: Event) {
-        let _ = self.thread.0.send(event);
+        self.thread.send(event);
     }
 
     /// Returns the value chosen at a log entry, without changing anything.
@@ -206,28 +219,37 @@ impl Client {
     /// Closes the client for all handles. Pending requests fail with an unknown outcome if they were sent,
     /// and definitely otherwise.
     pub fn close(&self) {
-        let _ = self.thread.0.send(Event::Close);
+        self.send(Event::Close);
     }
 
     fn show(&self) -> Option<View> {
         let (to, view) = channel();
-        self.thread.0.send(Event::Show(to)).ok()?;
+        self.send(Event::Show(to));
         view.recv().ok()
     }
 
     fn ask(&self, command: Command) -> Call {
+        if !self.thread.owner.is_current() {
+            return self.refuse(error_after_fork(command));
+        }
         let (ticket, slot) = Ticket::new(self.timeout);
-        // If the thread has exited, dropping the returned ticket fails the call.
-        let _ = self.thread.0.send(Event::Ask(command, ticket));
-        Call { slot, events: self.thread.0.clone() }
+        // If the thread has exited, dropping the ticket fails the call.
+        self.send(Event::Ask(command, ticket));
+        Call { slot, events: self.thread.events.clone(), owner: self.thread.owner }
+    }
+
+    fn refuse(&self, error: Error) -> Call {
+        let (ticket, slot) = Ticket::new(self.timeout);
+        ticket.settle(Err(error));
+        Call { slot, events: channel().0, owner: Owner::current() }
     }
 
     /// Rejects an oversized value locally, because a node may discard its line unread.
     fn ask_loggable(&self, value: String, command: impl FnOnce(String) -> Command) -> Call {
-        let Some(error) = why_too_large(&value) else { return self.ask(command(value)) };
-        let (ticket, slot) = Ticket::new(self.timeout);
-        ticket.settle(Err(error));
-        Call { slot, events: self.thread.0.clone() }
+        match why_too_large(&value) {
+            Some(error) => self.refuse(error),
+            None => self.ask(command(value)),
+        }
     }
 }
 
@@ -237,19 +259,38 @@ pub struct Watch {
     inbox: Arc<Inbox>,
     /// Keeps the client's thread alive.
     client: Client,
+    has_reported_fork: bool,
 }
 
 impl Iterator for Watch {
     type Item = Result<News, Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.inbox.take()
+        if self.client.thread.owner.is_current() {
+            return self.inbox.take();
+        }
+        if self.has_reported_fork {
+            return None;
+        }
+        self.has_reported_fork = true;
+        Some(Err(forked(Certainty::Definite, Asked::default())))
     }
 }
 
 impl Drop for Watch {
     fn drop(&mut self) {
         self.client.send(Event::Unwatch(self.inbox.clone()));
+    }
+}
+
+/// A new request was not sent, while the original attempt of a retry may have been executed.
+fn error_after_fork(command: Command) -> Error {
+    match command {
+        Command::Again(asked) if asked.entry.is_none() => forked(Certainty::Unknown, asked),
+        Command::Again(asked) => forked(Certainty::Definite, asked),
+        Command::Log(value) | Command::Read(value) | Command::ReadAnywhere(value, _) => {
+            forked(Certainty::Definite, Asked { value, ..Asked::default() })
+        }
     }
 }
 

@@ -9,14 +9,22 @@ use std::sync::{Mutex, MutexGuard};
 const MAX_AT_ONCE: usize = 4;
 
 struct Queue {
+    /// The process whose handshakes are counted.
+    pid: u32,
     busy: usize,
     waiting: VecDeque<Box<dyn FnOnce(HandshakePermit) + Send>>,
 }
 
-static QUEUE: Mutex<Queue> = Mutex::new(Queue { busy: 0, waiting: VecDeque::new() });
+static QUEUE: Mutex<Queue> = Mutex::new(Queue { pid: 0, busy: 0, waiting: VecDeque::new() });
 
 fn queue() -> MutexGuard<'static, Queue> {
-    QUEUE.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+    let mut queue = QUEUE.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+    let pid = std::process::id();
+    if queue.pid != pid {
+        // After a fork, the threads that would return their permits do not exist.
+        *queue = Queue { pid, busy: 0, waiting: VecDeque::new() };
+    }
+    queue
 }
 
 /// Permission to start a handshake. Dropping it passes it to the next waiting client.

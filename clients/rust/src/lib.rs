@@ -17,6 +17,7 @@ pub mod json;
 mod leader_finder;
 mod message;
 mod pending;
+mod process;
 mod replies;
 mod request;
 mod server;
