@@ -7,8 +7,12 @@ export class Clock {
   #frozen = false;
   #now_ms: number | undefined;
 
-  constructor(read_ms = (): number => performance.now()) {
-    this.#read_ms = read_ms;
+  /** The wall clock, which continues while the machine is suspended. A simulated clock stands in for both. */
+  readonly wall_ms: () => number;
+
+  constructor(read_ms?: () => number) {
+    this.#read_ms = read_ms ?? ((): number => performance.now());
+    this.wall_ms = read_ms === undefined ? Date.now : this.now_ms;
   }
 
   readonly now_ms = (): number => {

@@ -192,7 +192,7 @@ export class Driver {
         onFailed: (text) => this.#stopped || options.limited_log('warn', 'attachment-unavailable', text),
       });
     this.#capacity = options.consumer?.serves_clients === false ? undefined : new AppCapacity(state, now_ms);
-    this.#staleness = new Staleness(state.clients.reads, now_ms);
+    this.#staleness = new Staleness(state.clients.reads, ports.clock);
     this.#batch_timers = new BatchTimers(after, () => this.#begin());
     const { heartbeat_ms, leader_timeout_ms } = state.config;
     this.#timers = new Timers({

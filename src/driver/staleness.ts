@@ -1,6 +1,7 @@
 import type { ReadsState } from '../core/state/reads-state.js';
 import { entry, type AgentIndex, type Entry } from '../core/types/ids.js';
 import type { Heartbeat } from '../core/types/message.js';
+import type { Clock } from './clock.js';
 
 /** A read with this `age_ms` accepts any state. */
 export const ANY_AGE_MS = Number.MAX_SAFE_INTEGER;
@@ -17,6 +18,7 @@ export interface ReadIndexGuard {
 interface SentRequest {
   readonly no: number;
   readonly at_ms: number;
+  readonly at_wall_ms: number;
 }
 
 /**
@@ -30,7 +32,7 @@ export class Staleness {
 
   constructor(
     private readonly reads: ReadsState,
-    private readonly now_ms: () => number,
+    private readonly clock: Pick<Clock, 'now_ms' | 'wall_ms'>,
   ) {}
 
   /** Called before a Heartbeat is sent. */
@@ -42,7 +44,8 @@ export class Staleness {
     ) {
       return;
     }
-    this.#requests = [...this.#requests.slice(-1), { no, at_ms: this.now_ms() }];
+    const request = { no, at_ms: this.clock.now_ms(), at_wall_ms: this.clock.wall_ms() };
+    this.#requests = [...this.#requests.slice(-1), request];
   }
 
   /** A read index that is at most `age_ms` old; undefined if there is none. */
@@ -50,8 +53,11 @@ export class Staleness {
     const { last_response } = this.reads;
     if (age_ms >= ANY_AGE_MS) return last_response?.index ?? entry(0);
     const request = this.#requests.find(({ no }) => no === last_response?.request_no);
-    return request !== undefined && this.now_ms() - request.at_ms <= age_ms
-      ? last_response?.index
-      : undefined;
+    return request !== undefined && this.#ageOf(request) <= age_ms ? last_response?.index : undefined;
+  }
+
+  /** The monotonic clock stops while the machine is suspended, and the wall clock can be set back. */
+  #ageOf({ at_ms, at_wall_ms }: SentRequest): number {
+    return Math.max(this.clock.now_ms() - at_ms, this.clock.wall_ms() - at_wall_ms);
   }
 }

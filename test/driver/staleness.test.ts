@@ -8,13 +8,15 @@ const LEADER = { address: '127.0.0.1', port: '7001' };
 
 describe('driver, staleness of a follower\'s log (spec.md, "Follower reads")', () => {
   let now_ms = 0;
+  let wall_shift_ms = 0;
   let reads: ReadsState;
   let staleness: Staleness;
 
   beforeEach(() => {
     now_ms = 0;
+    wall_shift_ms = 0;
     reads = newReads(0);
-    staleness = new Staleness(reads, () => now_ms);
+    staleness = new Staleness(reads, { now_ms: () => now_ms, wall_ms: () => now_ms + wall_shift_ms });
   });
 
   function sendRequest(no: number): void {
@@ -35,6 +37,16 @@ describe('driver, staleness of a follower\'s log (spec.md, "Follower reads")', (
     receiveResponse(1, 7);
     expect(staleness.within(149)).to.equal(undefined);
     expect(staleness.within(150)).to.equal(7);
+  });
+
+  it('counts the time for which the machine was suspended, and ignores a wall clock that is set back', () => {
+    sendRequest(1);
+    receiveResponse(1, 7);
+    now_ms = 100;
+    wall_shift_ms = 9000;
+    expect([staleness.within(9099), staleness.within(9100)]).to.deep.equal([undefined, 7]);
+    wall_shift_ms = -9000;
+    expect([staleness.within(99), staleness.within(100)]).to.deep.equal([undefined, 7]);
   });
 
   it('uses the last response while the next request is outstanding', () => {
