@@ -1,4 +1,4 @@
-# Alerts for a cluster that Prometheus scrapes as the job "paxosd". Each description includes the remedy.
+# Alerts for clusters that Prometheus scrapes, each as its own job. Each description includes the remedy.
 groups:
   - name: paxosd
     rules:
@@ -14,6 +14,21 @@ groups:
           description: >-
             Start the nodes that are down, because a majority is required. If a majority is up, check "paxosd status" and the
             logs. If the disks of a majority are lost, create a new cluster with "paxosd recover".
+
+      # Targets that leave service discovery have no "up" series. The alert ends after a day, so that a removed cluster
+      # does not cause it forever. It is silent while PaxosdNoLeader reports the same outage.
+      - alert: PaxosdClusterMissing
+        expr: >-
+          group by (job) (max_over_time(paxosd_ready[1d]))
+          unless group by (job) (paxosd_ready)
+          unless max by (job) (up{job="paxosd"}) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: No node of {{ $labels.job }} reports metrics any more.
+          description: >-
+            Start the nodes. If they are running, check the targets and the token of the job. If you have removed the cluster or
+            renamed its job, silence this alert for a day.
 
       - alert: PaxosdNodeDown
         expr: min by (job, member, address) (paxosd_member_up and on (job, instance) paxosd_is_leader == 1) == 0

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { PROBLEM_CODES } from '../../../src/server/monitoring/problems.js';
 import { readText } from '../../project/docs/markdown.js';
 import { TEST_TIMEOUT_MS } from '../../support/cluster-hooks.js';
-import { firing, withPromtool } from './promtool.js';
+import { firing, firingFor, withPromtool } from './promtool.js';
 
 const TARGET = 'instance="a",job="paxosd"';
 const problem = (code: string, count = 1): [string, number] => [
@@ -35,6 +35,29 @@ describe('monitoring: alerts for problems', function () {
       const samples = new Map([problem('link-broken'), [`paxosd_is_leader{${TARGET}}`, 0]]);
       expect(await firing(samples.set(`paxosd_ready{${TARGET}}`, 1))).to.eql(['PaxosdProblem']);
       expect(await firing(samples.set(`paxosd_ready{${TARGET}}`, 0))).to.eql(['PaxosdNoLeader']);
+    },
+  );
+
+  withPromtool(
+    'alerts once if all nodes of a job are down or have disappeared, under any job name',
+    async () => {
+      const node = (
+        job: string,
+        instance: string,
+        ready: string,
+        up: string,
+      ): Parameters<typeof firingFor>[0] => [
+        { series: `paxosd_ready{instance="${instance}",job="${job}"}`, values: `1x3 ${ready}` },
+        { series: `up{instance="${instance}",job="${job}"}`, values: `1x3 ${up}` },
+      ];
+      const healthy = node('other', 'b', '1x20', '1x20');
+      for (const job of ['paxosd', 'billing']) {
+        const gone = node(job, 'a', 'stale', 'stale');
+        expect(await firingFor([...gone, ...healthy])).to.eql(['PaxosdClusterMissing']);
+        expect(await firingFor([...gone, ...node(job, 'b', '1x20', '1x20')])).to.eql([]);
+      }
+      expect(await firingFor(node('billing', 'a', 'stale', '0x20'))).to.eql(['PaxosdClusterMissing']);
+      expect(await firingFor(node('paxosd', 'a', 'stale', '0x20'))).to.eql(['PaxosdNoLeader']);
     },
   );
 

@@ -59,6 +59,14 @@ export async function firing(now: Samples, before = now, minutes = SAMPLES): Pro
     const growth = value - (before.get(series) ?? value);
     return { series, values: `${value}+${Math.max(0, growth)}x${minutes}` };
   });
+  return firingFor(input_series, minutes);
+}
+
+/** Returns the alerts that fire after `minutes`, given one sample per minute in promtool's notation. */
+export async function firingFor(
+  input_series: readonly { readonly series: string; readonly values: string }[],
+  minutes = SAMPLES,
+): Promise<string[]> {
   const test = {
     rule_files: [ALERTS],
     evaluation_interval: '1m',
