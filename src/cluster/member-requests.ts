@@ -35,6 +35,7 @@ import type { Members } from './members/members.js';
 import type { Peers } from './members/peers.js';
 import { pairText, type MemberList } from './members/member-list.js';
 import { acceptsMemberChange, type AgentOptions } from '../options/options.js';
+import { withoutArguments } from '../process/command-arguments.js';
 import { list } from '../common/english-list.js';
 import type { CommandTimeout } from './members/command-timeout.js';
 import { phaseOf } from './program/program-phase.js';
@@ -425,11 +426,13 @@ function decided(outcome: object | CommandTimeout | string | undefined): Outcome
 }
 
 export function respond(
-  requester: Pick<Requester, 'send'>,
+  requester: Pick<Requester, 'send' | 'role'>,
   { request, entry: asked, members }: MembersRequest,
   answer: object,
 ): void {
-  const value = JSON.stringify(answer);
+  const json = JSON.stringify(answer);
+  // A node without a key has no roles.
+  const value = (requester.role ?? 'operate') === 'operate' ? json : withoutArguments(json);
   requester.send({ type: MessageType.ClientResponse, request, entry: asked, value, members });
 }
 

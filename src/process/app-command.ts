@@ -5,6 +5,7 @@ import { describeError } from '../common/errors.js';
 import { isPathError } from '../common/path-errors.js';
 import type { Address } from '../core/types/address.js';
 import { printable } from '../common/logging.js';
+import { registerCommand } from './command-arguments.js';
 import { changedByShell, joinWords, shellSign, splitWords, withShell } from './shell-words.js';
 
 export interface CommandOptions {
@@ -51,6 +52,7 @@ export async function checkCommand(options: CommandOptions): Promise<CheckedComm
   const refusal = (text: string): CheckedCommand => ({ ok: false, text: `${about}: ${text}` });
   const words = splitCommand(command);
   if (typeof words === 'string') return refusal(words);
+  registerCommand(command, words);
   const [program = '', ...args] = words;
   if (program === '') {
     return refusal(

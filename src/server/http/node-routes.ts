@@ -62,7 +62,7 @@ export function stateRoutes(status: () => AgentStatus, whyNotReady?: () => Condi
       const primary = ready && (kept === undefined ? role === 'leader' : kept.runs_on === address);
       return json(primary ? 200 : 503, { primary });
     }),
-    '/status': reading('read', () => json(200, status())),
+    '/status': { ...reading('read', () => json(200, status())), quotes_commands: true },
   };
 }
 
@@ -78,6 +78,7 @@ export function viewRoutes({ cluster, metrics }: Views): Routes {
     '/cluster': {
       methods: ['GET'],
       open_to: 'read',
+      quotes_commands: true,
       answer: async () => ({ code: 200, type: 'application/json', body: await cluster() }),
     },
     '/metrics': {

@@ -26,6 +26,8 @@ export interface Route {
   readonly methods: readonly string[];
   /** The role required if the node has a key; `everybody` needs no token. */
   readonly open_to: Role | 'everybody';
+  /** Whether the body is JSON that may quote a command, whose arguments only an operator may see. */
+  readonly quotes_commands?: boolean;
   readonly answer: (request: RouteRequest) => Answer | Promise<Answer>;
 }
 

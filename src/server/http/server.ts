@@ -20,6 +20,7 @@ import type { AuthConfig } from '../../net/common/auth-config.js';
 import { isLocal } from '../../net/common/hosts.js';
 import type { Log } from '../../common/logging.js';
 import { HttpAddressError } from '../../options/options.js';
+import { withoutArguments } from '../../process/command-arguments.js';
 import { HttpConnections } from './connections.js';
 import { bearerToken, TokenCheck } from './token-check.js';
 import { whyNotFromPage, whyNotUnderName } from './cross-site.js';
@@ -144,11 +145,23 @@ async function answerTo(
     return json(405, { error: `method ${method} is not allowed for ${path}; use ${allow}` }, { allow });
   }
   try {
-    return await route.answer({ method: route_method, path, query: new URLSearchParams(query), headers });
+    const answer = await route.answer({
+      method: route_method,
+      path,
+      query: new URLSearchParams(query),
+      headers,
+    });
+    return route.quotes_commands === true ? filterCommands(answer, request, check) : answer;
   } catch (error) {
     // A failing route must not crash the node.
     return json(500, { error: `cannot generate the response: ${(error as Error).message}` });
   }
+}
+
+/** Removes the arguments of commands, unless the client is an operator or the node has no key. */
+function filterCommands(answer: Answer, request: IncomingMessage, check: TokenCheck | undefined): Answer {
+  if (check?.refusalTo(request, 'operate') === undefined || typeof answer.body !== 'string') return answer;
+  return { ...answer, body: withoutArguments(answer.body) };
 }
 
 /**

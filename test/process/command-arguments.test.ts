@@ -1,0 +1,36 @@
+import { expect } from 'chai';
+import { respond } from '../../src/cluster/member-requests.js';
+import type { Role } from '../../src/keys/roles.js';
+import { checkCommand } from '../../src/process/app-command.js';
+import { withoutArguments } from '../../src/process/command-arguments.js';
+
+const SHORT = 'shop --user "a\\b"';
+const LONG = `${SHORT} --password '$&'`;
+
+describe('the arguments of a command', () => {
+  before(async () => {
+    for (const command of [SHORT, LONG, 'plain']) await checkCommand({ command, ownCommands: {}, env: {} });
+  });
+
+  it('are removed from every text of a response', () => {
+    const status = { command: SHORT, problems: [`${LONG} exited`, 'plain exited'] };
+    expect(JSON.parse(withoutArguments(JSON.stringify(status)))).to.deep.equal({
+      command: 'shop …',
+      problems: ['shop … exited', 'plain exited'],
+    });
+  });
+
+  it('are in the report on the client port only for an operator, or without a key', () => {
+    const isShownTo = (role: Role | undefined): boolean => {
+      let sent = '';
+      const send = (message: object): boolean => {
+        sent = JSON.stringify(message);
+        return true;
+      };
+      respond({ role, send }, { members: 'report' } as Parameters<typeof respond>[1], { problem: LONG });
+      return sent.includes('password');
+    };
+    const roles = [undefined, 'operate', 'read', 'write', 'app'] as const;
+    expect(roles.map(isShownTo)).to.deep.equal([true, true, false, false, false]);
+  });
+});
