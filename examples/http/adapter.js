@@ -124,6 +124,7 @@ function parse(value, methods) {
   }
   const { method = '', path, ...more } = given ?? {};
   if (methods.includes(method) && typeof path === 'string' && path.startsWith('/')) {
+    if (more.body !== undefined && typeof more.body !== 'string') throw new AppError('body is a text');
     return { method, path, ...more };
   }
   throw new AppError(`say {"method":"${methods[0]}","path":"/…"}; there are ${methods.join(', ')}`);

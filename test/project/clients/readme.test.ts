@@ -64,7 +64,7 @@ describe('the examples of clients/README.md', () => {
         ['deposit ann 5', 'ann has 5'],
         ['withdraw ann 7', 'error: ann has only 5'],
         ['withdraw ann 2', 'ann has 3'],
-        ['steal ann 2', 'error: unknown command steal'],
+        ['steal ann 2', 'error: usage: deposit|withdraw NAME AMOUNT'],
       ];
       for (const [value, response] of exchanges) {
         connection.send({ type: 12, request: { id: 1, no: 1 }, entry: 1, value });

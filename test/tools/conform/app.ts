@@ -8,6 +8,7 @@ let held: object | undefined;
 
 function apply(value: string): string {
   if (isMutant('dies') && value.startsWith('{')) JSON.parse(value);
+  if (isMutant('strict-text')) encodeURIComponent(value);
   const count = (counts.get(value) ?? 0) + 1;
   counts.set(value, count);
   return isMutant('clock')
@@ -31,7 +32,8 @@ function write(file: string, text: string): void {
   if (isMutant('flushes-at-exit')) {
     writeFileSync(file, text.slice(0, -1));
     process.on('exit', () => writeFileSync(file, text));
-  } else writeFileSync(file, isMutant('never-flushes') ? '' : text);
+  } else if (isMutant('saves-utf8')) writeFileSync(file, text.replaceAll(/(?<!\\)\\ud83c/g, '\ufffd'));
+  else writeFileSync(file, isMutant('never-flushes') ? '' : text);
 }
 
 function saveOrLoad({ request, entry, save, load }: Line): void {

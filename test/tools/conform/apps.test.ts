@@ -17,6 +17,7 @@ import {
 
 const MUTANTS: readonly MutantCase[] = [
   ['turns-round', 'ahead', 'Application protocol', 'responded to entry 1 before entry 0'],
+  ['strict-text', 'any-value', 'Objects', 'sent no response for entry 8'],
   ['passes-over', 'applies-noset', 'Application protocol', 'when the earlier values were sent with `noset`'],
   ['asks-nothing', 'start', 'Application protocol', 'connected but sent no ClientApp'],
   ['no-entry', 'answers', 'Objects', 'entry is 0 but request.entry is 1'],
@@ -34,6 +35,7 @@ const BROKEN_FEATURES = [
   ['read-changes', 'reads', 'after serving reads'],
   ['saves-nothing', 'saves', 'after loading its snapshot'],
   ['load-discards', 'saves', 'after loading its snapshot'],
+  ['saves-utf8', 'snapshot-any-value', 'after loading its snapshot'],
   ['load-fails', 'saves', 'failed to load its state: bad file'],
   ['flushes-at-exit', 'saves', 'the snapshot changed after the response'],
   ['never-flushes', 'saves', 'the file is empty: close it'],

@@ -3,6 +3,7 @@ import { pause } from '../harness/inbox.js';
 import { Violation, Inconclusive, Undeclared, type Check } from '../common/check.js';
 import type { AppRun } from './app-run.js';
 import type { AppHarness } from './harness.js';
+import { unusualValues } from './unusual-values.js';
 
 type AppCheck = Check<AppHarness>;
 
@@ -25,6 +26,21 @@ const ANY_VALUES = [
   '-1',
   'x'.repeat(60_000),
 ];
+
+/** Sends the values one at a time, so that the transcript of a failure ends with its cause. */
+async function deliverEach(app: AppRun, values: readonly string[], first: number): Promise<string[]> {
+  const responses: string[] = [];
+  for (const [i, value] of values.entries()) responses.push(...(await app.deliver([value], [first + i])));
+  return responses;
+}
+
+/** Sends the values as reads, if the application serves them. */
+async function readEach(app: AppRun, values: readonly string[], entry: number): Promise<string[]> {
+  if (app.features?.reads !== true) return [];
+  const responses: string[] = [];
+  for (const value of values) responses.push(...(await app.deliver([value], [entry], { read: true })));
+  return responses;
+}
 
 /** Long enough for a clock with one-second resolution to advance. */
 const SECOND_MS = 1_100;
@@ -83,11 +99,19 @@ const BASICS: readonly AppCheck[] = [
     name: 'any-value',
     level: 'must',
     clause: 'Objects',
-    rule: 'A value may be any text. Every value receives a response, which may be a rejection.',
+    rule:
+      'A value may be any text. Every value receives a response, which may be a rejection. Validate each part before ' +
+      'converting or storing it. If the JSON parser rejects a lone surrogate, such as \\ud83c, replace it in the line first.',
     needs: 'answers',
     run: async (harness) => {
       const app = await harness.start();
-      for (const [entry, value] of ANY_VALUES.entries()) await app.deliver([value], [entry]);
+      const values = [...ANY_VALUES, ...unusualValues(harness.values)];
+      await deliverEach(app, values, 0);
+      await readEach(app, values, values.length);
+      // Such values also return in alarms and call results.
+      for (const [i, action] of app.pendingActions.entries()) {
+        if (app.pendingActions.includes(action)) await app.deliverResult(values.length + i, action);
+      }
     },
   },
   {
@@ -300,6 +324,43 @@ const ABILITIES: readonly AppCheck[] = [
         throw new Inconclusive(
           'the responses are the same without the snapshot; pass requests with --value, so that later responses depend on the first half of them',
         );
+      }
+    },
+  },
+  {
+    name: 'snapshot-any-value',
+    level: 'must',
+    clause: 'Application protocol',
+    rule:
+      'A snapshot restores the effect of any value. If its format cannot hold a lone surrogate or NUL, as with ' +
+      "Go's encoding/json or a text column, store bytes, or reject such a value before it changes the state.",
+    needs: 'any-value',
+    run: async (harness) => {
+      const first = await harness.start();
+      if (first.features?.saves !== true) {
+        throw new Inconclusive('the application did not declare `saves` in ClientApp');
+      }
+      const values = unusualValues(harness.values);
+      await deliverEach(first, values, 0);
+      const file = harness.newFile();
+      await save(first, file, values.length);
+      // In the same order, a repeated write could restore a lost value before a later request reveals the loss.
+      const probes = [...values, ...harness.values].reverse();
+      const probe = async (app: AppRun): Promise<string[][]> => {
+        const responses = [
+          await readEach(app, probes, values.length),
+          await deliverEach(app, probes, values.length),
+        ];
+        await app.end();
+        return responses;
+      };
+      const expected = await probe(first);
+
+      const second = await harness.start();
+      const error = await second.state('load', file, values.length);
+      if (error !== '') throw new Violation(`the application failed to load its state: ${error}`);
+      for (const [i, found] of (await probe(second)).entries()) {
+        compare(probes, expected[i] ?? [], found, 'after loading its snapshot');
       }
     },
   },
