@@ -20,6 +20,9 @@ import (
 //
 // An [AppError] rejects the value. Any other error or a panic terminates the process, on every node and after
 // every restart, so no client input may cause one.
+//
+// A value may contain a lone surrogate, as three bytes that are not valid UTF-8. encoding/json cannot save
+// such a string, so use encoding/gob, or reject the value unless [unicode/utf8.ValidString] holds.
 type Handler func(value string, request AppRequest) (string, error)
 
 // App is a replicated application.
@@ -267,6 +270,10 @@ func (app TimedApp) take(m *message, answers io.Writer) error {
 	if app.Later != nil && m.TimeMs == 0 {
 		return errors.New("the Later handler needs timestamps, which this older node does not send; upgrade the node")
 	}
+	if !m.Read {
+		noteValue(string(m.Value))
+		noteValue(string(m.Answer))
+	}
 	request := requestOf(m)
 	if app.Later != nil && !m.Read {
 		request.actions = &pendingActions{}
@@ -318,10 +325,13 @@ func (app TimedApp) saveOrLoad(save, load string) (err error) {
 	if app.Save == nil {
 		return errors.New("the application has no save and load handlers")
 	}
-	if save != "" {
-		return app.Save(save)
+	if save == "" {
+		return app.Load(load)
 	}
-	return app.Load(load)
+	if err := app.Save(save); err != nil {
+		return err
+	}
+	return checkSnapshot(save)
 }
 
 // attempt converts a panic to an error, so that earlier responses are still sent.

@@ -1,0 +1,60 @@
+package paxosd
+
+import (
+	"bytes"
+	"encoding/gob"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func encodeGob(state any) ([]byte, error) {
+	var buffer bytes.Buffer
+	err := gob.NewEncoder(&buffer).Encode(state)
+	return buffer.Bytes(), err
+}
+
+func TestASnapshotThatLosesALoneSurrogateFails(t *testing.T) {
+	const surrogate = "\xed\xa0\xbc"
+	cases := []struct {
+		name    string
+		value   string
+		encode  func(any) ([]byte, error)
+		isValid bool
+	}{
+		{"JSON", "tea" + surrogate, json.Marshal, false},
+		{"JSON, across two chunks", strings.Repeat("x", scanBytes-10) + surrogate, json.Marshal, false},
+		{"JSON with replacement characters", "\ufffd\ufffd\ufffd" + replacedSurrogate, json.Marshal, true},
+		{"gob", replacedSurrogate + surrogate, encodeGob, true},
+	}
+	for _, one := range cases {
+		var state []string
+		app := App{
+			Handle: func(value string, _ AppRequest) (string, error) {
+				state = append(state, value)
+				return "", nil
+			},
+			Save: func(path string) error {
+				encoded, err := one.encode(state)
+				if err != nil {
+					return err
+				}
+				return os.WriteFile(path, encoded, 0o600)
+			},
+		}.timed()
+		var answers strings.Builder
+		for _, m := range []*message{
+			{Type: typeLogResponse, Request: &asked{}, Value: literal(one.value)},
+			{Type: typeLogResponse, Save: literal(filepath.Join(t.TempDir(), "state"))},
+		} {
+			if err := app.take(m, &answers); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if strings.Contains(answers.String(), "encoding/gob") == one.isValid {
+			t.Error(one.name, "responses:", answers.String())
+		}
+	}
+}
