@@ -1,3 +1,22 @@
+/**
+ * An agent as a pure function: `step` takes one event, updates the state and returns the effects to execute
+ * (docs/design/architecture.md, "The protocol is a pure function"). Every step has the same three parts:
+ *
+ * 1. `handle` passes the event to the role that it concerns: the acceptor, the proposer, the election, the
+ *    catch-up or the clients.
+ * 2. `afterEvent` draws the consequences, whichever role has caused them. It ends an overtaken term, starts one
+ *    that was won, applies the newly chosen entries and proposes the queued requests.
+ * 3. The invariants of the state and of the effects are checked.
+ *
+ * For example, the vote that completes a majority marks its entry as chosen in part 1. Part 2 advances the
+ * commit index, which gives the client its response or lets the application execute the entry.
+ *
+ * Invariants:
+ *
+ * - A step uses no I/O, clock or randomness, so the same events always give the same effects.
+ * - A message that depends on a promise or a vote names the journal record that must be durable first.
+ * - If a check fails, `step` throws, and none of its effects is executed.
+ */
 import { onAcceptRequest, onPrepare } from './safety/acceptor.js';
 import { expireRequests } from './clients/request-timeouts.js';
 import { onApplied, restoreResponses } from './clients/responses.js';

@@ -1,3 +1,22 @@
+/**
+ * Runs the core: passes each event to `step`, and executes the effects that it returns. All I/O and timers go
+ * through `Ports` and the journal, so a real node and the simulator use this same class.
+ *
+ * A follower's vote is the normal case:
+ *
+ * 1. `receive` passes an AcceptRequest to the core, which returns a journal record and the vote.
+ * 2. The record is appended, and `DurabilityGate` withholds the vote.
+ * 3. The journal flushes its group and calls `durable`, which releases the vote.
+ *
+ * Events that arrive together form a batch. The node's other components are notified once, at its end
+ * (`#followUp`).
+ *
+ * Invariants:
+ *
+ * - Steps never nest. An event that an effect or a callback causes waits until the current step is complete.
+ * - No message is sent before the record on which it depends is durable.
+ * - After `stop` or an error, the core receives no further event.
+ */
 import type { Log } from '../common/logging.js';
 import { isQuiesced } from '../core/handover.js';
 import { formatAddress } from '../core/types/address.js';

@@ -1,3 +1,21 @@
+/**
+ * An agent's write-ahead log of promises, votes and learnt entries (spec.md, "Durability").
+ *
+ * `append` adds a record to the open group in memory, and returns its position. A group holds the records of one
+ * turn of the event loop, or all that arrive during the previous flush. It is written and flushed as a whole, and
+ * `onDurable` then reports its last position. One flush thus serves many requests.
+ *
+ * The groups are stored in segment files. `openJournal` replays them, and `compact` deletes those that a snapshot
+ * has replaced.
+ *
+ * Invariants:
+ *
+ * - Groups are written one at a time and in order, so only the last one can be torn by a crash. No message depends
+ *   on that group yet, so recovery may truncate it.
+ * - The directory's format is raised before the first record that an earlier release could not read.
+ * - After a failed write or flush, no further record is reported as durable, because the contents of the file are
+ *   then unknown.
+ */
 import type { Log } from '../common/logging.js';
 import { EntryMap } from '../core/collections/entry-map.js';
 import { assertInvariant } from '../core/state/invariants.js';

@@ -1,3 +1,23 @@
+/**
+ * Sessions, redirects, and the path of a client's request into the log (spec.md, "Clients").
+ *
+ * A client first opens a session at the leader (`connect`); any other agent redirects it there. It then sends
+ * numbered requests, each of which takes these steps:
+ *
+ * 1. `onRequest` checks the session. If the number was already used, the client gets the original response.
+ * 2. `enqueue` proposes the request at once if there is capacity. Otherwise it waits for `drainQueue`.
+ * 3. `responses.ts` sends the response when the entry is chosen and the application has executed it.
+ *
+ * A read skips the log if the application can serve it (`reads.ts`).
+ *
+ * Invariants:
+ *
+ * - An error that means "no effect" is sent only if no copy of the request was executed or is in flight
+ *   (`mayHaveHappened`). Otherwise the client is told that the outcome is unknown, and retries with the same number.
+ * - A leader does not propose a number again that it knows to be executed or in flight. If two leaders do, the
+ *   session table skips the second entry.
+ * - None of this state is stored. The session table is derived from the log, and clients retry everything else.
+ */
 import { respondToDuplicate, answerQuery, awaitEntry } from './responses.js';
 import { formatAddress } from '../types/address.js';
 import {
@@ -43,8 +63,6 @@ import type { AgentState } from '../state/state.js';
 import { areResultsFinal, runsActiveVersion } from '../state/versions.js';
 import type { Connection, Queued } from '../state/clients-state.js';
 import type { LeaderState } from '../state/proposer-state.js';
-
-/** Client handling: sessions, redirects and the path of a request into the log (spec.md, "Clients"). */
 
 type ClientContext = AgentState;
 
