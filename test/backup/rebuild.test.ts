@@ -177,7 +177,13 @@ describe('a rebuilt cluster', () => {
       }
       expect((await stat(mounted)).ino).to.equal(ino);
       expect(await readdir(directory)).to.have.members(['old', 'mounted']);
-      expect(await readdir(mounted)).to.have.members(['identity.json', 'journal', 'lost+found', 'needs-key']);
+      expect(await readdir(mounted)).to.have.members([
+        'application.json',
+        'identity.json',
+        'journal',
+        'lost+found',
+        'needs-key',
+      ]);
       await (await readRecoverySource(mounted)).close();
     } finally {
       await rm(directory, { recursive: true });
