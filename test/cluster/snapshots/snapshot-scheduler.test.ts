@@ -45,11 +45,12 @@ class Fixture {
     agents: number,
     readonly storage: MemoryStorage,
     readonly snapshots: Snapshots,
+    has_versions: boolean,
   ) {
-    this.state = newAgent({ ...config(0, agents), has_app: true });
+    this.state = newAgent({ ...config(0, agents), has_app: true, has_versions });
   }
 
-  static async of(agents = 3): Promise<Fixture> {
+  static async of(agents = 3, has_versions = false): Promise<Fixture> {
     const storage = await newDisk();
     let names = 0;
     const snapshots = await Snapshots.open({
@@ -58,7 +59,7 @@ class Fixture {
       randomSuffix: () => String(names++).padStart(8, '0'),
       log: () => undefined,
     });
-    const fixture = new Fixture(agents, storage, snapshots);
+    const fixture = new Fixture(agents, storage, snapshots, has_versions);
     fixture.#build();
     return fixture;
   }
@@ -309,6 +310,44 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
     fixture.lead();
     await fixture.grow(10);
     expect(fixture.saves, 'no follower could take it').to.deep.equal([10]);
+  });
+});
+
+describe("an application's first snapshot", () => {
+  /** Entry 1 has named the version. */
+  async function named(): Promise<Fixture> {
+    const fixture = (await Fixture.of(3, true)).configure();
+    await fixture.grow(2);
+    expect(fixture.saves).to.be.empty;
+    fixture.state.learner.active_version = { version: 'v1', at: entry(1) };
+    return fixture;
+  }
+
+  it('follows the name of the version, without further writes', async () => {
+    const fixture = await named();
+    await fixture.wait(5);
+    expect(fixture.saves).to.deep.equal([2]);
+  });
+
+  it('does not become the start of the log, unlike the snapshots after it', async () => {
+    const fixture = await named();
+    await fixture.tick();
+    await fixture.grow(10);
+    expect([fixture.saves, fixture.cuts]).to.deep.equal([[2, 12], []]);
+    await fixture.grow(10);
+    expect(fixture.cuts).to.deep.equal([12]);
+  });
+
+  it('is attempted three times, and then waits for the log to grow', async () => {
+    const fixture = await named();
+    fixture.failure = 'the application has exited';
+    await fixture.wait(120);
+    expect(fixture.notes).to.have.lengthOf(3);
+    fixture.failure = undefined;
+    await fixture.wait(120);
+    expect(fixture.saves).to.be.empty;
+    await fixture.grow(30);
+    expect(fixture.saves).to.deep.equal([32]);
   });
 });
 
