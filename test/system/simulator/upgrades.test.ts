@@ -81,7 +81,7 @@ function withStaleReads(seed: number): Plan {
 
 /** A node stops and misses writes. It is already campaigning when the others return from a power failure. */
 const LAGGING_CANDIDATE: Plan = {
-  ...{ seed: 2, nodes: 3, has_app: true, prehistory: 0, duration_ms: 12_000, timers_first: 0, skew: 0 },
+  ...{ seed: 12, nodes: 3, has_app: true, prehistory: 0, duration_ms: 12_000, timers_first: 0, skew: 0 },
   ...{ network: CALM_NETWORK, disk: { least_ms: 20, most_ms: 50 } },
   actions: [
     { kind: 'version', node: 2, version: 0, how: 'stop', down_ms: 3_000, at_ms: 3_000 },
@@ -117,6 +117,15 @@ function readAtLearner(): Plan {
       { ...restart, node: 0, version: 0, down_ms: 100, at_ms: 20_000 },
     ],
   };
+}
+
+/** With this seed, the version is given, and the application saves slowly and leaves the file open. */
+function replacedDuringFirstSave(): Plan {
+  const plan = generateUpgradePlan(252);
+  const actions = plan.actions.map((action) =>
+    action.kind === 'install' ? { ...action, at_ms: 700 } : action,
+  );
+  return { ...plan, actions };
 }
 
 /** Adds readers and a learner to a plan of three nodes. The learner restarts together with one of the voters. */
@@ -194,15 +203,21 @@ describe('simulated stops and application upgrades', function () {
     }
   });
 
-  for (const [mutant, seed, kind] of [
-    ['done_saves_nothing', 33, 'outage'],
-    ['named_files_unscanned', 252, '7 applied'],
-  ] as const) {
-    itWithMutants(`reveal the mutant ${mutant}`, async () => {
-      const { failure } = await withMutantAsync(mutant, () => simulate(generateUpgradePlan(seed)));
-      expect(failure?.kind).to.equal(kind);
-    });
-  }
+  itWithMutants('reveal the mutant done_saves_nothing', async () => {
+    const { failure } = await withMutantAsync('done_saves_nothing', () => simulate(generateUpgradePlan(33)));
+    expect(failure?.kind).to.equal('outage');
+  });
+
+  it('files that are replaced during the first snapshot do not run under the given version', async () => {
+    expect((await simulate(replacedDuringFirstSave())).failure?.message).to.equal(undefined);
+  });
+
+  itWithMutants('reveal the mutant named_files_unscanned', async () => {
+    const { failure } = await withMutantAsync('named_files_unscanned', () =>
+      simulate(replacedDuringFirstSave()),
+    );
+    expect(failure?.kind).to.equal('7 applied');
+  });
 });
 
 await loadMutantTests(import.meta.url);
