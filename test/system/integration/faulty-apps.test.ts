@@ -44,7 +44,7 @@ class Service {
   async writeUntilRejected(evidence: string, value = SMALL_REQUEST): Promise<void> {
     await eventually(evidence, async () => {
       await this.write(value);
-      return this.node.process.log('snapshot-failed').some(({ msg }) => msg?.includes(evidence)) || undefined;
+      return this.node.process.log('snapshot-failed').some(({ msg }) => msg.includes(evidence)) || undefined;
     });
   }
 

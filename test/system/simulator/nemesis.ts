@@ -205,9 +205,9 @@ export class Nemesis {
     if (!this.#has_begun) return;
     trace.note('act', 'version', node, version, how);
     for (const one of this.nodes) {
-      if (node === 'all')
-        changeVersion(one, version, how, down_ms + random.between(0, 500), installs_afterwards);
-      else if (node === one.index) changeVersion(one, version, how, down_ms, installs_afterwards);
+      if (node !== 'all' && node !== one.index) continue;
+      const spread_ms = node === 'all' ? random.between(0, 500) : 0;
+      changeVersion(one, version, how, down_ms + spread_ms, installs_afterwards);
     }
   }
 
