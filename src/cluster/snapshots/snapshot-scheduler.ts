@@ -383,9 +383,13 @@ export class SnapshotScheduler {
     return has_version && snapshots.newest === undefined && this.#failed_saves < MAX_FIRST_SAVES;
   }
 
-  /** Whether another member has a snapshot that this node may fetch now. */
+  /**
+   * Whether another member has a snapshot that this node may fetch now. A node that runs the application saves
+   * its own instead: under an earlier release the other may have diverged, and its state would replace this one.
+   */
   get #is_first_offered(): boolean {
     const { state, newestOf } = this.#options;
+    if (state.config.app_follows === true || state.proposer.term !== undefined) return false;
     const { membership, committed } = state.learner;
     const isStorable = (saved = 0): boolean => saved >= this.#least_useful && saved <= committed;
     return membership.members.some((member) => isStorable(newestOf?.(indexOf(member))));

@@ -45,12 +45,12 @@ class Fixture {
     agents: number,
     readonly storage: MemoryStorage,
     readonly snapshots: Snapshots,
-    has_versions: boolean,
+    settings: Partial<AgentState['config']>,
   ) {
-    this.state = newAgent({ ...config(0, agents), has_app: true, has_versions });
+    this.state = newAgent({ ...config(0, agents), has_app: true, ...settings });
   }
 
-  static async of(agents = 3, has_versions = false): Promise<Fixture> {
+  static async of(agents = 3, settings: Partial<AgentState['config']> = {}): Promise<Fixture> {
     const storage = await newDisk();
     let names = 0;
     const snapshots = await Snapshots.open({
@@ -59,7 +59,7 @@ class Fixture {
       randomSuffix: () => String(names++).padStart(8, '0'),
       log: () => undefined,
     });
-    const fixture = new Fixture(agents, storage, snapshots, has_versions);
+    const fixture = new Fixture(agents, storage, snapshots, settings);
     fixture.#build();
     return fixture;
   }
@@ -315,8 +315,8 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
 
 describe("an application's first snapshot", () => {
   /** Entry 1 has named the version. */
-  async function named(): Promise<Fixture> {
-    const fixture = (await Fixture.of(3, true)).configure();
+  async function named(app_follows = true): Promise<Fixture> {
+    const fixture = (await Fixture.of(3, { has_versions: true, app_follows })).configure();
     await fixture.grow(2);
     expect(fixture.saves).to.be.empty;
     fixture.state.learner.active_version = { version: 'v1', at: entry(1) };
@@ -327,6 +327,16 @@ describe("an application's first snapshot", () => {
     const fixture = await named();
     await fixture.wait(5);
     expect(fixture.saves).to.deep.equal([2]);
+  });
+
+  it('is fetched only by a node that does not run the application', async () => {
+    for (const app_follows of [true, false]) {
+      const fixture = await named(app_follows);
+      fixture.can_save = false;
+      fixture.newest_of_peers = entry(2);
+      await fixture.tick();
+      expect(fixture.copies).to.have.lengthOf(app_follows ? 0 : 1);
+    }
   });
 
   it('does not become the start of the log, unlike the snapshots after it', async () => {

@@ -65,10 +65,11 @@ describeWithReleases('a cluster whose nodes have diverged under release 1.0.0', 
       await untilStored(site, node, (balance) => balance > site.balance);
       await site.restart(node, site.app.files);
     }
-    for (const node of site.members) await upgradePaxosd(site, node);
+    await upgradePaxosd(site, correct);
+    await makeLeader(site, correct);
+    for (const node of followers) await upgradePaxosd(site, node);
     for (const node of followers) expect(await site.storedBalance(node)).to.be.above(site.balance);
 
-    await makeLeader(site, correct);
     for (const node of [...followers, correct]) {
       await site.stop(node);
       if (node !== correct) await deposit(site);
