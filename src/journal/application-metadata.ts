@@ -22,6 +22,8 @@ interface MetadataFields {
   /** See `FileTrust`. Release 1.0.0 reads `is_foreign` too. */
   readonly is_foreign?: boolean | undefined;
   readonly is_unknown?: boolean | undefined;
+  /** The only version that has used the files since they last matched the log; see `FileGuard`. */
+  readonly used_by?: string | undefined;
   /**
    * The entries below this predate the first release that wrote this file. Earlier releases may have sent
    * responses to them.
@@ -86,9 +88,13 @@ export class ApplicationMetadata {
     return this.noted.is_unknown === true ? 'unknown' : 'trusted';
   }
 
-  /** Changes `files` at once. The change is durable when this resolves. */
-  markFiles(files: FileTrust): Promise<void> {
-    return this.keep(fieldsOf(files));
+  get used_by(): string | undefined {
+    return this.noted.used_by;
+  }
+
+  /** Changes `files` and `used_by` at once. The change is durable when this resolves. */
+  markFiles(files: FileTrust, used_by: string | undefined): Promise<void> {
+    return this.keep(fieldsOf(files, used_by));
   }
 
   get dependencies(): string | undefined {
@@ -127,8 +133,12 @@ export class ApplicationMetadata {
   }
 }
 
-function fieldsOf(files: FileTrust): MetadataFields {
-  return { is_foreign: files === 'foreign' || undefined, is_unknown: files === 'unknown' || undefined };
+function fieldsOf(files: FileTrust, used_by?: string): MetadataFields {
+  return {
+    is_foreign: files === 'foreign' || undefined,
+    is_unknown: files === 'unknown' || undefined,
+    used_by,
+  };
 }
 
 function read(text: string): MetadataFields {
@@ -138,6 +148,7 @@ function read(text: string): MetadataFields {
       voters,
       is_foreign,
       is_unknown,
+      used_by,
       dependencies,
       guarded_version_at,
       earlier = 0,
@@ -149,6 +160,7 @@ function read(text: string): MetadataFields {
       ...(isIndex(earlier) && { earlier: entryOf(Number(earlier)) }),
       ...(is_foreign === true && { is_foreign }),
       ...(is_unknown === true && { is_unknown }),
+      ...(typeof used_by === 'string' && { used_by }),
       ...(typeof dependencies === 'string' && { dependencies }),
       ...(isIndex(guarded_version_at) && { guarded_version_at: entryOf(Number(guarded_version_at)) }),
     };

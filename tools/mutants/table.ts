@@ -478,7 +478,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   start_unmarked: [
     'An inactive version starts before its files are marked as foreign.',
-    ['app/runtime/file-guard', 'scanning === undefined && isActive()', '$on || ($&)'],
+    ['app/runtime/file-guard', 'const record = ', 'if ($on) return; $&'],
   ],
   standby_unmarked: [
     'A replaced version continues as a standby, and its files stay trusted.',

@@ -70,7 +70,7 @@ export interface ApplicationOptions extends AppProgramOptions {
   /** The responses that clients received, which the application must reproduce. */
   readonly sent_responses?: SentResponses & { cut(entry: Entry): void };
   /** Application metadata that persists across restarts of the node. */
-  readonly note?: Pick<ApplicationMetadata, 'files' | 'markFiles' | 'dependencies' | 'keep'>;
+  readonly note?: Pick<ApplicationMetadata, 'files' | 'used_by' | 'markFiles' | 'dependencies' | 'keep'>;
   /** Exchanges snapshot files with an application that runs as another user. */
   readonly exchange?: Pick<AppExchange, 'receive' | 'removeCopy' | 'close'> | undefined;
   /** Set if the application may share files with that of another node, which runs only while it leads. */
@@ -425,6 +425,7 @@ export abstract class Application {
   abstract readonly is_fresh: boolean;
   abstract readonly lacks_state: boolean;
   abstract readonly start_condition: Condition | undefined;
+  abstract readonly has_unchecked_files: boolean;
   abstract start(): void;
   abstract poll(): void;
   abstract hold(): () => void;

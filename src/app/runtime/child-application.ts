@@ -102,6 +102,7 @@ export class ChildApplication extends Application {
         active_version: this.logged.active_version,
         log_start: this.#source?.first() ?? entry(0),
         committed: this.#source?.committed() ?? entry(0),
+        is_named_or_exempt: this.is_named_or_exempt,
         offer: this.#offer,
         may_share_files: options.findSharedFile !== undefined,
         has_versions: this.consumer.has_versions,
@@ -112,6 +113,7 @@ export class ChildApplication extends Application {
       new FileGuard({
         note: options.note,
         isActive: () => this.#role?.is_active === true,
+        version: () => (this.consumer.has_versions ? this.version : undefined),
         onStored: () => this.#process?.wake(),
         log: limitedLog(options.log, () => performance.now()),
       });
@@ -402,6 +404,14 @@ export class ChildApplication extends Application {
   /** Set while the application waits for a snapshot that must replace its own files. */
   get start_condition(): Condition | undefined {
     return this.#starting_state.is_waiting ? foreignFilesCondition(this.consumer, this.#offer) : undefined;
+  }
+
+  /**
+   * Whether the nodes may share files that no application of this new cluster has used yet. They may be left
+   * from another cluster, and the other nodes would accept them once the log names a version.
+   */
+  get has_unchecked_files(): boolean {
+    return this.shared_files !== undefined && this.options.note?.files === 'unknown';
   }
 
   get invalid_response(): InvalidResponse | undefined {

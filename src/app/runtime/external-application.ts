@@ -29,6 +29,7 @@ export class ExternalApplication extends Application {
   readonly is_fresh = false;
   readonly lacks_state = false;
   readonly start_condition = undefined;
+  readonly has_unchecked_files = false;
 
   protected get processed(): Entry | undefined {
     return this.readers?.app?.done;

@@ -29,6 +29,8 @@ export interface StartInputs {
   /** The first entry of the local log, and its commit index. */
   readonly log_start: Entry;
   readonly committed: Entry;
+  /** False while no application of the cluster can have received an entry (`awaitsName`). */
+  readonly is_named_or_exempt: boolean;
   readonly offer: SnapshotOffer;
   /** Whether the applications of other nodes may use the same files, one at a time. */
   readonly may_share_files: boolean;
@@ -74,15 +76,16 @@ function mayReplay({ files, offer }: StartInputs): boolean {
 }
 
 /** Whether the files may replace a snapshot that this node lacks. */
-function mayUseFiles({ files, first, committed, offer, may_share_files }: StartInputs): boolean {
+function mayUseFiles(inputs: StartInputs): boolean {
+  const { files, first, committed, is_named_or_exempt, offer, may_share_files } = inputs;
   switch (files) {
     case 'trusted':
       // A standby, which starts from the state of the active version.
       return true;
     case 'unknown':
       // An earlier leader has written the shared files, and has failed before its first snapshot was copied. It
-      // would have refused any files that the cluster did not start with, because its log was still empty.
-      return may_share_files && offer === 'none' && first <= committed;
+      // named the version only after its application had found them empty (`has_unchecked_files`).
+      return may_share_files && is_named_or_exempt && offer === 'none' && first <= committed;
     case 'foreign':
       return false;
   }

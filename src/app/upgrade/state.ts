@@ -65,7 +65,7 @@ export interface View {
   readonly active: ActiveVersion | undefined;
   /** Why the log cannot record a version change; undefined if it can. */
   readonly unsupported: string | undefined;
-  /** Whether every reachable member can read the entry that names the first version. */
+  /** Whether every reachable member can read an entry that names the first version, and may rely on it. */
   readonly can_name: boolean;
   /** See `Consumer.has_versions`. */
   readonly has_versions: boolean;

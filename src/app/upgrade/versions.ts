@@ -87,6 +87,7 @@ export interface VersionsOptions extends Omit<UpgradeRunnerOptions, 'view' | 'co
       | 'is_fresh'
       | 'lacks_state'
       | 'start_condition'
+      | 'has_unchecked_files'
       | 'poll'
       | 'refresh'
       | 'reload'
@@ -246,7 +247,7 @@ export class Versions {
       committed: learner.committed,
       active: learner.active_version,
       unsupported: whyVersionsUnsupported(state, peers),
-      can_name: canNameVersion(peers),
+      can_name: canNameVersion(peers) && !application.has_unchecked_files,
       has_versions: application.consumer.has_versions,
       closes: this.closes,
       is_everywhere: application.is_everywhere,
@@ -320,6 +321,8 @@ export class Versions {
     const { summary, standby, is_fresh } = application;
     const leads = state.proposer.term !== undefined;
     const is_current = leads ? knowsVersion(state) : !isBehind(state);
+    // An application that waits for a snapshot has overcome the failure of its previous start.
+    const is_waiting = application.start_condition !== undefined;
     const startup = 'obstacle' in summary ? summary.obstacle : 'no application is connected';
     return rolloutState({
       version,
@@ -330,7 +333,7 @@ export class Versions {
       non_voters: this.#non_voters,
       last_skip_at: state.learner.skips.at(-1)?.at,
       run: this.#run,
-      failure: application.shared_files?.conflict ?? failureOf(application),
+      failure: application.shared_files?.conflict ?? (is_waiting ? undefined : failureOf(application)),
       startup: startup ?? (this.#reloader.is_due ? 'fetching the newest snapshot' : undefined),
       crashed_at: standby.crashed_at,
       is_announced: is_fresh || this.#next?.version === version,

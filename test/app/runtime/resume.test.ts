@@ -12,6 +12,7 @@ const RESTART: StartInputs = {
   active_version: { version: 'v1', at: entry(1) },
   log_start: entry(0),
   committed: entry(60),
+  is_named_or_exempt: true,
   offer: 'none',
   may_share_files: false,
   has_versions: true,
@@ -55,6 +56,10 @@ const CASES: Readonly<Record<StartDecision, Readonly<Record<string, Partial<Star
     },
     'the files that a new cluster finds': { files: 'unknown' },
     'shared files that are ahead of the log': { ...SHARED, committed: entry(0) },
+    'shared files from before the first name, although the log has grown': {
+      ...SHARED,
+      is_named_or_exempt: false,
+    },
     'shared files, if a member has a snapshot': { ...SHARED, offer: 'offered' },
   },
 };

@@ -59,6 +59,7 @@ class Harness {
           unsaved_obstacle: undefined,
           is_replaced: false,
           start_condition: undefined,
+          has_unchecked_files: false,
           poll: () => undefined,
           features: this.features,
           replay_to: entry(1),
