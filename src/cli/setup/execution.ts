@@ -31,19 +31,28 @@ export async function confirm(warning: string | undefined, yes: boolean): Promis
   if (!yes) await requireConsent(`Execute this plan${warning === undefined ? '' : ' despite the warning'}?`);
 }
 
-/** Asks at the terminal, because the standard input may carry the output of `--export`. */
 async function requireConsent(question: string): Promise<void> {
-  const prompt = Prompt.open();
-  if (prompt === undefined) {
+  const has_consent = await ask(question);
+  if (has_consent === undefined) {
     throw new OptionError(
       'there is no terminal to confirm the plan. Nothing was changed. Add --yes to execute it',
     );
   }
+  if (!has_consent) throw new CommandFailure('the plan was not confirmed. Nothing was changed');
+}
+
+/**
+ * Asks at the terminal, because the standard input may carry the output of `--export`. Resolves to undefined if
+ * there is no terminal.
+ */
+export async function ask(question: string): Promise<boolean | undefined> {
+  const prompt = Prompt.open();
+  if (prompt === undefined) return undefined;
   print(`${question} [y/N] `);
   await printed();
   const answer = await prompt.readLine();
   prompt.close();
-  if (!isYes(answer)) throw new CommandFailure('the plan was not confirmed. Nothing was changed');
+  return isYes(answer);
 }
 
 /** An interruption takes effect between two steps. */

@@ -31,6 +31,7 @@ export interface RemoteFlags {
   readonly ssh?: Login;
   readonly timeoutMs: number;
   readonly yes?: true;
+  readonly stopIfDifferent?: true;
 }
 
 export interface ClusterFlags extends RemoteFlags {
@@ -44,8 +45,8 @@ export interface ClusterFlags extends RemoteFlags {
 
 export const repeated = (value: string, before?: readonly string[]): string[] => [...(before ?? []), value];
 
-export function runOptionsOf({ yes, timeoutMs }: RemoteFlags): RunOptions {
-  return { yes: yes === true, timeout_ms: timeoutMs };
+export function runOptionsOf({ yes, timeoutMs, stopIfDifferent }: RemoteFlags): RunOptions {
+  return { yes: yes === true, timeout_ms: timeoutMs, stops_if_different: stopIfDifferent === true };
 }
 
 function addRemoteFlags(command: Command): Command {
@@ -61,7 +62,11 @@ function addRemoteFlags(command: Command): Command {
         DEFAULT_TIMEOUT_MS,
       ),
     )
-    .option('--yes', 'execute the plan without asking');
+    .option('--yes', 'execute the plan without asking')
+    .option(
+      '--stop-if-different',
+      "stop before the cutover if an application's new version responds differently, even with --yes",
+    );
 }
 
 /** Each operation excludes the others, and the flags `local`, by their attribute names. */

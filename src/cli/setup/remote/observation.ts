@@ -2,7 +2,7 @@
 import type { MemberList, MemberStatus } from '../../../cluster/members/member-list.js';
 import { describeRollout } from '../../../cluster/members/rollout.js';
 import { whyNotRunning } from '../readiness.js';
-import type { ClusterState, NodeState } from './rolling-plan.js';
+import type { ClusterState, NodeState, StandbyState } from './rolling-plan.js';
 import { readMembers, readReadiness, type NodeReport, type RemoteNode } from './survey.js';
 
 /** A program that the node has started this often without success will not come up by itself. */
@@ -32,17 +32,36 @@ export async function observe(nodes: readonly RemoteNode[]): Promise<ClusterStat
 function stateOf({ member, shell }: RemoteNode, report: NodeReport, list: MemberList | undefined): NodeState {
   const { unit } = report;
   const listed = list?.members.find(({ id }) => id === member.id);
-  const is_admitted = listed?.presence === 'here' && listed.role !== 'joining';
   return {
     host: shell.host,
     // A unit that is `activating` has a node which has not opened its ports yet, or is about to be restarted.
     is_running: !['inactive', 'failed', 'activating'].includes(unit['ActiveState'] ?? ''),
-    obstacle: whyUnready(report) ?? (is_admitted ? undefined : 'The cluster has not admitted the node yet.'),
+    obstacle: whyUnready(report) ?? obstacleIn(listed),
     is_voter: isVoter(listed ?? member),
     is_witness: member.witness === true,
     is_primary: listed?.runs_program === true || listed?.program !== undefined,
     is_leader: list?.leader === member.id,
+    standby: listed && standbyOf(listed, list?.deciding),
   };
+}
+
+function obstacleIn(listed: MemberStatus | undefined): string | undefined {
+  if (listed?.presence !== 'here' || listed.role === 'joining') {
+    return 'The cluster has not admitted the node yet.';
+  }
+  // A standby restarts from each new snapshot, and reports no comparison meanwhile.
+  return listed.rollout?.state === 'comparing' ? "The application's version is being compared." : undefined;
+}
+
+/** Every release has the totals of a comparison only in its text, so they are read from there. */
+export function standbyOf(
+  { presence, version, standby = '' }: Pick<MemberStatus, 'presence' | 'version' | 'standby'>,
+  active_version: MemberList['deciding'],
+): StandbyState | undefined {
+  if (presence !== 'here' || version === undefined || (active_version ?? version) === version)
+    return undefined;
+  if (standby === '') return { version, comparison: 'has compared no responses', has_differences: false };
+  return { version, comparison: standby, has_differences: !/^matches (\S+) of \1 responses$/.test(standby) };
 }
 
 function hazardIn(list: MemberList | undefined, nodes: readonly RemoteNode[]): string | undefined {

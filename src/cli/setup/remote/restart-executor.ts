@@ -2,12 +2,21 @@
  * Executes the steps that `nextAction` chooses. It reaches the machines only through `ManagedCluster`, so a model can
  * take their place.
  *
+ * Before the restart that makes a new version of an application active, it shows how that version's responses
+ * compare. The nodes do not refuse a version that responds differently, because that may be its purpose.
+ *
  * If a node does not become ready, its machine gets its earlier files back, and the restart ends. If the program
  * does not start on the restarted nodes, they all do. A machine whose files were edited meanwhile is left as it is.
  */
 import { paragraph } from '../../terminal/columns.js';
 import { CommandFailure } from '../../terminal/failure.js';
-import { nextAction, type ClusterState, type Redundancy } from './rolling-plan.js';
+import {
+  nextAction,
+  standbysBeforeCutover,
+  type ClusterState,
+  type NodeState,
+  type Redundancy,
+} from './rolling-plan.js';
 import { editedFiles, recordOf, reversalOf, type FileChange, type Texts } from './update-record.js';
 import { waitWhile, type Runtime } from './waiting.js';
 
@@ -47,6 +56,15 @@ export interface ManagedCluster {
   readonly nodes: readonly ManagedNode[];
   readonly redundancy: Redundancy;
   observe(): Promise<ClusterState>;
+  /** Resolves to whether a version whose responses differ may become active. */
+  acceptsDifferences(): Promise<boolean>;
+}
+
+interface Turn {
+  readonly node: ManagedNode;
+  readonly is_primary: boolean;
+  /** The result of `standbysBeforeCutover`. */
+  readonly standbys: readonly NodeState[];
 }
 
 export type Updates = ReadonlyMap<ManagedNode, NodeUpdate>;
@@ -84,6 +102,7 @@ function hostsOf(nodes: Iterable<ManagedNode>): string {
 export class RollingRestart {
   /** The nodes that have become ready with changed files, each with the record of those. */
   readonly #changed = new Map<ManagedNode, readonly FileChange[]>();
+  #has_accepted_differences = false;
 
   constructor(
     private readonly cluster: ManagedCluster,
@@ -95,7 +114,9 @@ export class RollingRestart {
     const pending = new Map(updates);
     const moved_from = new Set<ManagedNode>();
     while (pending.size > 0) {
-      const { node, is_primary } = await this.#awaitTurn([...pending.keys()]);
+      const { node, is_primary, standbys } = await this.#awaitTurn([...pending.keys()]);
+      // The answer may take minutes, so the cluster is observed again.
+      if (await this.#reviewCutover(node, standbys)) continue;
       if (is_primary) {
         await this.#switchOver(node, moved_from.has(node));
         moved_from.add(node);
@@ -120,19 +141,43 @@ export class RollingRestart {
     return unready && `${unready.host}: ${unready.obstacle}`;
   }
 
-  async #awaitTurn(pending: readonly ManagedNode[]): Promise<{ node: ManagedNode; is_primary: boolean }> {
+  async #awaitTurn(pending: readonly ManagedNode[]): Promise<Turn> {
     const hosts = new Set(pending.map(({ host }) => host));
-    let turn: { node: ManagedNode; is_primary: boolean } | undefined;
+    let turn: Turn | undefined;
     const reason = await this.#waitWhile(async () => {
-      const action = nextAction(await this.cluster.observe(), hosts, this.cluster.redundancy);
+      const state = await this.cluster.observe();
+      const action = nextAction(state, hosts, this.cluster.redundancy);
       if (action.kind === 'wait') return action.reason;
       const node = pending.find(({ host }) => action.kind !== 'done' && host === action.host);
-      turn = node && { node, is_primary: action.kind === 'switch-over' };
+      const is_primary = action.kind === 'switch-over';
+      turn = node && { node, is_primary, standbys: standbysBeforeCutover(state, node.host) };
       return undefined;
     });
     if (turn !== undefined) return turn;
     throw new CommandFailure(
       `the rolling restart has stopped before ${hostsOf(pending)}. ${reason}\nFix the cause, and repeat this command`,
+    );
+  }
+
+  /** Prints the comparisons of the `standbys`. Resolves to whether that has needed a decision. */
+  async #reviewCutover(node: ManagedNode, standbys: readonly NodeState[]): Promise<boolean> {
+    if (this.#has_accepted_differences) return false;
+    for (const { host, standby } of standbys) {
+      const lines = `${host}: version ${standby?.version} ${standby?.comparison}`.split('\n');
+      this.runtime.print(lines.map((line) => paragraph(line)).join(''));
+    }
+    if (!standbys.some(({ standby }) => standby?.has_differences)) return false;
+    this.runtime.print(
+      paragraph(
+        `The responses differ, and the restart of ${node.host} makes that version active. If you do not expect ` +
+          "this, its load may misread the active version's snapshot, and the cutover would lose data.",
+      ),
+    );
+    this.#has_accepted_differences = await this.cluster.acceptsDifferences();
+    if (this.#has_accepted_differences) return true;
+    throw new CommandFailure(
+      'the rolling restart has stopped before the cutover, because the responses of the new version differ. ' +
+        'Go back soon: any other node that starts with the new version completes the cutover',
     );
   }
 

@@ -3,11 +3,13 @@
  * step, so the order follows a primary that has moved by itself.
  *
  * - A node that is down, or a replica that is not ready, goes first, because the cluster already does without it.
+ * - A standby version goes before the active one, so that a return to the active version starts no cutover.
  * - The primary, or else the leader, goes last. Its program first moves to a restarted node, so that a setting
  *   which breaks the program shows while one node still has the earlier ones.
  * - A running node stops only if the others serve without it. A cluster that never tolerates a failure is
  *   exempt, and the plan then announces the outage.
  */
+import { quorumSize } from '../../../core/types/quorum.js';
 
 /** How the cluster continues without one of its voters. */
 export type Redundancy = 'majority' | 'tiebreaker' | 'none';
@@ -22,6 +24,15 @@ export interface NodeState {
   readonly is_witness: boolean;
   readonly is_primary: boolean;
   readonly is_leader: boolean;
+  /** Set if its application has another version than the active one. */
+  readonly standby?: StandbyState | undefined;
+}
+
+export interface StandbyState {
+  readonly version: string;
+  /** How its responses compare with those that clients received, for display. */
+  readonly comparison: string;
+  readonly has_differences: boolean;
 }
 
 export interface ClusterState {
@@ -47,12 +58,13 @@ export function redundancyOf(voters: number, stores: readonly (string | undefine
 
 /** Returns the nodes on the `pending` hosts, in the order of their restarts. */
 export function restartOrder({ nodes }: ClusterState, pending: ReadonlySet<string>): NodeState[] {
-  const rank = ({ is_running, obstacle, is_primary, is_leader }: NodeState): number => {
+  const rank = ({ is_running, obstacle, is_primary, is_leader, standby }: NodeState): number => {
     if (!is_running) return 0;
     // One late response must not put the primary first.
-    if (is_primary) return 4;
+    if (is_primary) return 5;
     if (obstacle !== undefined) return 1;
-    return is_leader ? 3 : 2;
+    if (standby !== undefined) return 2;
+    return is_leader ? 4 : 3;
   };
   return nodes.filter(({ host }) => pending.has(host)).toSorted((a, b) => rank(a) - rank(b));
 }
@@ -71,6 +83,14 @@ export function nextAction(
   return { kind: movesProgram(node, state) ? 'switch-over' : 'restart', host: node.host };
 }
 
+/** Returns the standbys that become a majority, and so the active version, if the node on `host` joins them. */
+export function standbysBeforeCutover({ nodes }: ClusterState, host: string): NodeState[] {
+  const voters = nodes.filter(({ is_voter }) => is_voter);
+  const standbys = voters.filter(({ standby }) => standby !== undefined);
+  const can_join = voters.some((node) => node.host === host && node.standby === undefined);
+  return can_join && standbys.length + 1 >= quorumSize(voters.length) ? standbys : [];
+}
+
 export function movesProgram(node: NodeState, { nodes }: ClusterState): boolean {
   const has_successor = nodes.some((other) => other !== node && other.is_voter && !other.is_witness);
   return node.is_primary && node.obstacle === undefined && has_successor;
@@ -83,7 +103,7 @@ function whyNeeded(node: NodeState, state: ClusterState, redundancy: Redundancy)
   const others = voters.filter((other) => other !== node);
   const unready = others.filter(({ obstacle }) => obstacle !== undefined);
   // After the cutover of an application, several nodes with the old version may be unready at once.
-  const needed = is_ready || redundancy !== 'majority' ? others.length : Math.floor(voters.length / 2) + 1;
+  const needed = is_ready || redundancy !== 'majority' ? others.length : quorumSize(voters.length);
   if (others.length - unready.length < needed) {
     return unready.map(({ host, obstacle }) => `${host}: ${obstacle}`).join(' ');
   }

@@ -5,7 +5,7 @@
 import { pathsFor } from '../../derive/files.js';
 import { paragraph } from '../../terminal/columns.js';
 import { print } from '../../terminal/print.js';
-import { confirm } from '../execution.js';
+import { ask, confirm } from '../execution.js';
 import { managedNode } from './node-update.js';
 import { isVoter, observe } from './observation.js';
 import {
@@ -24,6 +24,8 @@ export interface RunOptions {
   readonly yes: boolean;
   /** The limit of each wait for a node or for the cluster. */
   readonly timeout_ms: number;
+  /** Make no version of an application active whose responses differ. */
+  readonly stops_if_different: boolean;
 }
 
 export interface Change {
@@ -79,8 +81,18 @@ export async function rollOut(
       ? 'This cluster cannot spare a node, so THE SERVICE IS UNAVAILABLE during each restart.'
       : 'Each node restarts only while the others can serve without it.';
   await confirmPlan(`${change.summary} ${outage}`, stepsOf(await observe(nodes), updates), options);
-  const cluster = { nodes: managed, redundancy, observe: () => observe(nodes) };
+  const cluster = {
+    nodes: managed,
+    redundancy,
+    observe: () => observe(nodes),
+    acceptsDifferences: () => acceptsDifferences(options),
+  };
   await new RollingRestart(cluster, options.timeout_ms, REAL_RUNTIME).run(updates);
+}
+
+async function acceptsDifferences({ yes, stops_if_different }: RunOptions): Promise<boolean> {
+  if (stops_if_different) return false;
+  return yes || (await ask('Make this version active although its responses differ?')) === true;
 }
 
 function tiebreakerIn(values: Values): string | undefined {

@@ -188,6 +188,11 @@ export class ModelCluster implements ManagedCluster {
     };
   }
 
+  /** The program of this model has no versions. */
+  acceptsDifferences(): Promise<boolean> {
+    return Promise.resolve(false);
+  }
+
   /** Resolves to the command's error, without its line breaks, or to undefined. */
   async run(command: Command): Promise<string | undefined> {
     const updates = new Map<ManagedNode, NodeUpdate>();
