@@ -73,6 +73,23 @@ describe('keep, the supervisor', () => {
     await program.start(lock, (reason) => own_ended.push(reason));
   }
 
+  it('reads the environment files again after the pre-start command, and starts nothing without one', async () => {
+    const file = join(directory(), 'env');
+    const supervision = {
+      stop_timeout_ms: 1_000,
+      pre_start: `sh -c 'echo CODE=$((CODE + 1)) > ${file}'`,
+      variables: { CODE: '1' },
+      environment_files: [file],
+    };
+    await start('sh -c "exit $CODE"', supervision);
+    expect(await eventually('the refusal', () => ended[0])).to.include(
+      `cannot read the environment file ${file}`,
+    );
+    writeFileSync(file, 'CODE=6\n');
+    await start(`sh -c 'exit $CODE'`, supervision);
+    expect(await eventually('the exit', () => ended[1])).to.match(/\b7\b/);
+  });
+
   const has = (name: string): boolean => readdirSync(directory()).includes(name);
   const until = (description: string, isTrue: () => boolean): Promise<true> =>
     eventually(description, () => isTrue() || undefined);

@@ -31,6 +31,14 @@ export const SUPERVISION_FLAGS = {
     requires: ['--run'],
     is_start_only: true,
   },
+  environmentFile: {
+    value: '<file>',
+    help: "variables in systemd's format, read on the primary before each start of the program; -FILE may be missing; repeatable",
+    parse: readEnvironmentPath,
+    is_repeated: true,
+    requires: ['--run'],
+    is_start_only: true,
+  },
   preStart: {
     value: '<command>',
     help: 'command that must succeed on the primary before each start of the program, such as a migration',
@@ -98,6 +106,11 @@ interface Flags extends SupervisionFlags {
   readonly run?: string;
   readonly front?: readonly ProxyPorts[];
   readonly publicUrl?: string;
+}
+
+function readEnvironmentPath(text: string): string {
+  if (/^-?\//.test(text)) return text;
+  throw new OptionError(`--environment-file: "${text}" is not an absolute path such as /srv/notes/data/.env`);
 }
 
 function readHealthUrl(text: string): string {
@@ -180,6 +193,7 @@ export function supervisionFrom(flags: Flags, modes: readonly (string | undefine
   return {
     stop_timeout_ms: stopTimeoutMs,
     pre_start: flags.preStart,
+    environment_files: flags.environmentFile,
     public_url: flags.publicUrl,
     health: target && {
       target,

@@ -36,6 +36,8 @@ export interface Supervision {
   readonly pre_start?: string | undefined;
   /** Variables that the program and its commands get in addition to the node's, or in their place. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
+  /** Files with further variables, as for `readEnvironmentFiles`. Replication or `pre_start` may change them. */
+  readonly environment_files?: readonly string[] | undefined;
   /** The address under which users reach the program. */
   readonly public_url?: string | undefined;
   readonly health?: HealthCheckSettings | undefined;

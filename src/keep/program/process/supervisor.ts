@@ -38,6 +38,7 @@ import {
 } from '../../../process/app-command.js';
 import { logOutput } from '../../../process/app-output.js';
 import { AppPipes, type PipeUse } from '../../../process/app-pipes.js';
+import { readEnvironmentFiles } from '../../../process/environment-file.js';
 import { LastOutput } from './last-output.js';
 import { namespaceFault, needsPidNamespace } from '../../../process/pid-namespace.js';
 import { missingProgram } from '../../../process/program-files.js';
@@ -93,6 +94,8 @@ export class Program {
   #is_pre_start = false;
   /** The output of `#current`. */
   #last_output = new LastOutput();
+  /** The variables of `environment_files`, as they were at the last start. */
+  #file_variables: Readonly<Record<string, string>> = {};
   /** The other commands. They continue when the program restarts within an epoch. */
   readonly #commands = new Set<SupervisedProcess>();
   /** Records a stop or kill that was requested while no process existed yet. */
@@ -152,8 +155,13 @@ export class Program {
     return {
       ...command,
       cwd: this.working_directory,
-      env: { ...command.env, ...this.supervision.variables },
+      env: { ...command.env, ...this.supervision.variables, ...this.#file_variables },
     };
+  }
+
+  /** Throws if a file cannot be read, because the program might use other data without its variables. */
+  #readVariables(): void {
+    this.#file_variables = readEnvironmentFiles(this.supervision.environment_files ?? []);
   }
 
   #isInit(command: CommandOptions, file: string): boolean {
@@ -226,6 +234,7 @@ export class Program {
   }
 
   async #startOne(command: CommandOptions, inherited: number): Promise<SupervisedProcess | string> {
+    this.#readVariables();
     const last_output = new LastOutput();
     this.#last_output = last_output;
     const take: PipeUse['take'] = (stream, name) =>
@@ -245,6 +254,11 @@ export class Program {
    * one. As under systemd, `MAINPID` lets the command signal the program. In a namespace that has another pid.
    */
   startCommand(launch: Launch): SupervisedProcess {
+    try {
+      if (this.#current === undefined) this.#readVariables();
+    } catch {
+      // The program's start reports the file, and this command may be the one that repairs it.
+    }
     const { pid, namespace } = this.#current ?? {};
     const has_pid = pid !== undefined && namespace === undefined && !this.#is_pre_start;
     const command = this.#launch({ ...launch, namespace, variables: has_pid ? { MAINPID: `${pid}` } : {} });

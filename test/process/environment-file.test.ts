@@ -1,0 +1,35 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { parseEnvironmentFile, readEnvironmentFiles } from '../../src/process/environment-file.js';
+import { useTempDirectory } from '../support/temp-directory.js';
+
+/** test/system/package/setup-conditions.test.ts compares the result with that of systemd. */
+
+describe('an environment file', () => {
+  const directory = useTempDirectory();
+
+  it('has the quotes, escapes and continuations of systemd, and no expansion', () => {
+    for (const [text, value] of [
+      ['  A = two words \t\r\n', 'two words'],
+      ['A=$HOME # it\'s "all" text', '$HOME # it\'s "all" text'],
+      [String.raw`A="say \"hi\" \$x \n \\"`, 'say "hi" $x \\n \\'],
+      ["A='a\\b\nB=c'", 'a\\b\nB=c'],
+      ['A="one\\\ntwo" \'three\' four', 'onetwothreefour'],
+      ['A=one\\\ntwo\\  ', 'onetwo '],
+      ['A=1\nA=', ''],
+      ['# B=1\n;C=2\nexport D=3\n4E=5\nno assignment\nA==', '='],
+    ] as const) {
+      expect(parseEnvironmentFile(text), text).to.eql({ A: value });
+    }
+  });
+
+  it('replaces the variables of an earlier one, and may be missing only if it is optional', () => {
+    const [one, two, absent] = ['one', 'two', 'absent'].map((name) => join(directory(), name));
+    writeFileSync(one!, 'A=1\nB=1\n');
+    writeFileSync(two!, 'B=2\n');
+    expect(readEnvironmentFiles([one!, `-${absent}`, `-${two}`])).to.eql({ A: '1', B: '2' });
+    expect(() => readEnvironmentFiles([absent!])).to.throw(`cannot read the environment file ${absent}`);
+    expect(() => readEnvironmentFiles([`-${directory()}`])).to.throw('cannot read the environment file');
+  });
+});
